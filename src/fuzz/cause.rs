@@ -143,7 +143,7 @@ impl BreachOrigin {
         let mut evidence = BreachRuns::gather(&plan, target, SEEDS, BREACHES);
         if evidence.broken.len() < BREACHES_MIN {
             let cause = BreachCause::that_acts_there(&plan, target)
-                .or_else(|| BreachCause::limit(&plan, target));
+                .or_else(|| BreachCause::limit(&plan, Weakness::that_breaks(target)));
             if let Some(cause) = cause {
                 return unknown(cause);
             }
@@ -161,11 +161,10 @@ impl BreachOrigin {
 }
 
 impl BreachCause {
-    /// A limit of the protocol, if this is known as one. What comes of wrong rules, or of rules that were taken out of a
+    /// A limit of the protocol that is known. What comes of wrong rules, or of rules that were taken out of a
     /// version, is none.
-    fn limit(plan: &Plan, signature: &Signature) -> Option<BreachCause> {
-        let known = Weakness::that_breaks(signature).filter(|_| has_all_rules(plan));
-        known.map(BreachCause::Known)
+    fn limit(plan: &Plan, known: Option<&'static Weakness>) -> Option<BreachCause> {
+        known.filter(|_| has_all_rules(plan)).map(BreachCause::Known)
     }
 
     /// The known weakness of which the remedy begins to act right where an invariant is broken.
@@ -354,8 +353,9 @@ impl BreachRuns<'_> {
             .or_else(|| self.known(plan, versions).map(BreachCause::Known))
             .or_else(|| self.mostly_known(plan).map(BreachCause::Known))
             .or_else(|| self.several_known(plan).map(BreachCause::Several))
+            .or_else(|| BreachCause::limit(plan, Weakness::that_always_breaks(self.target)))
             .or_else(|| self.other(plan, false, versions).map(BreachCause::Rule))
-            .or_else(|| BreachCause::limit(plan, self.target))
+            .or_else(|| BreachCause::limit(plan, Weakness::that_breaks(self.target)))
             .or_else(|| self.other(plan, true, versions).map(BreachCause::Rule))
             .unwrap_or(BreachCause::Unknown)
     }

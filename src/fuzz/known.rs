@@ -24,6 +24,9 @@ pub struct Weakness {
     /// By what a limit is recognised.
     #[serde(default)]
     breaks: Vec<Signature>,
+    /// By what it is recognised even if a rule ends that.
+    #[serde(default)]
+    always: Vec<Signature>,
 }
 
 /// All of them; the first that fits counts.
@@ -62,7 +65,14 @@ impl Weakness {
     /// The limit of the protocol that breaks this.
     #[must_use]
     pub fn that_breaks(signature: &Signature) -> Option<&'static Weakness> {
-        ALL.iter().find(|weakness| weakness.breaks.contains(signature))
+        let breaks = |it: &&Weakness| it.breaks.contains(signature);
+        Weakness::that_always_breaks(signature).or_else(|| ALL.iter().find(breaks))
+    }
+
+    /// The limit of the protocol that breaks this whatever rule may end it.
+    #[must_use]
+    pub fn that_always_breaks(signature: &Signature) -> Option<&'static Weakness> {
+        ALL.iter().find(|weakness| weakness.always.contains(signature))
     }
 
     /// The one that a finding is, if it is known.
@@ -88,9 +98,9 @@ mod tests {
         let file: toml::Table = include_str!("known.toml").parse().unwrap();
         assert_eq!(ALL.len(), file["weakness"].as_array().unwrap().len());
         let root = std::path::Path::new(env!("CARGO_MANIFEST_DIR"));
-        for (place, Weakness { link, ends, breaks, .. }) in ALL.iter().enumerate() {
+        for (place, Weakness { link, ends, breaks, always, .. }) in ALL.iter().enumerate() {
             assert!(link.starts_with("https://") || root.join(link).exists(), "{link}");
-            assert_eq!(ends.is_none(), !breaks.is_empty(), "{link}");
+            assert_eq!(ends.is_none(), !breaks.is_empty() || !always.is_empty(), "{link}");
             let is_new = ends.is_none() || ALL[..place].iter().all(|before| before.ends != *ends);
             assert!(is_new, "{ends:?} stands twice");
         }

@@ -415,11 +415,14 @@ impl OrderChecks {
 /// Whether a replica can take over that was told to: it has its master's data, and all masters can vote for it.
 fn is_possible(scene: &Scene<'_>, node: NodeNo) -> bool {
     let Scene { view, situation, .. } = *scene;
-    let can_vote = |master| {
-        view.named(master)
-            .is_some_and(|other| view.node(other).answers() && situation.can_talk(node, other))
-    };
     let its = view.node(node);
+    // A node that was told to forget the replica ignores what it says (§5.1).
+    let knows_it = |other| its.name().is_some_and(|name| view.node(other).knows(name));
+    let can_vote = |master| {
+        view.named(master).is_some_and(|other| {
+            view.node(other).answers() && situation.can_talk(node, other) && knows_it(other)
+        })
+    };
     // For some voters a slot of its master belongs to another node already, and they refuse their votes (§8.4.6). That ends
     // when the administrator has told the others, too.
     let loses_a_slot = match its.role() {

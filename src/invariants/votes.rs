@@ -194,10 +194,14 @@ impl Votes {
             owners.map(|owner| (its.config_epoch_of(owner), owner))
         });
         let owners = owners.filter(|owner| !is_later(owner));
-        let Some((_, owner)) = owners.max().filter(|&(greatest, _)| greatest >= epoch) else {
+        let Some((greatest, owner)) = owners.max().filter(|&(greatest, _)| greatest >= epoch)
+        else {
             return;
         };
-        let way = match (by, owner == over) {
+        // One that was told to take over may have missed that its master has been replaced, and elected again since.
+        let is_same = owner == over && scene.view.node(winner).config_epoch_of(over) == greatest;
+        let is_same = is_same || owner == over && by != Mandate::Nobody;
+        let way = match (by, is_same) {
             (Mandate::Nobody, true) => {
                 "it was told to take over, and its master had an epoch as great"
             }
@@ -365,19 +369,24 @@ mod tests {
     fn a_new_master_has_a_greater_epoch_than_any_owner_of_its_slots() {
         let master = "its master had an epoch that is as great";
         let other = "a newer owner had an epoch that is as great";
+        let missed = "it was told to take over, and a newer owner had an epoch as great";
         let by_order = "it was told to take over, and its master had an epoch as great";
-        for (owner, known, has_order, expected) in [
-            (0, 7, false, None),
-            (0, 8, false, Some(master)),
-            (1, 7, false, None),
-            (1, 8, false, Some(other)),
-            (0, 7, true, None),
-            (0, 8, true, Some(by_order)),
+        // Node 2 has heard of something that the replica does not know, but for the last time.
+        for (owner, known, has_order, has_heard, expected) in [
+            (0, 7, false, false, None),
+            (0, 8, false, false, Some(master)),
+            (1, 7, false, false, None),
+            (1, 8, false, false, Some(other)),
+            (0, 7, true, false, None),
+            (0, 8, true, false, Some(missed)),
+            (0, 8, true, true, Some(by_order)),
         ] {
             let mut tale = Tale::new();
-            // Node 2 has heard of something that the replica does not know.
             let epoch = Notice::ConfigEpoch { of: NodeIx(owner), epoch: Epoch(known) };
             tale.handle(2, [epoch, moved(0, Some(owner))]);
+            if has_heard {
+                tale.tell(3, epoch);
+            }
             if has_order {
                 let (over, epoch) = (NodeIx(0), Epoch(8));
                 tale.tell(3, Notice::Promoted { over, epoch, by: Mandate::Nobody });

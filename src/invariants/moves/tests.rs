@@ -96,6 +96,20 @@ fn a_confirmed_failover_comes() {
 }
 
 #[test]
+fn a_replica_that_the_others_were_told_to_forget_gets_no_votes_5_1() {
+    for (forgotten, expected) in
+        [(true, &[][..]), (false, &["a failover that was confirmed does not come"])]
+    {
+        let mut tale = Tale::new();
+        if forgotten {
+            tale.tell(1, Notice::Forgotten(NodeIx(3)));
+        }
+        tale.order(3, Order::FailOver);
+        assert_eq!(tale.comes_out(MOVED), expected);
+    }
+}
+
+#[test]
 fn a_replica_is_refused_votes_while_a_slot_is_given_away_8_4_6() {
     let slot = share(0).0;
     let late = "a failover that was confirmed does not come";

@@ -188,13 +188,14 @@ impl Node {
     /// (`minorities-decide-nothing`).
     fn may_not_judge(&self, ctx: &Ctx<'_>) -> bool {
         self.bus.rules.version.has(Rule::NewcomersDecideNothing) && self.bus.is_new_here()
-            || self.was_cut_off(ctx)
+            || self.was_cut_off(ctx, Rule::MinoritiesDecideNothing)
     }
 
-    /// Whether what I suspect may be due to my own loss of the network (`minorities-decide-nothing`).
-    pub(super) fn was_cut_off(&self, ctx: &Ctx<'_>) -> bool {
+    /// Whether I may have missed what the others know, and what I suspect may be due to my own loss of the network, in
+    /// versions in which this rule makes that matter.
+    pub(super) fn was_cut_off(&self, ctx: &Ctx<'_>, rule: Rule) -> bool {
         let answered = Millis(self.config.node_timeout.0 / 2);
-        self.bus.rules.version.has(Rule::MinoritiesDecideNothing)
+        self.bus.rules.version.has(rule)
             && ctx.now.millis() - self.bus.among_minority.max(self.bus.stalled) < answered
     }
 

@@ -80,7 +80,7 @@ impl Node {
         }
         let mut packet = self.message(ctx, kind);
         self.bus.select_gossip(&mut ctx.out.drawn, &mut packet.gossip);
-        if self.was_cut_off(ctx) {
+        if self.was_cut_off(ctx, Rule::MinoritiesDecideNothing) {
             packet.gossip.hide_suspicions();
         }
         if !self.bus.blacklist.is_empty() && self.bus.rules.version.has(Rule::ForgetTravels) {

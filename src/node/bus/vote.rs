@@ -30,7 +30,11 @@ impl Node {
             self.bus.heir_asked = Some((to, ctx.now.millis()));
         }
         let has_slots = self.bus.table.peer(self.bus.myself).slot_count > 0;
-        if !self.bus.is_master() || !has_slots || self.bus.may_have_a_double() {
+        if !self.bus.is_master()
+            || !has_slots
+            || self.bus.may_have_a_double()
+            || self.was_cut_off(ctx, Rule::MinoritiesDoNotVote)
+        {
             return;
         }
         let master = match self.may_vote(ctx, from, request) {
@@ -274,6 +278,21 @@ mod tests {
             let from = lab.peer(4, 3);
             lab.act(4, |node, ctx| node.vote(ctx, from, &request));
             assert_eq!(lab.count(4, 3, MessageType::AuthAck), votes);
+        }
+    }
+
+    #[test]
+    fn a_master_that_was_in_a_minority_may_have_no_vote_yet() {
+        for (version, since, votes) in [
+            (Version::default(), 0, 1),
+            (Version::default().with(Rule::MinoritiesDoNotVote), 0, 0),
+            (Version::default().with(Rule::MinoritiesDoNotVote), 500, 1),
+        ] {
+            let (mut lab, request) = ballot();
+            lab.follow_version(version);
+            lab.node(1).bus.among_minority = lab.now.millis() - Millis(since);
+            ask(&mut lab, &request);
+            assert_eq!(lab.count(1, 3, MessageType::AuthAck), votes);
         }
     }
 

@@ -153,6 +153,8 @@ rules! {
         "a replica that is refused a vote because its epoch is old is told the newer one";
     TakeoversHaveNoVote = "takeovers-have-no-vote", NO_RELEASE,
         "a master that was told to take over does not vote until the old master replicates it";
+    MinoritiesDoNotVote = "minorities-do-not-vote", NO_RELEASE,
+        "a master that was in a minority or stood still less than half a node timeout ago does not vote: it may have been replaced";
     RestartedMastersDoNotVote = "restarted-masters-do-not-vote", Valkey(9, 1.., _),
         "a master does not vote in the two seconds after its start in which it does not serve";
 

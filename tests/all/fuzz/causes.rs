@@ -59,6 +59,7 @@ fn a_cause_is_known_also_if_it_is_rare_or_not_the_only_one() {
         ("vote_from_before_a_restart", "+votes-need-a-request"),
         // With one seed in twenty it has another cause.
         ("replica_of_a_dead_node", "+old-roles-are-dropped"),
+        ("vote_of_a_replaced_master", "+minorities-do-not-vote"),
     ] {
         let cause = origin("tests/data/causes", name, &[]).cause;
         assert_eq!(cause.to_string(), format!("known {ends}"), "{name}");

@@ -234,7 +234,7 @@ impl Node {
             && self.bus.election.time != now
             && self.is_best_replica(master)
         {
-            self.bus.election.time = now;
+            (self.bus.election.time, self.bus.election.delay) = (now, Millis(0));
             self.log_cluster(ctx, line);
         }
     }
