@@ -8,7 +8,6 @@
 use divan::counter::ItemsCount;
 use redis_cluster_sim::fuzz::campaign::Campaign;
 use redis_cluster_sim::fuzz::profile::Profile;
-use redis_cluster_sim::fuzz::trial;
 use redis_cluster_sim::node::config::Config;
 use redis_cluster_sim::rng::{Purpose, Seed, Stream};
 use redis_cluster_sim::stage::Stage;
@@ -85,8 +84,6 @@ fn searched(bencher: divan::Bencher) {
     let mut seed = 0;
     bencher.counter(ItemsCount::new(1_u64)).bench_local(|| {
         seed += 1;
-        trial::judge(
-            &trial::load(&campaign.plan(Seed(seed))).expect("what is drawn means something"),
-        )
+        campaign.run_one(Seed(seed)).expect("what is drawn means something")
     });
 }

@@ -155,7 +155,17 @@ impl Endpoint {
     /// The address as the protocol prints it; empty if unknown.
     #[must_use]
     pub fn ip_text(&self) -> String {
-        self.ip.map(|ip| ip.to_string()).unwrap_or_default()
+        let Some(IpAddr::V4(ip)) = self.ip else {
+            return self.ip.map(|ip| ip.to_string()).unwrap_or_default();
+        };
+        // Each CLUSTER SLOTS has many of these, and `Display` takes ten times as long.
+        let mut text = String::with_capacity("255.255.255.255.".len());
+        for octet in ip.octets() {
+            text.push_str(itoa::Buffer::new().format(octet));
+            text.push('.');
+        }
+        text.pop();
+        text
     }
 }
 

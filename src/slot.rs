@@ -171,7 +171,9 @@ impl SlotSet {
         let mut differing = (first ^ pattern) & u64::MAX << (from % 64);
         if differing == 0 {
             // Most runs are long.
-            while let Some(rest) = ahead.strip_prefix(&[pattern; 16]) {
+            while let Some((some, rest)) = ahead.split_first_chunk::<16>()
+                && some.iter().fold(0, |differing, word| differing | word ^ pattern) == 0
+            {
                 ahead = rest;
             }
             let mut words = ahead.iter();

@@ -130,25 +130,30 @@ impl Campaign {
         &self,
         seeds: impl IntoParallelIterator<Item = Seed>,
     ) -> Result<Tally, Box<Rejected>> {
-        let one = |seed| {
-            let file = self.plan(seed);
-            let mut verdict = trial::judge(&trial::load(&file)?);
-            if !verdict.broken.is_empty()
-                && let Some(sound) = trial::without_defects(&file)
-            {
-                // What is broken without the defects, too, is not due to them.
-                let sound = trial::judge(&trial::load(&sound)?);
-                verdict.broken.retain(|signature| !sound.broken.contains(signature));
-            }
-            let mut tally = Tally::default();
-            tally.add(seed, Kinds::of(&file), &verdict);
-            Ok(tally)
-        };
         let both = |mut one: Tally, other: Tally| {
             one.merge(&other);
             Ok(one)
         };
-        seeds.into_par_iter().map(one).try_reduce(Tally::default, both)
+        seeds.into_par_iter().map(|seed| self.run_one(seed)).try_reduce(Tally::default, both)
+    }
+
+    /// Runs the plan of one seed, on this thread.
+    ///
+    /// # Errors
+    /// If it cannot be run, which is a mistake in drawing it.
+    pub fn run_one(&self, seed: Seed) -> Result<Tally, Box<Rejected>> {
+        let file = self.plan(seed);
+        let mut verdict = trial::judge(&trial::load_drawn(&file)?);
+        if !verdict.broken.is_empty()
+            && let Some(sound) = trial::without_defects(&file)
+        {
+            // What is broken without the defects, too, is not due to them.
+            let sound = trial::judge(&trial::load_drawn(&sound)?);
+            verdict.broken.retain(|signature| !sound.broken.contains(signature));
+        }
+        let mut tally = Tally::default();
+        tally.add(seed, Kinds::of(&file), &verdict);
+        Ok(tally)
     }
 
     /// The weaknesses behind what was broken. Plans that have been cut down before are not again.

@@ -42,6 +42,11 @@ pub fn load(file: &ScenarioFile) -> Result<Plan, Box<Rejected>> {
     read(&text(file))
 }
 
+/// The same for a plan that was drawn, without the way through its text.
+pub(super) fn load_drawn(file: &ScenarioFile) -> Result<Plan, Box<Rejected>> {
+    scenario::load_tables(file.clone()).map_or_else(|| load(file), Ok)
+}
+
 /// The text that a plan is run as.
 pub(super) fn text(file: &ScenarioFile) -> String {
     file.to_toml().unwrap_or_default()
@@ -160,6 +165,21 @@ mod tests {
     use crate::fuzz::campaign::Campaign;
     use crate::fuzz::profile::Profile;
     use crate::rng::Seed;
+
+    #[test]
+    fn a_drawn_plan_runs_as_its_text_does() {
+        for (version, seed) in ["6.2.3", "redis-8.10", "valkey-9.1"].into_iter().cycle().zip(0..12)
+        {
+            let mut profile = Profile::default();
+            profile.version = Some(version);
+            let file = Campaign { profile, ground: None }.plan(Seed(seed));
+            let run = |plan: Plan| runner::run(&plan, &options(true), &mut Silence);
+            let direct = run(scenario::load_tables(file.clone()).expect("it is a plan"));
+            let written = run(load(&file).unwrap());
+            assert_eq!(direct.summary.fingerprint, written.summary.fingerprint, "{seed}");
+            assert_eq!(direct.report, written.report, "{seed}");
+        }
+    }
 
     #[test]
     fn a_run_for_one_answer_gives_that_of_whole_runs() {

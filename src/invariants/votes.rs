@@ -198,9 +198,10 @@ impl Votes {
         else {
             return;
         };
-        // One that was told to take over may have missed that its master has been replaced, and elected again since.
-        let is_same = owner == over && scene.view.node(winner).config_epoch_of(over) == greatest;
-        let is_same = is_same || owner == over && by != Mandate::Nobody;
+        // A replica that was told to take over may have missed that its master was replaced and elected again since.
+        let has_missed =
+            by == Mandate::Nobody && scene.view.node(winner).config_epoch_of(over) != greatest;
+        let is_same = owner == over && !has_missed;
         let way = match (by, is_same) {
             (Mandate::Nobody, true) => {
                 "it was told to take over, and its master had an epoch as great"

@@ -125,6 +125,7 @@ impl Node {
     }
 
     /// Tells observers what has changed in what I know and believe, and that this is all, if it is.
+    #[inline]
     pub(crate) fn tell_beliefs(&mut self, ctx: &mut Ctx<'_>, is_all: bool) {
         let master_link = self.replication.upstream.is_connected();
         if self.bus.has_told_all(ctx, &self.config, master_link) {

@@ -75,6 +75,12 @@ pub fn load_with(
     finish(file, source, mistakes, files)
 }
 
+/// Makes a plan of tables that a program has filled in. Nothing in it can point at a text, so it is for runs without
+/// messages. None, if anything is wrong with them: [`load`] of their text says what.
+pub(crate) fn load_tables(file: ScenarioFile) -> Option<Plan> {
+    finish(file, Source::new("", String::new()), Vec::new(), &|_| Err(String::new())).ok()
+}
+
 fn finish(
     mut file: ScenarioFile,
     mut source: Source,

@@ -96,7 +96,8 @@ pub(crate) struct WriteBooks {
 impl WriteBooks {
     pub(crate) fn new(settings: &Settings) -> WriteBooks {
         let keys = (0..settings.clients).flat_map(|client| {
-            (0..settings.keys).map(move |key| format!("{}:{client}:{key}", settings.prefix))
+            let prefix = format!("{}:{client}:", settings.prefix);
+            (0..settings.keys).map(move |key| [&prefix, itoa::Buffer::new().format(key)].concat())
         });
         WriteBooks {
             pages: keys.map(|name| WritePage::new(name, settings.command == Write::Push)).collect(),

@@ -53,7 +53,8 @@ use crate::world::observe::{Fault, Observer, Record, Wants, What};
 #[derive(Debug, Clone, Default)]
 pub struct View {
     nodes: Vec<NodeView>,
-    names: BTreeMap<NodeIx, NodeNo>,
+    /// By name, the node that has had it last.
+    names: Vec<Option<NodeNo>>,
 }
 
 /// A node and what it believes. Other nodes are called by their names there, as it calls them.
@@ -109,7 +110,9 @@ impl View {
             What::Ended { node, .. } => self.node_mut(node).runs = false,
             What::Notice { node, notice } => {
                 if let Notice::Myself(name) = notice {
-                    self.names.insert(name, node);
+                    let at = name.0 as usize;
+                    self.names.resize(self.names.len().max(at + 1), None);
+                    self.names[at] = Some(node);
                 }
                 self.node_mut(node).hear(notice);
             }
@@ -158,7 +161,7 @@ impl View {
     /// The node that others call so.
     #[must_use]
     pub fn named(&self, name: NodeIx) -> Option<NodeNo> {
-        let node = self.names.get(&name).copied();
+        let node = self.names.get(name.0 as usize).copied().flatten();
         node.filter(|&node| self.node(node).name == Some(name))
     }
 

@@ -6,7 +6,7 @@ use std::fmt;
 
 use crate::admin::host::{Address, Connection};
 use crate::admin::numbers::{atoi, strtol};
-use crate::slot::{Slot, SlotSet};
+use crate::slot::{SLOTS, Slot, SlotSet};
 
 /// A node id as text. The tool never looks inside it.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -132,7 +132,11 @@ impl ClusterMember {
                 let (first, last) = column.split_once('-').unwrap_or((column, column));
                 let numbers = atoi(first)..=atoi(last);
                 self.slot_count += 1 + numbers.end() - numbers.start();
-                numbers.filter_map(slot_number).for_each(|slot| self.slots.insert(slot));
+                let first = slot_number(0.max(*numbers.start()));
+                let last = slot_number(i32::from(SLOTS - 1).min(*numbers.end()));
+                if let Some((first, last)) = first.zip(last).filter(|(first, last)| first <= last) {
+                    self.slots.insert_run(first, last);
+                }
             }
         }
         self.dirty = false;

@@ -120,10 +120,15 @@ impl Bus {
             }
             let mine = owner == Some(self.myself);
             let from_my_shard = owner == my_shard;
-            if !is_kept && !mine && self.slots.importing.is_empty() {
+            let are_alike = self.slots.importing.is_empty() && (!mine || self.imported.is_empty());
+            if !is_kept && are_alike {
                 let slots = first.up_to(last).len() as u16;
                 rebound.from_my_shard += if from_my_shard { slots } else { 0 };
                 taken.insert_run(first, last);
+                if mine {
+                    rebound.mine.insert_run(first, last);
+                    rebound.dirty.extend(first.up_to(last).filter(|&slot| has_keys(slot)));
+                }
                 continue;
             }
             for slot in first.up_to(last) {

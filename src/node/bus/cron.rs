@@ -122,22 +122,31 @@ impl Node {
             return false;
         }
         let ping_sent = table.ping_sent(ix);
-        let idle = ping_sent.is_never();
+        let is_successor = self.bus.successor() == Some(ix);
+        if ping_sent.is_never() {
+            if is_successor || now - table.pong_received(ix) > timeout.half() {
+                self.ping(ctx, ix);
+            }
+            return false;
+        }
         let silence = (now - ping_sent).min(now - table.peer(ix).data_received);
         let is_lost =
             self.bus.rules.version.has(Rule::LostPingsAreGivenUp) && now - ping_sent > timeout;
         let is_dead = is_lost || silence > timeout.half();
-        if !idle && is_dead && now - table.peer(ix).link_ctime > timeout {
+        if is_dead && now - table.peer(ix).link_ctime > timeout {
             self.bus.close_link(ctx, ix);
         }
-        let overdue = idle && now - self.bus.table.pong_received(ix) > timeout.half();
-        if let Some(link) = self.bus.table.link(ix)
-            && (overdue || self.bus.successor() == Some(ix))
-        {
-            self.send_heartbeat(ctx, link, Some(ix), MessageType::Ping);
+        if is_successor && self.ping(ctx, ix) {
             return false;
         }
-        !idle && silence > timeout && !flags.is_failing() && self.set_pfail(ctx, ix, silence)
+        silence > timeout && !flags.is_failing() && self.set_pfail(ctx, ix, silence)
+    }
+
+    /// Pings a peer if I have a link to it. Says whether I have.
+    fn ping(&mut self, ctx: &mut Ctx<'_>, ix: PeerIx) -> bool {
+        let Some(link) = self.bus.table.link(ix) else { return false };
+        self.send_heartbeat(ctx, link, Some(ix), MessageType::Ping);
+        true
     }
 
     /// A replica that does not replicate yet begins as soon as it knows its master's address: this is

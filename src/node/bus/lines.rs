@@ -273,8 +273,15 @@ lines! {
 
 impl Node {
     /// Writes a line about the cluster, as my release words it, if it is wanted.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn log_cluster(&self, ctx: &mut Ctx<'_>, line: BusLine<'_>) {
+        if ctx.out.log_level.is_some() {
+            self.log_cluster_by_level(ctx, line);
+        }
+    }
+
+    #[inline]
+    fn log_cluster_by_level(&self, ctx: &mut Ctx<'_>, line: BusLine<'_>) {
         let release = self.config.version.release();
         let is_later = release.names_nodes();
         let level = match line.level(release) {

@@ -154,7 +154,7 @@ impl Node {
         let claims_none =
             self.bus.table.len() == 1 && self.bus.rules.version.has(Rule::LoneNodesClaimNoSlots);
         let mut changed = false;
-        for slot in Slot::all() {
+        for slot in self.keys.slots().collect::<Vec<Slot>>() {
             let owner = self.bus.slots.owner(slot);
             let fine = owner == Some(me)
                 || owner.is_none() && claims_none

@@ -40,11 +40,15 @@ impl Traffic {
     }
 
     /// Ends the samples that are over, after so many commands.
+    #[inline]
     fn catch_up(&mut self, now: Millis, commands: u64) {
-        let elapsed = (now - self.sampled_at).0;
-        if (0..PERIOD_MS).contains(&elapsed) {
-            return;
+        if !(0..PERIOD_MS).contains(&(now - self.sampled_at).0) {
+            self.end_samples(now, commands);
         }
+    }
+
+    fn end_samples(&mut self, now: Millis, commands: u64) {
+        let elapsed = (now - self.sampled_at).0;
         let totals = [commands, self.input, self.output];
         let passed = |kind: usize| totals[kind].saturating_sub(self.sampled[kind]);
         let in_a_second = 1_000 / PERIOD_MS as u64;

@@ -37,7 +37,8 @@ impl Directive {
     /// Whether it goes by this name.
     #[must_use]
     pub fn is_called(&self, name: &str) -> bool {
-        self.names().any(|own| own.eq_ignore_ascii_case(name))
+        let is_it = |own: &str| own.eq_ignore_ascii_case(name);
+        is_it(self.name) || self.alias.is_some_and(is_it)
     }
 
     /// Its name and its alias.

@@ -191,6 +191,7 @@ fn signs(text: &str) -> Vec<(usize, &'static str)> {
             }
             (Some(open), _) => quote = quote.filter(|_| open != c),
             (None, '"' | '\'') => quote = Some(c),
+            (None, _) if !c.is_ascii_punctuation() => {}
             (None, _) => {
                 let Some(sign) = sign(text, at) else { continue };
                 found.push((at, sign));

@@ -4,6 +4,8 @@
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
+use smallvec::SmallVec;
+
 use crate::node::clients::command::error::{CommandError, text};
 use crate::node::clients::command::{recent, subcommand};
 use crate::node::rules::Since;
@@ -51,12 +53,16 @@ static NAMES: LazyLock<BTreeMap<&str, (usize, Since)>> = LazyLock::new(|| {
 /// The first releases that have the command that these words are, if Redis 6.2 has not: and what it is called.
 #[must_use]
 pub fn later<W: AsRef<[u8]>>(words: &[W]) -> Option<(Since, &'static str)> {
-    let word = |at: usize| Some(text(words.get(at)?.as_ref()).to_ascii_lowercase());
-    let command = word(0)?;
-    let subcommand = word(1).map(|subcommand| format!("{command}|{subcommand}"));
-    let known = |name: &String| NAMES.get_key_value(name.as_str());
-    let found = [Some(&command), subcommand.as_ref()].into_iter().flatten().filter_map(known);
-    let first = found.min_by_key(|(_, (place, _))| *place);
+    let known = |name: &[u8]| NAMES.get_key_value(std::str::from_utf8(name).ok()?);
+    let mut name: SmallVec<[u8; 64]> = SmallVec::from_slice(words.first()?.as_ref());
+    name.make_ascii_lowercase();
+    let command = known(&name);
+    let subcommand = words.get(1).and_then(|word| {
+        name.push(b'|');
+        name.extend(word.as_ref().iter().map(u8::to_ascii_lowercase));
+        known(&name)
+    });
+    let first = command.into_iter().chain(subcommand).min_by_key(|(_, (place, _))| *place);
     first.map(|(name, (_, since))| (*since, *name))
 }
 

@@ -69,10 +69,11 @@ pub(super) fn called(spec: &Spec, args: &[Vec<u8>], release: Release) -> &'stati
 
 /// Whether two words are a command and a subcommand of this name, in any case.
 pub(super) fn is_name(name: &str, command: &[u8], subcommand: &[u8]) -> bool {
-    name.split_once('|').is_some_and(|(container, name)| {
-        command.eq_ignore_ascii_case(container.as_bytes())
-            && subcommand.eq_ignore_ascii_case(name.as_bytes())
-    })
+    let Some((container, [b'|', name @ ..])) = name.as_bytes().split_at_checked(command.len())
+    else {
+        return false;
+    };
+    subcommand.eq_ignore_ascii_case(name) && command.eq_ignore_ascii_case(container)
 }
 
 #[cfg(test)]
