@@ -334,7 +334,10 @@ impl<'a> FoundSoFar<'a> {
         let Some(change) = ends else {
             return self.fruitless.get(signature).is_some_and(|&count| count >= FRUITLESS);
         };
-        let same = self.findings.iter_mut().find(|it| it.cause.ends() == Some(change));
+        let is_same = |it: &&mut Finding| {
+            it.cause.ends() == Some(change) && !matches!(it.cause, BreachCause::Rule(_))
+        };
+        let same = self.findings.iter_mut().find(is_same);
         if let Some(finding) = same {
             finding.add(signature);
             return true;

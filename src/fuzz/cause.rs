@@ -119,7 +119,7 @@ pub enum BreachCause {
     Known(&'static Weakness),
     /// Any of several known weaknesses: it ends only if the nodes follow the remedies of all of them.
     Several(Vec<&'static Weakness>),
-    /// It ends with this change, and no weakness is known that does.
+    /// It ends with this change, and no weakness is known that does and can break this invariant.
     Rule(RuleChange),
     /// No single rule ends it, or it happens too rarely to say.
     Unknown,
@@ -173,7 +173,7 @@ impl BreachCause {
             return last_that_prevents(plan, target, &back)
                 .map(|it| BreachCause::SideEffect(Some(it)));
         }
-        let changes: Vec<RuleChange> = Weakness::remedies().collect();
+        let changes: Vec<RuleChange> = Weakness::remedies_for(target).collect();
         let change = last_that_prevents(plan, target, &changes).filter(|_| has_all_rules(plan))?;
         Weakness::that_ends(change).map(BreachCause::Known)
     }
@@ -264,18 +264,23 @@ impl<'a> ChangedRuns<'a> {
     /// Whether a breach ends with these remedies together. Many plans are asked that, and a weakness shows in several of them, so
     /// its own seed is enough.
     pub(super) fn end_with(&mut self, remedies: &[RuleChange], target: &Signature) -> bool {
-        let all = 0..self.changes.len();
-        let places: Vec<usize> = all.filter(|&at| remedies.contains(&self.changes[at])).collect();
+        let places = self.places_of(remedies);
         !places.is_empty() && self.end(&places, 0, target)
+    }
+
+    /// Where those of these remedies stand that change something.
+    fn places_of(&self, remedies: &[RuleChange]) -> Vec<usize> {
+        (0..self.changes.len()).filter(|&at| remedies.contains(&self.changes[at])).collect()
     }
 
     /// The remedy that seems to end a breach alone.
     pub(super) fn first_that_ends(&mut self, target: &Signature) -> Option<RuleChange> {
         let own = self.plan.as_ref()?.header.seed.0;
-        let all: Vec<usize> = (0..self.changes.len()).collect();
+        let fitting: Vec<RuleChange> = Weakness::remedies_for(target).collect();
+        let all = self.places_of(&fitting);
         // The change with which it ends if all those before it are made, too, is mostly the one that ends it alone.
         let last = first_end(all.len(), |count| !self.breaks(&all[..count], own, target))?;
-        let mut likely = std::iter::once(last).chain(all);
+        let mut likely = std::iter::once(all[last]).chain(all);
         likely.find(|&at| self.end(&[at], 4, target)).map(|at| self.changes[at])
     }
 
@@ -360,6 +365,11 @@ impl BreachRuns<'_> {
             .unwrap_or(BreachCause::Unknown)
     }
 
+    /// What ends the known weaknesses that can break this invariant.
+    fn remedies(&self) -> impl Iterator<Item = RuleChange> {
+        Weakness::remedies_for(self.target)
+    }
+
     /// The wrong rule that nodes were told to follow.
     fn defect(&self, plan: &Plan) -> Option<Defect> {
         let is_followed =
@@ -396,7 +406,7 @@ impl BreachRuns<'_> {
 
     /// The known weakness that can happen only after a rare fault of this plan.
     fn special(&self, plan: &Plan) -> Option<&'static Weakness> {
-        let changes: Vec<RuleChange> = Weakness::special_remedies().collect();
+        let changes: Vec<RuleChange> = Weakness::special_remedies_for(self.target).collect();
         self.first(plan, &changes).and_then(Weakness::that_ends)
     }
 
@@ -406,14 +416,14 @@ impl BreachRuns<'_> {
         let names = Version::ALL.iter().map(|(name, _)| *name);
         let others: Vec<&str> = names.filter(|name| !versions.contains(name)).collect();
         let is_there = |change: &RuleChange| !others.is_empty() && change.versions() == others;
-        let changes: Vec<RuleChange> = Weakness::remedies().filter(is_there).collect();
+        let changes: Vec<RuleChange> = self.remedies().filter(is_there).collect();
         self.first(plan, &changes).and_then(Weakness::that_ends)
     }
 
     /// A known weakness that ends with a single remedy. `versions` are those that break the invariant, too: what they have
     /// although it breaks is not the cause, and may only delay something. So it comes last.
     fn known(&self, plan: &Plan, versions: &[&str]) -> Option<&'static Weakness> {
-        let mut changes: Vec<RuleChange> = Weakness::remedies().collect();
+        let mut changes: Vec<RuleChange> = self.remedies().collect();
         changes.sort_by_key(|change| change.versions().iter().any(|it| versions.contains(it)));
         let with = |count: usize| with_changes(plan, changes[..count].iter().copied());
         // The one with which a single breach ends if all before it are made, too, is mostly the first that ends all of them.
@@ -431,7 +441,7 @@ impl BreachRuns<'_> {
             return None;
         }
         let own = plan.header.seed.0;
-        let changes: Vec<RuleChange> = Weakness::remedies().collect();
+        let changes: Vec<RuleChange> = self.remedies().collect();
         let change = find_first(&changes, |&change| {
             let changed = with_change(plan, change)?;
             let seeds = more.broken.iter().chain(&more.held);
@@ -446,7 +456,7 @@ impl BreachRuns<'_> {
     /// A few known weaknesses, if it ends with the remedies of all of them and not with fewer.
     fn several_known(&self, plan: &Plan) -> Option<Vec<&'static Weakness>> {
         const FEW: usize = 4;
-        let changes: Vec<RuleChange> = Weakness::remedies().collect();
+        let changes: Vec<RuleChange> = self.remedies().collect();
         let mut needed: Vec<RuleChange> = Vec::new();
         let with = |needed: &[RuleChange], count: usize| {
             with_changes(plan, needed.iter().chain(&changes[..count]).copied())
@@ -474,7 +484,7 @@ impl BreachRuns<'_> {
         let has = |rule: Rule| plan.nodes.iter().any(|node| node.config.version.has(rule));
         let all = Rule::ALL.iter().map(|&rule| RuleChange { rule, has: !has(rule) });
         let others = all.filter(|change| {
-            Weakness::that_ends(*change).is_none()
+            self.remedies().all(|remedy| remedy != *change)
                 && change.rule.is_about_time() == about_time
                 && !(change.has && about_time)
                 && !change.versions().iter().any(|it| versions.contains(it))
@@ -624,15 +634,15 @@ mod tests {
     #[test]
     fn causes_are_read_as_they_are_written() {
         let change = RuleChange::named("+votes-are-not-spaced").unwrap();
-        for cause in [
+        let others = [
             BreachCause::Altered(change),
             BreachCause::SideEffect(Some(change)),
             BreachCause::SideEffect(None),
-            BreachCause::Known(&Weakness::all()[0]),
             BreachCause::Several(Weakness::all()[..2].iter().collect()),
             BreachCause::Rule(change),
             BreachCause::Unknown,
-        ] {
+        ];
+        for cause in Weakness::all().iter().map(BreachCause::Known).chain(others) {
             assert_eq!(BreachCause::named(&cause.to_string()), Some(cause));
         }
     }

@@ -7,6 +7,7 @@ use serde::Deserialize;
 use crate::fuzz::campaign::Finding;
 use crate::fuzz::cause::{BreachCause, RuleChange};
 use crate::fuzz::signature::Signature;
+use crate::invariants::Invariant;
 
 /// A weakness of the real protocol that has been reported or explained.
 #[derive(Debug, PartialEq, Eq, Deserialize)]
@@ -18,6 +19,10 @@ pub struct Weakness {
     pub link: String,
     /// What ends it; nothing, for a limit of the protocol.
     pub ends: Option<RuleChange>,
+    /// What it can break. If its rule ends another breach, the rule has only changed the course of the run, or there is
+    /// something new.
+    #[serde(default)]
+    can_break: Vec<Breakable>,
     /// Whether it can happen only after a rare fault, so that it is looked for before all others.
     #[serde(default)]
     is_special: bool,
@@ -27,6 +32,23 @@ pub struct Weakness {
     /// By what it is recognised even if a rule ends that.
     #[serde(default)]
     always: Vec<Signature>,
+}
+
+/// An invariant that is broken in any way, or in one.
+#[derive(Debug, PartialEq, Eq, Deserialize)]
+#[serde(untagged)]
+enum Breakable {
+    AnyWay(Invariant),
+    OneWay(Signature),
+}
+
+impl Breakable {
+    fn includes(&self, signature: &Signature) -> bool {
+        match self {
+            Breakable::AnyWay(invariant) => *invariant == signature.invariant,
+            Breakable::OneWay(own) => own == signature,
+        }
+    }
 }
 
 /// All of them; the first that fits counts.
@@ -57,9 +79,19 @@ impl Weakness {
         ALL.iter().filter_map(|weakness| weakness.ends)
     }
 
+    /// Those of them that end a weakness which can break this.
+    pub(super) fn remedies_for(signature: &Signature) -> impl Iterator<Item = RuleChange> {
+        Weakness::that_can_break(signature).filter_map(|weakness| weakness.ends)
+    }
+
     /// Those of them that are looked for first.
-    pub(super) fn special_remedies() -> impl Iterator<Item = RuleChange> {
-        ALL.iter().filter(|weakness| weakness.is_special).filter_map(|weakness| weakness.ends)
+    pub(super) fn special_remedies_for(signature: &Signature) -> impl Iterator<Item = RuleChange> {
+        let special = Weakness::that_can_break(signature).filter(|weakness| weakness.is_special);
+        special.filter_map(|weakness| weakness.ends)
+    }
+
+    fn that_can_break(signature: &Signature) -> impl Iterator<Item = &'static Weakness> {
+        ALL.iter().filter(|weakness| weakness.can_break.iter().any(|it| it.includes(signature)))
     }
 
     /// The limit of the protocol that breaks this.
@@ -98,7 +130,9 @@ mod tests {
         let file: toml::Table = include_str!("known.toml").parse().unwrap();
         assert_eq!(ALL.len(), file["weakness"].as_array().unwrap().len());
         let root = std::path::Path::new(env!("CARGO_MANIFEST_DIR"));
-        for (place, Weakness { link, ends, breaks, always, .. }) in ALL.iter().enumerate() {
+        for (place, weakness) in ALL.iter().enumerate() {
+            let Weakness { link, ends, can_break, breaks, always, .. } = weakness;
+            assert_eq!(ends.is_some(), !can_break.is_empty(), "{link}");
             assert!(link.starts_with("https://") || root.join(link).exists(), "{link}");
             assert_eq!(ends.is_none(), !breaks.is_empty() || !always.is_empty(), "{link}");
             let is_new = ends.is_none() || ALL[..place].iter().all(|before| before.ends != *ends);
