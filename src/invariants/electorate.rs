@@ -454,7 +454,9 @@ impl Electorate {
             let is_unaware = |name: &NodeIx| {
                 let mut heirs = self.unaware.range((*name, NodeIx(0))..=(*name, NodeIx(u32::MAX)));
                 heirs.any(|((_, heir), &until)| {
-                    self.now <= until && masters.contains(heir) && !some.contains(heir)
+                    // One that has died may not have told any node, and the shard has no other vote.
+                    let is_dead = view.named(*heir).is_none_or(|heir| !view.node(heir).answers());
+                    (self.now <= until || is_dead) && masters.contains(heir) && !some.contains(heir)
                 })
             };
             // Of two with the same slots and epoch each node keeps to the one that it has heard of first (§5.8.3).

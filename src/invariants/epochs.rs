@@ -6,7 +6,7 @@ use crate::invariants::{Invariant, InvariantCheck, Report, Scene};
 use crate::network::NodeNo;
 use crate::node::effect::notice::{NodeRole, Notice, Order};
 use crate::node::wire::packet::Epoch;
-use crate::time::{Millis, Time};
+use crate::time::Time;
 use crate::world::observe::{Fault, What};
 
 /// What nodes have decided, and what of it is on their disks.
@@ -20,8 +20,7 @@ struct Promises {
     config: Epoch,
     /// The epoch in which it has last voted.
     vote: Epoch,
-    /// The epoch that it has begun with its last election. An election by order begins before its epoch is
-    /// saved (§0.4), and is none of these.
+    /// The epoch that it has begun with its last election.
     election: Epoch,
 }
 
@@ -85,7 +84,7 @@ impl InvariantCheck for Epochs {
                         self.known_epoch(scene, report, node, (of, epoch));
                     }
                 }
-                Notice::Election { epoch, delay, .. } if delay > Millis(0) => {
+                Notice::Election { epoch, .. } => {
                     self.0.of(node).made.election = epoch;
                 }
                 Notice::Vote { to, epoch } => {
@@ -164,8 +163,8 @@ impl Epochs {
         }
     }
 
-    /// A request for votes has arrived: its epoch must be on the replica's disk, or the next one might be the
-    /// same (§8.2.8).
+    /// A request for votes has arrived: the replica must have saved its epoch, or the next one might be the same (§8.2.8). If an
+    /// order or a message has begun the election, the save follows the request at once (§0.4), and the replica may die in between.
     fn request_arrived(
         &mut self,
         scene: &Scene<'_>,
@@ -175,11 +174,12 @@ impl Epochs {
     ) {
         let Some(replica) = scene.view.named(from) else { return };
         let its = self.0.of(replica);
-        if its.made.election != epoch {
+        if its.made.election != epoch || !scene.view.node(replica).answers() {
             return;
         }
         report.examined(Invariant::SavedBeforeSaid);
-        if its.kept(scene.record.at).election < epoch {
+        let saved = its.syncing.map_or(its.kept, |(_, promises)| promises);
+        if saved.election < epoch {
             let way = "it had asked for votes before the epoch was on the disk";
             report.broken(Invariant::SavedBeforeSaid, way, scene.record, vec![replica]);
         }
@@ -213,7 +213,7 @@ impl Epochs {
 mod tests {
     use super::*;
     use crate::invariants::tale::Tale;
-    use crate::time::Span;
+    use crate::time::{Millis, Span};
 
     fn learn(of: u32, epoch: u64) -> Notice {
         Notice::ConfigEpoch { of: NodeIx(of), epoch: Epoch(epoch) }
@@ -282,22 +282,34 @@ mod tests {
     }
 
     #[test]
+    fn a_request_for_votes_may_leave_right_before_its_epoch_is_saved_0_4() {
+        let way = "it had asked for votes before the epoch was on the disk";
+        for (saves, dies, expected) in
+            [(true, false, None), (false, true, None), (false, false, Some(way))]
+        {
+            let (mut tale, epoch) = (Tale::new(), Epoch(9));
+            tale.tell(4, Notice::Election { epoch, rank: 0, delay: Millis(700), offset: 0 });
+            if saves {
+                tale.save(4, Span::millis(5));
+            }
+            if dies {
+                tale.die(4);
+            }
+            tale.tell(2, Notice::Vote { to: NodeIx(4), epoch });
+            assert_eq!(tale.ways(Invariant::SavedBeforeSaid), Vec::from_iter(expected));
+        }
+    }
+
+    #[test]
     fn what_others_have_heard_is_on_the_disk() {
         let epoch = Epoch(9);
         let decided = |by: u32| (by, learn(by, 9), learn(by, 9));
         let voted = Notice::Vote { to: NodeIx(5), epoch };
         let received = Notice::VoteReceived { from: NodeIx(1), epoch, votes: 1, needed: 2 };
-        let asks = |delay| Notice::Election { epoch, rank: 0, delay: Millis(delay), offset: 0 };
-        let asked = Notice::Vote { to: NodeIx(4), epoch };
         // What one node decides, what another one hears of that, and what is wrong if it was not saved.
         for ((by, decision, hearing), expected) in [
             (decided(1), Some("its configEpoch was heard of before it was on the disk")),
             ((1, voted, received), Some("its vote arrived before it was on the disk")),
-            (
-                (4, asks(700), asked),
-                Some("it had asked for votes before the epoch was on the disk"),
-            ),
-            ((4, asks(0), asked), None),
         ] {
             for (is_saved, waits) in [(false, false), (true, false), (true, true)] {
                 let mut tale = Tale::new();

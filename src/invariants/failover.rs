@@ -158,8 +158,8 @@ struct Vacancy {
     has_asked: bool,
     /// By replica, the epoch in which it has last asked for votes.
     requests: BTreeMap<NodeNo, Epoch>,
-    /// The last election that was lost because another replica had the votes, and how many were.
-    split: Option<Epoch>,
+    /// The last election that was lost because another replica had the votes, when that was, and how many rounds were.
+    split: Option<(Epoch, Time)>,
     splits: u32,
     /// Whether a replica was to ask for votes lately, perhaps for another master: it has to wait (§8.2.4).
     is_early: bool,
@@ -189,13 +189,11 @@ impl InvariantCheck for Failovers {
         if scene.interferes {
             self.look_who_is_gone(scene);
         } else if scene.masters_changed {
-            // Of fewer masters those that are left may be no majority.
-            for (&master, vacancy) in &mut self.vacant {
+            // Of other masters those that a replica reaches may be no majority.
+            self.vacant.retain(|&master, vacancy| {
                 let mut heirs = vacancy.heirs.keys();
-                if !heirs.any(|&heir| can_be_elected(scene, &self.outcasts, heir, master)) {
-                    vacancy.due = None;
-                }
-            }
+                heirs.any(|&heir| can_be_elected(scene, &self.outcasts, heir, master))
+            });
         }
         match scene.record.what {
             What::Notice { node, notice } => self.notice(scene, node, notice, report),
@@ -326,12 +324,8 @@ impl Failovers {
             let mut others = vacancy.requests.iter().filter(|&(&other, _)| other != heir);
             let is_late =
                 matches!(why, Denial::OldRequest(_)) && others.any(|(_, &newer)| newer > epoch);
-            if (is_split || is_late)
-                && vacancy.splits < SPLITS
-                && vacancy.split.replace(epoch) != Some(epoch)
-            {
-                vacancy.splits += 1;
-                vacancy.expect(scene, master, retry(scene.situation), &self.candidates);
+            if is_split || is_late {
+                vacancy.lose_round(scene, master, epoch, &self.candidates);
             }
         }
     }
@@ -464,6 +458,25 @@ impl Vacancy {
             factor == 0 || due < until + timeout.times(factor + 1)
         };
         self.due = self.heirs.iter().any(is_in_time).then_some(due);
+    }
+
+    /// An election is lost that may be won when it is repeated. Those of several replicas at about the same time are one round.
+    fn lose_round(
+        &mut self,
+        scene: &Scene<'_>,
+        master: NodeIx,
+        epoch: Epoch,
+        candidates: &BTreeMap<NodeNo, Candidacy>,
+    ) {
+        let (at, retry) = (scene.record.at, retry(scene.situation));
+        let round = self.split.filter(|&(_, begin)| at.since(begin) < retry.half());
+        let is_counted = self.split.is_some_and(|(last, _)| last == epoch);
+        if is_counted || round.is_none() && self.splits == SPLITS {
+            return;
+        }
+        self.splits += u32::from(round.is_none());
+        self.split = Some((epoch, round.map_or(at, |(_, begin)| begin)));
+        self.expect(scene, master, retry, candidates);
     }
 
     /// Whether two replicas have last asked in the same epoch.

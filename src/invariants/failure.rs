@@ -44,6 +44,8 @@ struct NodeHistory {
     left_minority: Option<Time>,
     /// When it last went on after it had done nothing for some time.
     stalled: Option<Time>,
+    /// When its last save is over, and how long that takes. It does not look at its state meanwhile.
+    save: (Time, Span),
     /// When it began to serve, if it did so with what it handles now.
     serves_since: Option<Time>,
     /// Its clock was changed: how long something takes for it cannot be told any more.
@@ -73,6 +75,9 @@ impl InvariantCheck for FailureChecks {
                 &(Fault::Clock(node, _) | Fault::ClockJump(node, _) | Fault::Drift(node, _)),
             ) => {
                 self.nodes.of(node).clock_is_off = true;
+            }
+            What::Saved { node, takes, .. } if takes > Span::ZERO => {
+                self.nodes.of(node).save = (at + takes, takes);
             }
             What::Fault(Fault::Move(..)) => self.has_moved = true,
             What::Notice { node, notice } => match notice {
@@ -280,7 +285,9 @@ impl FailureChecks {
             // It may leave the minority before it looks at its state.
             && now >= before.max(memory.looks_from) + STATE_CHECKS
         {
-            memory.left_minority = Some(now);
+            let (saved, takes) = memory.save;
+            let has_not_looked_for = if now <= saved + STATE_CHECKS { takes } else { Span::ZERO };
+            memory.left_minority = Some(Time(now.0.saturating_sub(has_not_looked_for.0)));
         }
         // It takes imported slots at the end of a pass. Valkey looks at its state in the next one, and Redis when it learns of a
         // failure or of other masters (§6.6).

@@ -66,6 +66,8 @@ struct Isolated {
     is_over: bool,
     /// Whether it reaches most of the masters that it counts itself (§6.6.4).
     counts_others: bool,
+    /// How many of these it reaches.
+    reached: usize,
 }
 
 impl InvariantCheck for Isolation {
@@ -221,12 +223,14 @@ impl Isolation {
         let has_slots = view.name().is_some_and(|name| view.owns_slots(name));
         let before =
             its.isolated.filter(|before| has_slots || counts_others || !before.counts_others);
+        // A master that is back makes up for one whose loss the node has not noticed yet.
+        let before = before.filter(|before| before.is_over || reached <= before.reached);
         let since = before.map_or(scene.record.at, |isolated| isolated.since);
         let timeout = view.node_timeout().span();
         let late = SLACK + self.delay + scene.situation.one_way_delay();
         let ends = since + timeout + timeout.half() + late;
         let is_over = before.is_some_and(|isolated| isolated.is_over);
-        its.isolated = Some(Isolated { since, ends, is_over, counts_others });
+        its.isolated = Some(Isolated { since, ends, is_over, counts_others, reached });
         if !is_over {
             self.next = Some(self.next.map_or(ends, |next| next.min(ends)));
         }
@@ -301,7 +305,7 @@ fn between_nodes(&(from, to): &(Site, Site)) -> Option<Way> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::invariants::tale::{Tale, moved, state};
+    use crate::invariants::tale::{Tale, moved, share, state};
     use crate::time::Millis;
 
     /// What is wrong if a master is cut off, and this happens after so many milliseconds.
@@ -369,6 +373,31 @@ mod tests {
             tale.pass(Span::secs(1));
             tale.tell(0, state(true));
             assert_eq!(tale.ways(Invariant::MinoritiesStopServing), expected);
+        }
+    }
+
+    #[test]
+    fn a_master_that_comes_back_makes_up_for_one_that_is_not_missed_yet() {
+        let late = "it has not noticed in time that it is cut off";
+        for (comes_back, expected) in [(false, Some(late)), (true, None)] {
+            // Of four masters node 0 reaches itself alone, or one more.
+            let mut tale = Tale::new();
+            let (slot, role) = (share(2).0, NodeRole::Master);
+            tale.tell_all(Notice::Role { of: NodeIx(5), role });
+            tale.deal((slot, slot), Some(5));
+            tale.pass(Span::secs(10));
+            tale.fault(&Fault::Partition(vec![vec![NodeNo(0), NodeNo(1)]]));
+            tale.fault(&Fault::Pause(NodeNo(1)));
+            tale.pass(Span::secs(2));
+            [2, 5].into_iter().for_each(|node| tale.tell(node, state(false)));
+            if comes_back {
+                tale.fault(&Fault::Resume(NodeNo(1)));
+            }
+            tale.pass(Span::millis(1_500));
+            tale.tell(0, state(false));
+            tale.pass(Span::secs(1));
+            tale.tell(0, state(false));
+            assert_eq!(tale.ways(Invariant::MinoritiesStopServing), Vec::from_iter(expected));
         }
     }
 

@@ -1,6 +1,6 @@
 //! What administrators have moved, slots or a master's place, stays where it was moved to.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use crate::id::NodeIx;
 use crate::invariants::rest::CalmChecks;
@@ -22,14 +22,33 @@ pub(super) struct OrderChecks {
     /// By master, the nodes that have taken its place, and whether by votes. A second one gets the slots of which the first one
     /// did not know.
     heirs: BTreeMap<NodeIx, BTreeMap<NodeIx, Mandate>>,
-    /// The slots that a takeover has taken back while they were given to another master, with that one.
-    taken_back: BTreeSet<(Slot, NodeIx)>,
-    /// The slots that a master has given to another one after a replica had taken its place by FORCE, with that one.
-    forced_back: BTreeSet<(Slot, NodeIx)>,
+    /// The slots that a master has given to another one while a replica took its place without its help, with the receiver, and
+    /// how the replica did so.
+    taken_back: BTreeMap<(Slot, NodeIx), Succession>,
     /// By node, the epoch that it has taken last because of an order, and for which no master has voted (§2.8.2).
     unvoted: BTreeMap<NodeIx, Epoch>,
     /// When a process went on last that had stood still or whose machine had lost its power, or a path was opened again.
     resumed: Option<Time>,
+}
+
+/// How a replica has taken the place of a master that went on giving slots away.
+#[derive(Debug, Clone, Copy)]
+enum Succession {
+    Takeover,
+    Force,
+    /// The master was taken for failed.
+    Election,
+}
+
+impl Succession {
+    /// What it is called if such a slot is back.
+    fn way(self) -> &'static str {
+        match self {
+            Succession::Takeover => "a takeover has taken a moved slot back",
+            Succession::Force => "a forced failover has taken a moved slot back",
+            Succession::Election => "a slot is back that a replaced master has given away",
+        }
+    }
 }
 
 /// A failover that a replica was told to bring about.
@@ -105,7 +124,7 @@ impl InvariantCheck for OrderChecks {
                         let slots = scene.view.node(node).slots();
                         let given = scene.dealt.given_by(over);
                         let taken = given.filter(|&(slot, _)| slots.owner(slot) == Some(over));
-                        self.taken_back.extend(taken);
+                        self.taken_back.extend(taken.map(|slot| (slot, Succession::Takeover)));
                     }
                 }
             }
@@ -137,6 +156,9 @@ impl InvariantCheck for OrderChecks {
             }
             What::Notice { node, notice: Notice::Ordered(order) } => {
                 self.ordered(scene, node, order)
+            }
+            What::Notice { node, notice: Notice::Obeyed(Order::Reset | Order::Replicate) } => {
+                self.failovers.remove(&node);
             }
             What::Notice { node, notice: Notice::Obeyed(order) } => self.obeyed(scene, node, order),
             _ => {}
@@ -183,9 +205,6 @@ impl OrderChecks {
                 };
                 self.failovers.insert(node, ordered);
             }
-            Order::Reset | Order::Replicate => {
-                self.failovers.remove(&node);
-            }
             Order::GiveSlot(slot, to) => {
                 if let Some(owner) = scene.view.node(node).slots().owner(slot) {
                     self.given(owner, to, [slot]);
@@ -195,19 +214,26 @@ impl OrderChecks {
         }
     }
 
-    /// A master gives slots to another one. It may not know yet that an administrator has just made a replica take its place,
-    /// with these slots, and without its help (§8.5.1).
+    /// A master gives slots to another one. It may not know yet that a replica has just taken its place, with these slots, and
+    /// without its help (§8.2, §8.5.1).
     fn given(&mut self, from: NodeIx, to: NodeIx, slots: impl IntoIterator<Item = Slot>) {
         let Some(heirs) = self.heirs.get(&from) else { return };
         let was_forced = |heir: &NodeIx| {
             let mut told = self.failovers.values().filter(|its| its.name == Some(*heir));
             told.any(|its| its.has_come && its.order == Order::ForceFailOver)
         };
-        let slots = slots.into_iter().map(|slot| (slot, to));
-        if heirs.values().any(|&by| by == Mandate::Nobody) {
-            self.taken_back.extend(slots);
+        let was_told = |heir: &NodeIx| self.failovers.values().any(|its| its.name == Some(*heir));
+        let succession = if heirs.values().any(|&by| by == Mandate::Nobody) {
+            Succession::Takeover
         } else if heirs.keys().any(was_forced) {
-            self.forced_back.extend(slots);
+            Succession::Force
+        } else if !heirs.keys().all(was_told) {
+            Succession::Election
+        } else {
+            return;
+        };
+        for slot in slots {
+            self.taken_back.entry((slot, to)).or_insert(succession);
         }
     }
 
@@ -323,23 +349,18 @@ impl OrderChecks {
                 continue;
             }
             let before = moved.from.map(|from| self.place_of(from)).unwrap_or_default();
-            let heirs = before.get(1..).unwrap_or_default();
-            let way = match owner {
+            let succession = match owner {
                 // It has a newer epoch than the new owner, whether that has imported the slot or not.
-                Some(heir) if heirs.contains(&heir) && self.has_no_votes(heir) => {
-                    "a takeover has taken a moved slot back"
+                Some(heir) if owner != moved.from && self.has_no_votes(heir) => {
+                    Some(Succession::Takeover)
                 }
                 // So it is if that one was replaced since.
-                Some(heir)
-                    if before.contains(&heir) && self.taken_back.contains(&(slot, moved.to)) =>
-                {
-                    "a takeover has taken a moved slot back"
+                Some(heir) if before.contains(&heir) => {
+                    self.taken_back.get(&(slot, moved.to)).copied()
                 }
-                Some(heir)
-                    if before.contains(&heir) && self.forced_back.contains(&(slot, moved.to)) =>
-                {
-                    "a forced failover has taken a moved slot back"
-                }
+                _ => None,
+            };
+            let way = succession.map(Succession::way).unwrap_or_else(|| match owner {
                 _ if !moved.was_imported => "a slot that was given away without an import is back",
                 Some(other) if rest.is_disowned(slot, other, moved.to) => {
                     "each of two masters takes a moved slot for that of the other"
@@ -348,7 +369,7 @@ impl OrderChecks {
                 owner if owner == moved.from => "a slot that was moved is back",
                 Some(owner) if !before.contains(&owner) => "a slot that was moved is elsewhere",
                 Some(_) => "a failover has taken a moved slot back",
-            };
+            });
             let nodes = [owner, Some(moved.to)].into_iter().flatten();
             let nodes = nodes.filter_map(|name| rest.view.named(name)).collect();
             rest.missed(report, Invariant::MovedSlotsStayMoved, way, nodes);

@@ -379,8 +379,12 @@ impl Writes {
                 if self.was_left_behind((by, at), heir, event.at) {
                     return Some(("its slot was moved without it", vec![master, heir]));
                 }
+                let way = match self.has_ended(heir, at) {
+                    true => "a master goes on because its successor has died before it was heard",
+                    false => "a master goes on long after it was replaced",
+                };
                 self.goes_on_too_long(heir, (by, at), event.at, node_timeout)
-                    .then_some(("a master goes on long after it was replaced", vec![master, heir]))
+                    .then_some((way, vec![master, heir]))
             }
             Cause::Flush(_) => None,
         }

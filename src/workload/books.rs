@@ -22,7 +22,9 @@ use crate::slot::owners::{OwnedRun, Owners};
 use crate::slot::{Slot, SlotSet};
 use crate::time::Time;
 use crate::workload::books::lines::{DataLines, LineNo};
-use crate::workload::books::owners::{bus_of, importers, imports, named, own_slots, owner, owners};
+use crate::workload::books::owners::{
+    bus_of, claimed_later, importers, imports, named, own_slots, owner, owners,
+};
 use crate::workload::books::page::{AckedWrite, Element, Origin, Tip, WritePage};
 use crate::workload::chronicle::{DataChange, SlotImport};
 use crate::workload::event::Cause;
@@ -243,7 +245,7 @@ impl WriteBooks {
 
     fn promoted(&mut self, world: &World, at: Time, heir: NodeNo, its: &Node, bus: &Bus) {
         self.failovers += 1;
-        let slots = own_slots(bus);
+        let slots = own_slots(bus).without(&claimed_later(world, bus));
         let is_taken = |run: &&OwnedRun<NodeNo>| slots.touches(run.first, run.last);
         let before = self.holders.runs().iter().filter(is_taken).map(|run| run.owner);
         let master = before.filter(|&holder| holder != heir).min();

@@ -285,6 +285,23 @@ fn a_master_votes_until_it_hears_of_its_successor_5_8_5() {
 }
 
 #[test]
+fn a_master_votes_while_its_successor_is_dead() {
+    for is_dead in [false, true] {
+        let mut tale = Tale::new();
+        promote_silently(&mut tale);
+        if is_dead {
+            tale.die(3);
+        }
+        tale.pass(Span::secs(10));
+        let voters = names(&[0, 1]);
+        assert_eq!(
+            tale.electorate().were_most(tale.view(), NodeNo(5), tale.now(), &voters),
+            is_dead
+        );
+    }
+}
+
+#[test]
 fn a_master_votes_while_its_successor_is_cut_off_with_a_minority() {
     for (side, expected) in [(&[3][..], true), (&[3, 1], false), (&[3, 0], false)] {
         let mut tale = Tale::new();

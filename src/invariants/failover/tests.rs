@@ -81,6 +81,41 @@ fn two_replicas_that_ask_in_different_epochs_split_the_votes_8_4_2() {
 }
 
 #[test]
+fn elections_at_about_the_same_time_are_one_round_that_may_be_lost() {
+    let way = "votes are refused: another replica has them";
+    for (pauses, expected) in [([100, 2_100, 5_800], None), ([2_100, 2_100, 5_800], Some(way))] {
+        let mut tale = Tale::new();
+        let settings = Settings { replica_validity_factor: 0, ..Settings::from(&config()) };
+        tale.tell(3, Notice::Settings(settings));
+        tale.kill(0);
+        for (epoch, pause) in (9..).map(Epoch).zip(pauses) {
+            tale.tell(3, Notice::Election { epoch, rank: 0, delay: Millis(0), offset: 0 });
+            tale.tell(1, Notice::VoteRefused { to: NodeIx(3), epoch, why: Denial::AlreadyVoted });
+            tale.pass(Span::millis(pause));
+        }
+        tale.promote(3, 0, Mandate::Nobody);
+        assert_eq!(tale.comes_out(Invariant::ShardsGetNewMasters), Vec::from_iter(expected));
+    }
+}
+
+#[test]
+fn a_replica_is_not_elected_if_it_does_not_reach_the_successor_of_a_voter() {
+    for (is_replaced, expected) in [(false, Some("no replica asks for votes")), (true, None)] {
+        let mut tale = Tale::new();
+        tale.fault(&Fault::Cut(vec![(NodeNo(3).into(), NodeNo(4).into())]));
+        tale.die(0);
+        if is_replaced {
+            let from = tale.group(&[1, 2]);
+            tale.promote(4, 1, Mandate::Votes { from, needed: 2 });
+        }
+        tale.tell(3, Notice::Fail { about: NodeIx(0), by: FailEvidence::Inherited });
+        tale.pass(Span::secs(60));
+        tale.tell(3, Notice::AllTold);
+        assert_eq!(tale.ways(Invariant::ShardsGetNewMasters), Vec::from_iter(expected));
+    }
+}
+
+#[test]
 fn a_replica_that_was_told_to_ask_in_vain_has_to_wait_8_2_4() {
     let way = "its replica may not ask again so soon";
     for (is_told, has_won, expected) in

@@ -171,6 +171,21 @@ fn a_master_waits_before_it_serves_again() {
 }
 
 #[test]
+fn a_master_does_not_look_at_its_state_while_it_saves() {
+    for (pause, expected) in [(0, None), (500, Some("too early after it was in a minority"))] {
+        let mut tale = Tale::new();
+        tale.handle(0, [suspect(1), suspect(2), state(false)]);
+        tale.pass(Span::secs(5));
+        tale.save(0, Span::millis(200));
+        tale.pass(Span::millis(200 + pause));
+        tale.tell(0, Notice::PfailCleared(NodeIx(1)));
+        tale.pass(Span::millis(750));
+        tale.tell(0, state(true));
+        assert_eq!(tale.ways(Invariant::RejoiningMastersWait), Vec::from_iter(expected));
+    }
+}
+
+#[test]
 fn a_master_does_not_notice_a_minority_that_ends_before_it_looks() {
     let mut tale = Tale::new();
     tale.handle(0, [suspect(1), suspect(2), state(false)]);

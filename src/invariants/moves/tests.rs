@@ -354,9 +354,33 @@ fn a_moved_slot_may_be_with_any_successor_of_its_owner() {
         // It did not know of that slot.
         tale.promote(5, 1, Mandate::Nobody);
         if has_other_place {
-            tale.promote(4, 2, Mandate::Nobody);
+            let by = Mandate::Votes { from: tale.group(&[0, 2]), needed: 2 };
+            tale.promote(4, 2, by);
         }
         assert_eq!(tale.comes_out(MOVED), expected);
+    }
+}
+
+#[test]
+fn a_takeover_may_take_a_slot_from_a_shard_that_it_never_belonged_to() {
+    let (mut tale, slot) = (moved(&[1, 0]), share(0).0);
+    tale.promote(5, 2, Mandate::Nobody);
+    tale.deal((slot, slot), Some(5));
+    assert_eq!(tale.comes_out(MOVED), ["a takeover has taken a moved slot back"]);
+}
+
+#[test]
+fn an_order_that_is_refused_does_not_end_an_earlier_one() {
+    let way = "a failover that was confirmed does not come";
+    for (is_obeyed, expected) in [(false, Some(way)), (true, None)] {
+        let mut tale = Tale::new();
+        tale.order(3, Order::FailOver);
+        tale.say(3, Notice::Ordered(Order::Replicate));
+        if is_obeyed {
+            tale.say(3, Notice::Obeyed(Order::Replicate));
+        }
+        tale.pass(Span::secs(10));
+        assert_eq!(tale.ways(MOVED), Vec::from_iter(expected));
     }
 }
 
@@ -394,7 +418,7 @@ fn a_master_may_give_slots_away_that_an_order_has_just_taken_8_5_1() {
         (Some(Order::TakeOver), 0, "a takeover has taken a moved slot back"),
         (Some(Order::ForceFailOver), 2, "a forced failover has taken a moved slot back"),
         (Some(Order::FailOver), 2, "a failover has taken a moved slot back"),
-        (None, 2, "a failover has taken a moved slot back"),
+        (None, 2, "a slot is back that a replaced master has given away"),
     ] {
         let mut tale = Tale::new();
         tale.order(1, Order::ImportSlots);

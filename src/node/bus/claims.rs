@@ -299,7 +299,12 @@ impl Node {
         let Body::Update { node, config_epoch, slots } = &packet.body else { return };
         let Some(about) = self.bus.table.find(*node) else { return };
         let old = self.bus.table.peer(about).config_epoch;
-        if old >= *config_epoch {
+        let mine = self.bus.table.peer(self.bus.myself).config_epoch;
+        let is_dead_rival = self.bus.rules.version.has(Rule::DeadOwnersAreToldOf)
+            && self.bus.is_master()
+            && about != self.bus.myself
+            && mine == *config_epoch;
+        if old >= *config_epoch && !is_dead_rival {
             return;
         }
         if let Some(sender) = self.bus.table.find(packet.sender) {
@@ -312,12 +317,10 @@ impl Node {
         if self.bus.table.flags(about).is_replica() {
             self.make_master(ctx, about);
         }
-        self.bus.set_config_epoch(ctx, about, *config_epoch);
+        self.bus.set_config_epoch(ctx, about, old.max(*config_epoch));
         self.bus.todo.add(Todo::SAVE | Todo::FSYNC);
         self.update_slots(ctx, about, *config_epoch, slots);
-        let mine = self.bus.table.peer(self.bus.myself).config_epoch;
-        let leaves = self.bus.rules.version.has(Rule::DeadOwnersAreToldOf);
-        if leaves && self.bus.is_master() && mine == *config_epoch {
+        if is_dead_rival && self.bus.is_master() {
             self.leave_epoch(ctx, about);
         }
     }

@@ -91,15 +91,18 @@ impl Node {
         let bus = &self.bus;
         let Some(master) = bus.my_master().filter(|_| bus.state_ok) else { return };
         let left = bus.working_replicas(master, Flags::FAIL | Flags::PFAIL);
-        let is_cut_off = bus.rules.version.has(Rule::DisconnectedReplicasStay)
-            && !self.replication.upstream.is_connected();
+        let is_cautious = bus.rules.version.has(Rule::DisconnectedReplicasStay);
+        let is_cut_off = is_cautious && !self.replication.upstream.is_connected();
         if left <= self.config.migration_barrier as usize || is_cut_off {
             return;
         }
         let (target, before) = self.find_target(ctx, most);
         let turns_pass = self.bus.rules.version.has(Rule::DeadReplicasDoNotMigrate);
         let Some(target) = target.filter(|_| before == 0 || turns_pass) else { return };
-        let orphaned_for = ctx.now.millis() - self.bus.table.history(target).orphaned_time;
+        // A connection outlasts the beginning of a partition. So a cautious replica goes when it has just heard its master.
+        let heard = self.bus.table.peer(master).data_received;
+        let now = if is_cautious { heard } else { ctx.now.millis() };
+        let orphaned_for = now - self.bus.table.history(target).orphaned_time;
         // One that is alive may not know that the master has lost its replicas. The next one has its turn when all would
         // have heard that it went (§7.4.3).
         let patience = self.config.timing().migration_patience();

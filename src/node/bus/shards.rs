@@ -170,7 +170,11 @@ impl Node {
         }
         let is_replaced = version.has(Rule::ReplacedHeirsGetNothing) && {
             let followed = known.peer(heir).replica_of();
-            followed.is_some_and(|master| known.peer(master).config_epoch > said)
+            // A replica tells the epoch of its master, and the sender may take that for the epoch of the replica (§4.2).
+            followed.is_some_and(|master| {
+                let epoch = known.peer(master).config_epoch;
+                epoch > said || epoch == said && master != sender
+            })
         };
         if version.has(Rule::SlotsAreHandedOver) && !is_old && !is_replaced {
             self.hand_over(ctx, sender, heir, packet);
@@ -210,6 +214,8 @@ impl Node {
         }
         self.make_master(ctx, successor);
         self.bus.take_slots(&slots, successor);
-        self.bus.set_config_epoch(ctx, successor, epoch);
+        if self.bus.table.peer(successor).config_epoch != epoch {
+            self.bus.set_config_epoch(ctx, successor, epoch);
+        }
     }
 }

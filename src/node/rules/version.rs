@@ -226,7 +226,7 @@ rules! {
     DeadReplicasDoNotMigrate = "dead-replicas-do-not-migrate", NO_RELEASE,
         "if the replica whose turn it is to go to a master without replicas does not go, the next one does";
     DisconnectedReplicasStay = "disconnected-replicas-stay", NO_RELEASE,
-        "a replica does not go to a master without replicas while it has no connection to its own master";
+        "a replica goes to a master without replicas only when it has a connection to its own master, and has just heard from it";
     RestartedMastersGiveWay = "restarted-masters-give-way", NO_RELEASE,
         "a master with replicas waits at its start until one of them had the time to take over";
     MeetingsIntroduceOthers = "meetings-introduce-others", Valkey(8, 1.., _) | Valkey(9.., ..),

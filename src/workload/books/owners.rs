@@ -20,6 +20,16 @@ pub(super) fn own_slots(bus: &Bus) -> SlotSet {
     slots
 }
 
+/// The slots that masters with a greater epoch than that of a node say are their own. They keep them (§5.8.3).
+pub(super) fn claimed_later(world: &World, bus: &Bus) -> SlotSet {
+    let own = bus.table.peer(bus.myself).config_epoch.0;
+    let mut slots = SlotSet::default();
+    for (_, newer, _) in masters(world).filter(|&(_, _, (epoch, _))| epoch > own) {
+        slots.unite(&own_slots(newer));
+    }
+    slots
+}
+
 /// What a node knows of its cluster, once it has read its nodes.conf.
 pub(super) fn bus_of(node: &Node) -> Option<&Bus> {
     node.cluster().filter(|bus| !bus.table.is_empty())

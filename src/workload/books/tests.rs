@@ -7,7 +7,7 @@ use crate::resp::{Reply, args};
 use crate::rng::Seed;
 use crate::time::{Millis, Span};
 use crate::workload::chronicle::SharedChronicle;
-use crate::world::{ClientEvent, Setup};
+use crate::world::{ClientEvent, Fault, Setup};
 
 /// All keys are in slot 3300: it is this node's, which has this replica.
 const MASTER: NodeNo = NodeNo(0);
@@ -197,6 +197,19 @@ fn what_is_refused_is_nowhere() {
     let moved = desk.ask(OTHER, &format!("incr {name}"));
     assert!(moved.error().is_some_and(|error| error.starts_with("MOVED 3300 ")), "{moved:?}");
     assert_eq!(desk.balance(), (0, 0, 0));
+}
+
+#[test]
+fn a_replica_that_takes_over_with_an_older_epoch_takes_no_writes_away() {
+    let mut desk = Desk::new();
+    desk.world.apply(&Fault::Partition(vec![vec![REPLICA]])).unwrap();
+    desk.ask(OTHER, "cluster bumpepoch");
+    desk.pass(Span::secs(1));
+    desk.ask(MASTER, "cluster bumpepoch");
+    desk.write(MASTER, A, 2);
+    desk.ask(REPLICA, "cluster failover takeover");
+    desk.pass(Span::millis(10));
+    assert_eq!((desk.losses(), desk.books.value(A)), (vec![], 2));
 }
 
 #[test]
