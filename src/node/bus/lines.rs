@@ -241,15 +241,19 @@ lines! {
         = Warning("Failover auth denied to {to}: reqEpoch ({epoch}) < curEpoch({current})");
     AlreadyVoted { to: NodeId, epoch: Epoch }
         = Warning("Failover auth denied to {to}: already voted for epoch {epoch}");
-    MasterAsks { to: NodeId } = Warning("Failover auth denied to {to}: it is a master node");
-    MasterUnknown { to: NodeId } = Warning("Failover auth denied to {to}: I don't know its master");
+    MasterAsks { to: NodeId, epoch: Epoch } = Warning("Failover auth denied to {to}: it is a master node"),
+        in Valkey(..) = Warning("Failover auth denied to {to} for epoch {epoch}: it is a master node");
+    MasterUnknown { to: NodeId, epoch: Epoch } = Warning("Failover auth denied to {to}: I don't know its master"),
+        in Valkey(..) = Warning("Failover auth denied to {to} for epoch {epoch}: I don't know its master");
     NotSafeToVote { to: NodeId }
         = Warning("Failover auth denied to {to}: it is not safe to vote in this moment)");
-    MasterUp { to: NodeId } = Warning("Failover auth denied to {to}: its master is up");
+    MasterUp { to: NodeId, epoch: Epoch } = Warning("Failover auth denied to {to}: its master is up"),
+        in Valkey(..) = Warning("Failover auth denied to {to} for epoch {epoch}: its master is up");
     VotedLately { to: NodeId, rest: Millis }
         = Warning("Failover auth denied to {to}: can't vote about this master before {rest} milliseconds");
     OldSlot { to: NodeId, slot: Slot, newer: Epoch, epoch: Epoch }
-        = Warning("Failover auth denied to {to}: slot {slot} epoch ({newer}) > reqEpoch ({epoch})");
+        = Warning("Failover auth denied to {to}: slot {slot} epoch ({newer}) > reqEpoch ({epoch})"),
+        in Valkey(..) = Warning("Failover auth denied to {to}: slot {slot} epoch ({newer}) > reqConfigEpoch ({epoch})");
 
     // Manual failovers (§8.5).
     TakesOver { client: &'a str } = Warning("Taking over the master (user request)."),

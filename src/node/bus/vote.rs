@@ -112,9 +112,9 @@ impl Node {
             Denial::OldRequest(epoch) => BusLine::OldRequest { to, epoch, current },
             Denial::AlreadyVoted => BusLine::AlreadyVoted { to, epoch: current },
             Denial::JustStarted => BusLine::NotSafeToVote { to },
-            Denial::IsMaster => BusLine::MasterAsks { to },
-            Denial::MasterUnknown => BusLine::MasterUnknown { to },
-            Denial::MasterUp => BusLine::MasterUp { to },
+            Denial::IsMaster => BusLine::MasterAsks { to, epoch: request.current_epoch },
+            Denial::MasterUnknown => BusLine::MasterUnknown { to, epoch: request.current_epoch },
+            Denial::MasterUp => BusLine::MasterUp { to, epoch: request.current_epoch },
             Denial::TooSoon(rest) => BusLine::VotedLately { to, rest },
             Denial::OldSlot(slot, newer) => {
                 BusLine::OldSlot { to, slot, newer, epoch: request.config_epoch }

@@ -72,7 +72,9 @@ impl Teller<'_> {
         let count = self.story.named(reporters).len() as u32;
         let with_itself = its.role() == NodeRole::Master;
         let tally = MasterCount { count, needed, with_itself };
-        Some(Plot::Decides { node, by: turn.heard_from, about, tally, again, refuses: false })
+        // Valkey needs no reports if another node answers at the address (`other-id-means-fail`).
+        let by = turn.heard_from.filter(|_| count >= needed);
+        Some(Plot::Decides { node, by, about, tally, again, refuses: false })
     }
 
     /// A node that refuses clients because it has just heard of a failure is told of with that.
