@@ -29,6 +29,20 @@ impl Bus {
             self.append_pfail(&mut drawn.failing);
             drawn.failing.iter().for_each(|&ix| section.push(self.table.describe(ix)));
         }
+        if self.rules.version.has(Rule::FailedOwnersAreGossiped) {
+            self.append_failed_owners(section);
+        }
+    }
+
+    /// A node that has missed the announcement of a failure needs the reports of others (`failed-owners-are-gossiped`).
+    #[cold]
+    fn append_failed_owners(&self, section: &mut Section) {
+        let table = &self.table;
+        for &ix in table.order() {
+            if table.flags(ix).any(Flags::FAIL) && table.peer(ix).slot_count > 0 {
+                section.push(table.describe(ix));
+            }
+        }
     }
 
     /// Draws nodes at random (§4.4).

@@ -205,7 +205,15 @@ impl Node {
 
     /// A master replicates another node of its shard now: that one has its slots.
     fn hand_over(&mut self, ctx: &mut Ctx<'_>, sender: PeerIx, successor: PeerIx, packet: &Packet) {
-        let slots = std::sync::Arc::clone(&self.bus.table.peer(sender).slots);
+        let mut slots = std::sync::Arc::clone(&self.bus.table.peer(sender).slots);
+        if self.bus.rules.version.has(Rule::ClaimedSlotsAreHandedOver) {
+            // The others have moved to a master that I have not heard from yet.
+            let moved = slots.without(&packet.slots);
+            slots = slots.without(&moved).into();
+            for slot in moved.iter() {
+                self.bus.del_slot(slot);
+            }
+        }
         let (by, to) = (self.bus.id_of(ctx.ids, sender), self.bus.id_of(ctx.ids, successor));
         let (count, epoch) = (slots.len(), packet.config_epoch);
         let shard = self.bus.shard_id(ctx.ids, sender);

@@ -153,6 +153,10 @@ rules! {
         "a replica that is refused a vote because its epoch is old is told the newer one";
     TakeoversHaveNoVote = "takeovers-have-no-vote", NO_RELEASE,
         "a master that was told to take over does not vote until the old master replicates it";
+    ClaimedSlotsAreHandedOver = "claimed-slots-are-handed-over", NO_RELEASE,
+        "with `slots-are-handed-over` the new master gets only those slots that the old one says it has";
+    FailedOwnersAreGossiped = "failed-owners-are-gossiped", NO_RELEASE,
+        "each heartbeat speaks of all failed masters that own slots, also of those without an address";
     MinoritiesDoNotVote = "minorities-do-not-vote", NO_RELEASE,
         "a master that was in a minority or stood still less than half a node timeout ago does not vote: it may have been replaced";
     RestartedMastersDoNotVote = "restarted-masters-do-not-vote", Valkey(9, 1.., _),
