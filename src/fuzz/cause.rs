@@ -316,6 +316,24 @@ fn first_end(all: usize, mut ends: impl FnMut(usize) -> bool) -> Option<usize> {
     (all > 0).then_some(too_few)
 }
 
+/// How much it tells if a change ends a breach for which it is no known remedy.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Telling {
+    Much,
+    /// A known limit explains more. Without a rule about time a race may only be lost less often, and the remedy of another
+    /// weakness may only change the course of the run.
+    Little,
+}
+
+impl Telling {
+    fn of(change: RuleChange) -> Telling {
+        match change.rule.is_about_time() || Weakness::that_ends(change).is_some() {
+            true => Telling::Little,
+            false => Telling::Much,
+        }
+    }
+}
+
 /// The runs that break an invariant, and all that were tried for them.
 struct BreachRuns<'a> {
     target: &'a Signature,
@@ -359,9 +377,9 @@ impl BreachRuns<'_> {
             .or_else(|| self.mostly_known(plan).map(BreachCause::Known))
             .or_else(|| self.several_known(plan).map(BreachCause::Several))
             .or_else(|| BreachCause::limit(plan, Weakness::that_always_breaks(self.target)))
-            .or_else(|| self.other(plan, false, versions).map(BreachCause::Rule))
+            .or_else(|| self.other(plan, Telling::Much, versions).map(BreachCause::Rule))
             .or_else(|| BreachCause::limit(plan, Weakness::that_breaks(self.target)))
-            .or_else(|| self.other(plan, true, versions).map(BreachCause::Rule))
+            .or_else(|| self.other(plan, Telling::Little, versions).map(BreachCause::Rule))
             .unwrap_or(BreachCause::Unknown)
     }
 
@@ -478,15 +496,14 @@ impl BreachRuns<'_> {
         None
     }
 
-    /// Any other change of a rule. Without a rule about time a race may only be lost less often, so a known limit explains
-    /// more than that. What one of the `versions` has so that break the invariant, too, is not the cause.
-    fn other(&self, plan: &Plan, about_time: bool, versions: &[&str]) -> Option<RuleChange> {
+    /// Any other change of a rule. What one of the `versions` has so that break the invariant, too, is not the cause.
+    fn other(&self, plan: &Plan, telling: Telling, versions: &[&str]) -> Option<RuleChange> {
         let has = |rule: Rule| plan.nodes.iter().any(|node| node.config.version.has(rule));
         let all = Rule::ALL.iter().map(|&rule| RuleChange { rule, has: !has(rule) });
         let others = all.filter(|change| {
             self.remedies().all(|remedy| remedy != *change)
-                && change.rule.is_about_time() == about_time
-                && !(change.has && about_time)
+                && Telling::of(*change) == telling
+                && !(change.has && change.rule.is_about_time())
                 && !change.versions().iter().any(|it| versions.contains(it))
         });
         self.first(plan, &others.collect::<Vec<_>>())

@@ -227,6 +227,9 @@ impl Electorate {
         let settled = &self.settled;
         self.unaware.retain(|&(old, heir), until| {
             let (Some(old), Some(heir)) = (view.named(old), view.named(heir)) else { return false };
+            if !view.node(heir).answers() {
+                return true;
+            }
             let Some(side) = sides.iter().find(|side| side.contains(&heir)) else { return false };
             let is_there = |&&name: &&NodeIx| view.named(name).is_some_and(|no| side.contains(&no));
             let masters = settled.iter().filter(is_there).count();
@@ -404,14 +407,18 @@ impl Electorate {
         node: NodeNo,
         is_such: impl Fn(NodeIx) -> bool,
     ) -> bool {
-        let are_most = |masters: &MasterNames| {
-            let its = masters.iter().filter(|&&master| is_member(view, node, master));
-            let (such, all) = its.fold((0, 0), |(such, all), &master| {
-                (such + usize::from(is_such(master)), all + 1)
-            });
-            2 * such > all
-        };
+        let are_most = |masters| are_most_of(masters, view, node, &is_such);
         are_most(&self.present) || self.present != self.settled && are_most(&self.settled)
+    }
+
+    /// Whether more than half of the masters that there are now are such. All nodes count these sooner or later.
+    pub(crate) fn will_be_most(
+        &self,
+        view: &View,
+        node: NodeNo,
+        is_such: impl Fn(NodeIx) -> bool,
+    ) -> bool {
+        are_most_of(&self.present, view, node, is_such)
     }
 
     /// The masters with slots in the cluster of a node.
@@ -516,6 +523,19 @@ impl Electorate {
         };
         count(&self.present).min(count(&self.settled))
     }
+}
+
+/// Whether more than half of these masters are such, as far as they are in the cluster of a node.
+fn are_most_of(
+    masters: &MasterNames,
+    view: &View,
+    node: NodeNo,
+    is_such: impl Fn(NodeIx) -> bool,
+) -> bool {
+    let its = masters.iter().filter(|&&master| is_member(view, node, master));
+    let (such, all) =
+        its.fold((0, 0), |(such, all), &master| (such + usize::from(is_such(master)), all + 1));
+    2 * such > all
 }
 
 /// Whether all slots of a run are among others, which are sorted.

@@ -20,8 +20,6 @@ struct Promises {
     config: Epoch,
     /// The epoch in which it has last voted.
     vote: Epoch,
-    /// The epoch that it has begun with its last election.
-    election: Epoch,
 }
 
 /// What one node has decided, and where that stands.
@@ -35,6 +33,8 @@ struct KnownEpochs {
     syncing: Option<(Time, Promises)>,
     /// The greatest configEpoch that others have heard of when it was a master.
     heard: Epoch,
+    /// The epoch of its last election, if it has not written its nodes.conf since.
+    unsaved_election: Option<Epoch>,
 }
 
 impl KnownEpochs {
@@ -63,14 +63,19 @@ impl InvariantCheck for Epochs {
     fn record(&mut self, scene: &Scene<'_>, report: &mut Report) {
         let at = scene.record.at;
         match scene.record.what {
-            What::Saved { node, fsync: true, takes } => {
+            What::Saved { node, fsync, takes } => {
                 let its = self.0.of(node);
-                its.kept(at);
-                its.syncing = Some((at + takes, its.made));
+                its.unsaved_election = None;
+                if fsync {
+                    its.kept(at);
+                    its.syncing = Some((at + takes, its.made));
+                }
             }
             // Its next process will find what was synced by now.
             What::Ended { node, .. } => {
-                self.0.of(node).kept(at);
+                let its = self.0.of(node);
+                its.unsaved_election = None;
+                its.kept(at);
             }
             // The node will find there what it has left behind. That is no breach.
             What::Fault(&Fault::Restore(node)) => self.0.of(node).heard = Epoch(0),
@@ -85,7 +90,7 @@ impl InvariantCheck for Epochs {
                     }
                 }
                 Notice::Election { epoch, .. } => {
-                    self.0.of(node).made.election = epoch;
+                    self.0.of(node).unsaved_election = Some(epoch);
                 }
                 Notice::Vote { to, epoch } => {
                     self.0.of(node).made.vote = epoch;
@@ -164,7 +169,8 @@ impl Epochs {
     }
 
     /// A request for votes has arrived: the replica must have saved its epoch, or the next one might be the same (§8.2.8). If an
-    /// order or a message has begun the election, the save follows the request at once (§0.4), and the replica may die in between.
+    /// order or a message has begun the election, the save may follow the request and have no fsync (§0.4). The replica may die in
+    /// between.
     fn request_arrived(
         &mut self,
         scene: &Scene<'_>,
@@ -173,13 +179,8 @@ impl Epochs {
         epoch: Epoch,
     ) {
         let Some(replica) = scene.view.named(from) else { return };
-        let its = self.0.of(replica);
-        if its.made.election != epoch || !scene.view.node(replica).answers() {
-            return;
-        }
         report.examined(Invariant::SavedBeforeSaid);
-        let saved = its.syncing.map_or(its.kept, |(_, promises)| promises);
-        if saved.election < epoch {
+        if self.0.of(replica).unsaved_election == Some(epoch) {
             let way = "it had asked for votes before the epoch was on the disk";
             report.broken(Invariant::SavedBeforeSaid, way, scene.record, vec![replica]);
         }

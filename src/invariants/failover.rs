@@ -128,6 +128,8 @@ pub(super) struct Failovers {
     replaced: BTreeSet<NodeIx>,
     /// By replica, when it was last to ask for votes.
     candidates: BTreeMap<NodeNo, Candidacy>,
+    /// The greatest epoch in which any replica has asked for votes.
+    newest_request: Epoch,
     /// By replica, when it was last told to be elected.
     ordered: BTreeMap<NodeNo, Time>,
     /// The nodes that others have forgotten before they knew that they own slots, and these others. They do not notice that such a
@@ -278,6 +280,7 @@ impl Failovers {
                 self.candidates.insert(node, candidacy);
             }
             Notice::Election { epoch, .. } => {
+                self.newest_request = self.newest_request.max(epoch);
                 self.of_heir(node, |vacancy| vacancy.has_asked = true);
                 // A replica that lacks the data of the shard asks, too.
                 if let NodeRole::Replica(Some(master)) = scene.view.node(node).role()
@@ -308,6 +311,8 @@ impl Failovers {
         // It may be elected when it asks again.
         let is_split = match why {
             Denial::AlreadyVoted | Denial::TooSoon(_) | Denial::JustStarted => true,
+            // Another replica has asked since, of this shard or of another one (§8.4.2).
+            Denial::OldRequest(_) => epoch < self.newest_request,
             Denial::OldSlot(..) => voter.has(Rule::RefusalsExplain),
             // The news of a failure is sent once. A node whose connections are just made anew after a fault (§3.7) has to
             // hear it from gossip.
@@ -320,11 +325,7 @@ impl Failovers {
         let own = self.vacant.iter_mut().filter(|(_, vacancy)| vacancy.heirs.contains_key(&heir));
         for (&master, vacancy) in own {
             vacancy.refused = Some(why);
-            // Another replica of the master has asked since, in a newer epoch (§8.4.2).
-            let mut others = vacancy.requests.iter().filter(|&(&other, _)| other != heir);
-            let is_late =
-                matches!(why, Denial::OldRequest(_)) && others.any(|(_, &newer)| newer > epoch);
-            if is_split || is_late {
+            if is_split {
                 vacancy.lose_round(scene, master, epoch, &self.candidates);
             }
         }
@@ -422,7 +423,11 @@ fn can_be_elected(
         let hears = |other| number.is_some_and(|number| reaches(view, situation, number, other));
         voters.contains(&master) && voters.iter().all(|&other| hears(other))
     };
-    electorate.are_most(view, replica, is_heard)
+    // While the network is cut, the other side cannot know of masters that an administrator has made.
+    match situation.is_cut() {
+        true => electorate.are_most(view, replica, is_heard),
+        false => electorate.will_be_most(view, replica, is_heard),
+    }
 }
 
 impl Vacancy {

@@ -219,10 +219,8 @@ impl Isolation {
         let counted = view.voters();
         let reached = counted.iter().filter(|&&master| can_reach(scene, node, master)).count();
         let counts_others = 2 * reached > counted.len();
-        // A node without slots that has known few masters is in a minority by its own count from now on.
-        let has_slots = view.name().is_some_and(|name| view.owns_slots(name));
-        let before =
-            its.isolated.filter(|before| has_slots || counts_others || !before.counts_others);
+        // A node that has counted other masters may be in a minority by its own count from now on.
+        let before = its.isolated.filter(|before| counts_others || !before.counts_others);
         // A master that is back makes up for one whose loss the node has not noticed yet.
         let before = before.filter(|before| before.is_over || reached <= before.reached);
         let since = before.map_or(scene.record.at, |isolated| isolated.since);

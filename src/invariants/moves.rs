@@ -27,7 +27,8 @@ pub(super) struct OrderChecks {
     taken_back: BTreeMap<(Slot, NodeIx), Succession>,
     /// By node, the epoch that it has taken last because of an order, and for which no master has voted (§2.8.2).
     unvoted: BTreeMap<NodeIx, Epoch>,
-    /// When a process went on last that had stood still or whose machine had lost its power, or a path was opened again.
+    /// When a process went on last that had stood still or whose machine had lost its power, a path was opened again, or
+    /// nodes were told to meet.
     resumed: Option<Time>,
 }
 
@@ -90,6 +91,10 @@ impl InvariantCheck for OrderChecks {
             {
                 self.resumed = Some(scene.record.at);
             }
+            // A second connection to a node that is known ends the first one (`old-connections-end`).
+            What::Notice { notice: Notice::Obeyed(Order::Meet), .. } => {
+                self.resumed = Some(scene.record.at);
+            }
             What::Saved { node, fsync: true, takes } => {
                 if let Some(ordered) = self.failovers.get_mut(&node).filter(|its| its.has_come) {
                     ordered.kept_from.get_or_insert(scene.record.at + takes);
@@ -120,12 +125,7 @@ impl InvariantCheck for OrderChecks {
                 rivals.for_each(|its| its.due = None);
                 if let Some(name) = scene.view.node(node).name() {
                     self.succeed(over, name, by);
-                    if by == Mandate::Nobody {
-                        let slots = scene.view.node(node).slots();
-                        let given = scene.dealt.given_by(over);
-                        let taken = given.filter(|&(slot, _)| slots.owner(slot) == Some(over));
-                        self.taken_back.extend(taken.map(|slot| (slot, Succession::Takeover)));
-                    }
+                    self.take_back(scene, node, over, by);
                 }
             }
             What::Notice { node, notice: Notice::ConfigEpoch { of, epoch } }
@@ -212,6 +212,21 @@ impl OrderChecks {
             }
             _ => {}
         }
+    }
+
+    /// A replica takes the place of a master, with slots that this one has given away. It cannot know of that if it is told not
+    /// to ask the master, or if the network is cut.
+    fn take_back(&mut self, scene: &Scene<'_>, node: NodeNo, over: NodeIx, by: Mandate) {
+        let order = self.failovers.get(&node).map(|its| its.order);
+        let succession = match by {
+            Mandate::Nobody => Succession::Takeover,
+            Mandate::Votes { .. } if order == Some(Order::ForceFailOver) => Succession::Force,
+            Mandate::Votes { .. } if scene.situation.is_cut() => Succession::Election,
+            Mandate::Votes { .. } => return,
+        };
+        let slots = scene.view.node(node).slots();
+        let taken = scene.dealt.given_by(over).filter(|&(slot, _)| slots.owner(slot) == Some(over));
+        self.taken_back.extend(taken.map(|slot| (slot, succession)));
     }
 
     /// A master gives slots to another one. It may not know yet that a replica has just taken its place, with these slots, and
@@ -337,6 +352,10 @@ impl OrderChecks {
 
     fn slots_stay(&self, rest: &CalmChecks<'_>, cluster: &[NodeNo], report: &mut Report) {
         let owners = rest.node(rest.most_agree_with(cluster)).slots();
+        if owners.runs().is_empty() {
+            // These nodes were reset, and have left the cluster that the slots belong to.
+            return;
+        }
         for (slot, moved) in rest.dealt.moved() {
             let is_here = |name| rest.view.named(name).is_some_and(|no| cluster.contains(&no));
             let places = self.place_of(moved.to);
@@ -355,10 +374,8 @@ impl OrderChecks {
                     Some(Succession::Takeover)
                 }
                 // So it is if that one was replaced since.
-                Some(heir) if before.contains(&heir) => {
-                    self.taken_back.get(&(slot, moved.to)).copied()
-                }
-                _ => None,
+                Some(_) => self.taken_back.get(&(slot, moved.to)).copied(),
+                None => None,
             };
             let way = succession.map(Succession::way).unwrap_or_else(|| match owner {
                 _ if !moved.was_imported => "a slot that was given away without an import is back",

@@ -337,7 +337,9 @@ fn can_hear_master(scene: &Scene<'_>, node: NodeNo, of: NodeIx) -> bool {
     };
     let both = [Some(of), followed].into_iter().flatten().filter_map(|name| view.named(name));
     let mut masters = both.filter(|&other| view.node(other).role() == NodeRole::Master);
-    masters.all(|master| master == node || scene.situation.can_talk(node, master))
+    masters.all(|master| {
+        master == node || view.node(master).answers() && scene.situation.can_talk(node, master)
+    })
 }
 
 /// Whether a node comes back to itself by going from each replica to its master.

@@ -198,9 +198,9 @@ impl Votes {
         else {
             return;
         };
-        // A replica that was told to take over may have missed that its master was replaced and elected again since.
-        let has_missed =
-            by == Mandate::Nobody && scene.view.node(winner).config_epoch_of(over) != greatest;
+        // A replica may have missed that its master was replaced and has taken over again, if one of the two asks no other node.
+        let has_missed = (by == Mandate::Nobody || self.unelected.contains(&owner))
+            && scene.view.node(winner).config_epoch_of(over) != greatest;
         let is_same = owner == over && !has_missed;
         let way = match (by, is_same) {
             (Mandate::Nobody, true) => {

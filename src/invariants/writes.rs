@@ -40,6 +40,8 @@ pub(super) struct Writes {
     starts: Vec<(Time, NodeNo)>,
     /// Which nodes lost their data when, because their process ended or they were told to.
     ends: Vec<(Time, NodeNo)>,
+    /// The nodes that others were told to forget, if none was told to meet another one since.
+    removed: BTreeSet<NodeNo>,
     /// What became of all writes, and at which [fingerprint](World::fingerprint) of the run that was so.
     summaries: Option<(u64, Vec<Summary>)>,
 }
@@ -95,9 +97,16 @@ impl InvariantCheck for Writes {
                     // Its data goes, or is that of another master from now on.
                     self.ends.push((scene.record.at, node));
                 }
-                if let Notice::Obeyed(Order::Forget(name)) = notice {
+                if let Notice::Obeyed(Order::Forget(name)) = notice
+                    && let Some(gone) = scene.view.named(name)
+                {
                     // A replica that was taken out of the cluster does not stand for its master any more.
-                    self.ends.extend(scene.view.named(name).map(|gone| (scene.record.at, gone)));
+                    self.ends.push((scene.record.at, gone));
+                    self.removed.insert(gone);
+                    self.note_phase(scene, gone);
+                }
+                if let Notice::Obeyed(Order::Meet) = notice {
+                    self.removed.clear();
                 }
                 if let Notice::State { ok: true, .. } = notice {
                     self.resumed.push((scene.record.at, node));
@@ -182,7 +191,7 @@ impl Writes {
             }
         }
         let master = match its.role() {
-            NodeRole::Replica(master) if its.runs() => master,
+            NodeRole::Replica(master) if its.runs() && !self.removed.contains(&node) => master,
             _ => None,
         };
         let can_talk = |master| {
@@ -376,6 +385,11 @@ impl Writes {
             }
             Cause::Merge { master, heir, .. } => {
                 let (at, by) = loss.acknowledged?;
+                if by != master {
+                    was_replicated()?;
+                    let way = "its key was moved to a master that was being replaced";
+                    return Some((way, vec![master, heir]));
+                }
                 if self.was_left_behind((by, at), heir, event.at) {
                     return Some(("its slot was moved without it", vec![master, heir]));
                 }

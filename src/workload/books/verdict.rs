@@ -10,7 +10,7 @@ use crate::node::Node;
 use crate::slot::Slot;
 use crate::slot::owners::Owners;
 use crate::time::Time;
-use crate::workload::books::owners::{bus_of, importers, owners};
+use crate::workload::books::owners::{bus_of, importers, named, owners};
 use crate::workload::books::page::{AckedWrite, WritePage, WriteRun};
 use crate::workload::books::trail::{BranchPoint, Trail};
 use crate::workload::books::{Load, Loss, WriteBooks};
@@ -155,7 +155,7 @@ impl<'a> BookAudit<'a> {
         let load = loads.iter().find(|load| load.node == its.by && load.at >= its.at);
         let merged = || match load {
             Some(load) => Blame::Merge(its.by, load.master, load.epoch),
-            None if holder == its.by => Blame::Unseen(holder),
+            None if holder == its.by => self.migrated(page, its).unwrap_or(Blame::Unseen(holder)),
             None => Blame::Merge(its.by, holder, self.epoch(holder)),
         };
         if self.trail.passes(branch) {
@@ -175,6 +175,17 @@ impl<'a> BookAudit<'a> {
             if is_to_blame { self.replaced(cut, its) } else { None }
         });
         taken.unwrap_or_else(merged)
+    }
+
+    /// What a write is lost by if its slot is still being moved, and the master that got the key was replaced before its replica
+    /// had it. The source may have heard of the successor since.
+    fn migrated(&self, page: &WritePage, its: &AckedWrite) -> Option<Blame> {
+        let bus = self.world.node(its.by).and_then(bus_of)?;
+        let target = bus.table.node(*bus.slots.migrating.get(&page.slot)?);
+        let (target, _) = named(self.world, target)?;
+        let mut loads = self.books.loads.iter().rev().take_while(|load| load.at >= its.at);
+        let load = loads.find(|load| [load.node, load.master].contains(&target))?;
+        Some(Blame::Merge(load.node, load.master, load.epoch))
     }
 
     /// Whether nothing of a cut could touch a write any more when it was acknowledged. The exception is a node

@@ -2,9 +2,11 @@
 
 use redis_cluster_sim::fuzz::campaign::{Campaign, Cut};
 use redis_cluster_sim::fuzz::cause::{BreachCause, BreachOrigin, RuleChange};
+use redis_cluster_sim::fuzz::known::Weakness;
 use redis_cluster_sim::fuzz::profile::Profile;
 use redis_cluster_sim::fuzz::trial;
 use redis_cluster_sim::rng::Seed;
+use redis_cluster_sim::runner::record::Ending;
 use redis_cluster_sim::scenario;
 
 use crate::common;
@@ -60,10 +62,35 @@ fn a_cause_is_known_also_if_it_is_rare_or_not_the_only_one() {
         // With one seed in twenty it has another cause.
         ("replica_of_a_dead_node", "+old-roles-are-dropped"),
         ("vote_of_a_replaced_master", "+minorities-do-not-vote"),
+        ("rival_in_a_planned_failover", "+candidates-have-voted"),
+        ("replica_leaves_behind_a_partition", "+disconnected-replicas-stay"),
+        ("known_epoch_of_a_dead_rival", "+dead-owners-are-told-of"),
+        ("two_takeovers_at_once", "+old-roles-are-dropped"),
+        ("old_message_and_a_clock", "+clocks-are-steady"),
+        ("dead_successor", "+claimed-slots-are-handed-over"),
+        ("voter_misses_a_failure", "+failed-owners-are-gossiped"),
     ] {
         let cause = origin("tests/data/causes", name, &[]).cause;
         assert_eq!(cause.to_string(), format!("known {ends}"), "{name}");
     }
+}
+
+#[test]
+fn what_the_protocol_allows_breaks_no_invariant() {
+    for entry in std::fs::read_dir(common::path("tests/data/allowed")).unwrap() {
+        let name = entry.unwrap().file_name().to_string_lossy().into_owned();
+        let plan = common::load(&format!("tests/data/allowed/{name}"), &[]);
+        let result = trial::judge_to_the_end(&plan);
+        assert_eq!(result.ending, Ending::Done, "{name}: {:?}", result.broken);
+    }
+}
+
+#[test]
+fn a_key_that_is_lost_on_its_way_to_another_master_is_explained() {
+    let plan = common::load("tests/data/causes/key_goes_to_a_replaced_master.toml", &[]);
+    let broken = trial::judge_to_the_end(&plan).broken;
+    assert!(broken.iter().any(|it| it.to_string() == plan.header.title), "{broken:?}");
+    assert!(broken.iter().all(|it| Weakness::that_breaks(it).is_some()), "{broken:?}");
 }
 
 #[test]
