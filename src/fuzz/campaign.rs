@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 
 use rayon::prelude::*;
 
-use crate::fuzz::cause::{BreachCause, ChangedRuns, RuleChange};
+use crate::fuzz::cause::{BreachCause, RuleChange};
+use crate::fuzz::changed_runs::ChangedRuns;
 use crate::fuzz::draw::{self, Ground};
 use crate::fuzz::kind::Kinds;
 use crate::fuzz::profile::Profile;

@@ -4,20 +4,21 @@
 //! was there, the rule is its cause. A change of a rule changes the course of a run in other ways, too, and a race that
 //! is lost once in ten runs would be gone by chance. So there have to be enough breaches without the change.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
+pub use crate::fuzz::change::RuleChange;
+use crate::fuzz::change::{
+    taken_back, with_change, with_changes, with_seed, without, without_remedies,
+};
+use crate::fuzz::changed_runs::first_end;
 use crate::fuzz::first::find_first;
 use crate::fuzz::first_effect::last_that_prevents;
 use crate::fuzz::known::Weakness;
 use crate::fuzz::signature::Signature;
 use crate::fuzz::trial;
-use crate::node::config::Config;
 use crate::node::rules::{Defect, Defects, Rule, Version};
-use crate::rng::Seed;
 use crate::scenario::file::ScenarioFile;
 use crate::scenario::plan::Plan;
-use crate::scenario::step::Step;
 use rayon::prelude::*;
 
 /// So many runs that break an invariant are enough to tell a cause: the odds that a change that does nothing ends all of
@@ -35,75 +36,6 @@ const EVENTS_FOR_RARE: u64 = 10_000_000;
 const MANY_BREACHES: usize = 16;
 /// How many seeds are tried for these.
 const MANY_SEEDS: u64 = 1_024;
-
-/// A rule that nodes follow from now on, or not any more.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct RuleChange {
-    /// The rule.
-    pub rule: Rule,
-    /// Whether nodes follow it.
-    pub has: bool,
-}
-
-impl RuleChange {
-    /// Every rule, once followed and once not.
-    pub fn all() -> impl Iterator<Item = RuleChange> {
-        Rule::ALL.iter().flat_map(|&rule| [true, false].map(|has| RuleChange { rule, has }))
-    }
-
-    /// What ends all known weaknesses of a version, as far as it does not have that already. If one weakness ends with a
-    /// rule and another one without it, the first counts.
-    #[must_use]
-    pub fn remedies(version: Version) -> Vec<RuleChange> {
-        let (mut changed, mut remedies) = (version, Vec::<RuleChange>::new());
-        for change in Weakness::remedies() {
-            let is_taken = remedies.iter().any(|earlier| earlier.rule == change.rule);
-            if let Some(version) = change.of(changed).filter(|_| !is_taken) {
-                let rival = change.rule.rival().filter(|&rival| changed.has(rival));
-                remedies.extend(rival.map(|rule| RuleChange { rule, has: false }));
-                changed = version;
-                remedies.push(change);
-            }
-        }
-        remedies
-    }
-
-    /// What is said like this: `+votes-are-not-spaced`.
-    #[must_use]
-    pub fn named(text: &str) -> Option<RuleChange> {
-        let change = |name, has| Rule::named(name).map(|rule| RuleChange { rule, has });
-        text.strip_prefix('+')
-            .and_then(|name| change(name, true))
-            .or_else(|| text.strip_prefix('-').and_then(|name| change(name, false)))
-    }
-
-    /// A version with this change. None, if it changes nothing. Of two rules that exclude each other one takes the place of the
-    /// other, and gives it back when it is taken away.
-    fn of(self, version: Version) -> Option<Version> {
-        if version.has(self.rule) == self.has {
-            return None;
-        }
-        let changed = if self.has { version.with(self.rule) } else { version.without(self.rule) };
-        Some(match self.rule.rival() {
-            Some(rival) if self.has => changed.without(rival),
-            Some(rival) if version.changes().any(|it| it == (rival, false)) => changed.with(rival),
-            _ => changed,
-        })
-    }
-
-    /// The versions that have it.
-    #[must_use]
-    pub fn versions(self) -> Vec<&'static str> {
-        let having = Version::ALL.iter().filter(|(_, version)| version.has(self.rule) == self.has);
-        having.map(|(name, _)| *name).collect()
-    }
-}
-
-impl fmt::Display for RuleChange {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}{}", if self.has { '+' } else { '-' }, self.rule.name())
-    }
-}
 
 /// Why a plan breaks an invariant.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -143,7 +75,7 @@ impl BreachOrigin {
         let mut evidence = BreachRuns::gather(&plan, target, SEEDS, BREACHES);
         if evidence.broken.len() < BREACHES_MIN {
             let cause = BreachCause::that_acts_there(&plan, target)
-                .or_else(|| BreachCause::limit(&plan, Weakness::that_breaks(target)));
+                .or_else(|| BreachCause::limit(&plan, target, Weakness::that_breaks));
             if let Some(cause) = cause {
                 return unknown(cause);
             }
@@ -161,10 +93,14 @@ impl BreachOrigin {
 }
 
 impl BreachCause {
-    /// A limit of the protocol that is known. What comes of wrong rules, or of rules that were taken out of a
+    /// The limit of the protocol that `find` knows for this. What comes of wrong rules, or of rules that were taken out of a
     /// version, is none.
-    fn limit(plan: &Plan, known: Option<&'static Weakness>) -> Option<BreachCause> {
-        known.filter(|_| has_all_rules(plan)).map(BreachCause::Known)
+    fn limit(
+        plan: &Plan,
+        target: &Signature,
+        find: fn(&Signature) -> Option<&'static Weakness>,
+    ) -> Option<BreachCause> {
+        find(target).filter(|_| is_broken_with_all_rules(plan, target)).map(BreachCause::Known)
     }
 
     /// The known weakness of which the remedy begins to act right where an invariant is broken.
@@ -174,7 +110,8 @@ impl BreachCause {
                 .map(|it| BreachCause::SideEffect(Some(it)));
         }
         let changes: Vec<RuleChange> = Weakness::remedies_for(target).collect();
-        let change = last_that_prevents(plan, target, &changes).filter(|_| has_all_rules(plan))?;
+        let change = last_that_prevents(plan, target, &changes);
+        let change = change.filter(|_| is_broken_with_all_rules(plan, target))?;
         Weakness::that_ends(change).map(BreachCause::Known)
     }
 
@@ -239,83 +176,6 @@ impl fmt::Display for BreachCause {
     }
 }
 
-/// Which of some breaches a plan has when its nodes follow other rules: with its own seed and a few others. [`BreachOrigin`]
-/// looks more closely, at what was cut down.
-pub(super) struct ChangedRuns<'a> {
-    /// None, if it cannot be run.
-    plan: Option<Plan>,
-    /// The remedies of known weaknesses that change something.
-    changes: Vec<RuleChange>,
-    targets: &'a [&'a Signature],
-    /// By the places of the changes that were made, and the seed. Each run is made once, whichever breach it is about.
-    broken: BTreeMap<(Vec<usize>, u64), BTreeSet<Signature>>,
-}
-
-impl<'a> ChangedRuns<'a> {
-    pub(super) fn of(file: &ScenarioFile, targets: &'a [&'a Signature]) -> ChangedRuns<'a> {
-        let plan = trial::load(file).ok();
-        let is_applicable = |change: &RuleChange| {
-            plan.as_ref().is_some_and(|plan| with_change(plan, *change).is_some())
-        };
-        let changes = Weakness::remedies().filter(is_applicable).collect();
-        ChangedRuns { plan, changes, targets, broken: BTreeMap::new() }
-    }
-
-    /// Whether a breach ends with these remedies together. Many plans are asked that, and a weakness shows in several of them, so
-    /// its own seed is enough.
-    pub(super) fn end_with(&mut self, remedies: &[RuleChange], target: &Signature) -> bool {
-        let places = self.places_of(remedies);
-        !places.is_empty() && self.end(&places, 0, target)
-    }
-
-    /// Where those of these remedies stand that change something.
-    fn places_of(&self, remedies: &[RuleChange]) -> Vec<usize> {
-        (0..self.changes.len()).filter(|&at| remedies.contains(&self.changes[at])).collect()
-    }
-
-    /// The remedy that seems to end a breach alone.
-    pub(super) fn first_that_ends(&mut self, target: &Signature) -> Option<RuleChange> {
-        let own = self.plan.as_ref()?.header.seed.0;
-        let fitting: Vec<RuleChange> = Weakness::remedies_for(target).collect();
-        let all = self.places_of(&fitting);
-        // The change with which it ends if all those before it are made, too, is mostly the one that ends it alone.
-        let last = first_end(all.len(), |count| !self.breaks(&all[..count], own, target))?;
-        let mut likely = std::iter::once(all[last]).chain(all);
-        likely.find(|&at| self.end(&[at], 4, target)).map(|at| self.changes[at])
-    }
-
-    /// Whether these changes end a breach, with the plan's own seed and so many others.
-    fn end(&mut self, changes: &[usize], others: u64, target: &Signature) -> bool {
-        let Some(own) = self.plan.as_ref().map(|plan| plan.header.seed.0) else { return false };
-        let mut seeds = std::iter::once(own).chain((1..=others).filter(|&seed| seed != own));
-        !seeds.any(|seed| self.breaks(changes, seed, target))
-    }
-
-    fn breaks(&mut self, changes: &[usize], seed: u64, target: &Signature) -> bool {
-        let (plan, all, targets) = (&self.plan, &self.changes, self.targets);
-        let run = || {
-            let Some(plan) = plan else { return BTreeSet::new() };
-            let changed = with_changes(plan, changes.iter().map(|&at| all[at]));
-            trial::broken_of(&with_seed(changed, seed), targets)
-        };
-        self.broken.entry((changes.to_vec(), seed)).or_insert_with(run).contains(target)
-    }
-}
-
-/// The place of the change with which a breach ends if all those before it are made, too. None, if it does not end with all
-/// of them. `ends` says whether it does with so many.
-fn first_end(all: usize, mut ends: impl FnMut(usize) -> bool) -> Option<usize> {
-    if !ends(all) {
-        return None;
-    }
-    let (mut too_few, mut enough) = (0, all);
-    while enough - too_few > 1 {
-        let middle = usize::midpoint(too_few, enough);
-        *if ends(middle) { &mut enough } else { &mut too_few } = middle;
-    }
-    (all > 0).then_some(too_few)
-}
-
 /// How much it tells if a change ends a breach for which it is no known remedy.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Telling {
@@ -376,9 +236,9 @@ impl BreachRuns<'_> {
             .or_else(|| self.known(plan, versions).map(BreachCause::Known))
             .or_else(|| self.mostly_known(plan).map(BreachCause::Known))
             .or_else(|| self.several_known(plan).map(BreachCause::Several))
-            .or_else(|| BreachCause::limit(plan, Weakness::that_always_breaks(self.target)))
+            .or_else(|| BreachCause::limit(plan, self.target, Weakness::that_always_breaks))
             .or_else(|| self.other(plan, Telling::Much, versions).map(BreachCause::Rule))
-            .or_else(|| BreachCause::limit(plan, Weakness::that_breaks(self.target)))
+            .or_else(|| BreachCause::limit(plan, self.target, Weakness::that_breaks))
             .or_else(|| self.other(plan, Telling::Little, versions).map(BreachCause::Rule))
             .unwrap_or(BreachCause::Unknown)
     }
@@ -534,119 +394,17 @@ impl BreachRuns<'_> {
     }
 }
 
-/// What takes back that the nodes of a plan were told to change rules of their versions.
-fn taken_back(plan: &Plan) -> impl Iterator<Item = RuleChange> {
-    let changes = || plan.nodes.iter().flat_map(|node| node.config.version.changes());
-    let changed = move |&rule: &Rule| changes().find(|(it, _)| *it == rule);
-    Rule::ALL.iter().filter_map(changed).map(|(rule, has)| RuleChange { rule, has: !has })
-}
-
-/// What takes the remedies of all known weaknesses back. None, if the nodes of a plan do not follow all of them.
-fn without_remedies(plan: &Plan) -> Option<Vec<RuleChange>> {
-    let version = plan.nodes.first()?.config.version;
-    let usual = version.changes().fold(version, |usual, (rule, has)| match has {
-        true => usual.without(rule),
-        false => usual.with(rule),
-    });
-    let remedies = RuleChange::remedies(usual);
-    let follows = |it: &RuleChange| version.has(it.rule) == it.has;
-    let back = |it: &RuleChange| RuleChange { has: !it.has, ..*it };
-    (!remedies.is_empty() && remedies.iter().all(follows))
-        .then(|| remedies.iter().rev().map(back).collect())
-}
-
-/// Whether the nodes of a plan follow all rules of their versions, and no wrong ones.
-fn has_all_rules(plan: &Plan) -> bool {
-    let is_whole = |config: &Config| {
-        config.defects == Defects::default() && config.version.changes().all(|(_, has)| has)
-    };
-    plan.nodes.iter().all(|node| is_whole(&node.config))
-}
-
-fn with_seed(mut plan: Plan, seed: u64) -> Plan {
-    plan.header.seed = Seed(seed);
-    plan
-}
-
-/// The same plan with a change of a rule, for all nodes and what they are upgraded to. None, if that changes nothing.
-pub(super) fn with_change(plan: &Plan, change: RuleChange) -> Option<Plan> {
-    let mut changed = plan.clone();
-    make(&mut changed, change).then_some(changed)
-}
-
-/// The same plan with some changes of rules, as far as they change anything.
-fn with_changes(plan: &Plan, changes: impl Iterator<Item = RuleChange>) -> Plan {
-    let mut changed = plan.clone();
-    for change in changes {
-        make(&mut changed, change);
-    }
-    changed
-}
-
-/// Makes a change of a rule in a plan. Says whether that changes anything.
-fn make(plan: &mut Plan, change: RuleChange) -> bool {
-    let mut is_changed = false;
-    for node in &mut plan.nodes {
-        if let Some(version) = change.of(node.config.version) {
-            node.config.upgrade(version);
-            is_changed = true;
-        }
-    }
-    for planned in &mut plan.steps {
-        if let Step::Upgrade(_, to) = &mut planned.step
-            && let Some(version) = change.of(*to)
-        {
-            *to = version;
-            is_changed = true;
-        }
-    }
-    is_changed
-}
-
-/// The same plan without a wrong rule.
-fn without(plan: &Plan, defect: Defect) -> Plan {
-    let mut sound = plan.clone();
-    for node in &mut sound.nodes {
-        let others = Defect::ALL.iter().copied();
-        let others = others.filter(|other| *other != defect && node.config.defects.has(*other));
-        node.config.defects = others.collect::<Defects>();
-    }
-    sound
+/// Whether a breach needs no wrong rule, and is there as well if the nodes follow all rules of their versions.
+fn is_broken_with_all_rules(plan: &Plan, target: &Signature) -> bool {
+    let missing: Vec<RuleChange> = taken_back(plan).filter(|change| change.has).collect();
+    let is_broken = |plan| !trial::broken_of(&plan, &[target]).is_empty();
+    plan.nodes.iter().all(|node| node.config.defects == Defects::default())
+        && (missing.is_empty() || is_broken(with_changes(plan, missing.into_iter())))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fuzz::campaign::Campaign;
-    use crate::fuzz::profile::Profile;
-
-    fn plan_with(version: &'static str, rules: Vec<RuleChange>) -> Plan {
-        let mut profile = Profile::default();
-        (profile.version, profile.rules) = (Some(version), rules);
-        trial::load(&Campaign { profile, ground: None }.plan(Seed(1))).unwrap()
-    }
-
-    #[test]
-    fn remedies_have_side_effects_only_if_all_are_followed() {
-        for (name, version) in Version::ALL {
-            let mut remedies = RuleChange::remedies(version);
-            let plan = plan_with(name, remedies.clone());
-            let back = without_remedies(&plan).expect("all are followed");
-            let usual = with_changes(&plan, back.into_iter());
-            assert!(usual.nodes.iter().all(|node| node.config.version == version), "{name}");
-            remedies.pop();
-            assert_eq!(without_remedies(&plan_with(name, remedies)), None, "{name}");
-        }
-    }
-
-    #[test]
-    fn one_of_two_rules_that_exclude_each_other_takes_the_place_of_the_other() {
-        let version = Version::named("valkey-8.1").unwrap();
-        let change = RuleChange::named("+slots-are-handed-over").unwrap();
-        let changed = change.of(version).unwrap();
-        assert!(changed.has(change.rule) && changed.contradiction().is_none());
-        assert_eq!(RuleChange { has: false, ..change }.of(changed), Some(version));
-    }
 
     #[test]
     fn causes_are_read_as_they_are_written() {

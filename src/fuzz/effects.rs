@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use rayon::prelude::*;
 
 use crate::fuzz::campaign::Campaign;
-use crate::fuzz::cause::{self, RuleChange};
+use crate::fuzz::change::{RuleChange, with_change};
 use crate::fuzz::signature::Signature;
 use crate::fuzz::trial;
 use crate::rng::Seed;
@@ -43,7 +43,7 @@ impl Campaign {
             let plan = trial::load(&self.plan(seed))?;
             let before = trial::judge(&plan).broken;
             let changed = RuleChange::all().map(|change| {
-                let changed = cause::with_change(&plan, change)?;
+                let changed = with_change(&plan, change)?;
                 Some((change, trial::judge(&changed).broken))
             });
             Ok((before, changed.flatten().collect()))

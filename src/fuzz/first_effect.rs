@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 use rayon::prelude::*;
 
-use crate::fuzz::cause::{RuleChange, with_change};
+use crate::fuzz::change::{RuleChange, with_change};
 use crate::fuzz::signature::Signature;
 use crate::fuzz::trial;
 use crate::id::Ids;

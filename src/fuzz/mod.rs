@@ -8,6 +8,8 @@
 
 pub mod campaign;
 pub mod cause;
+mod change;
+mod changed_runs;
 mod draw;
 pub mod effects;
 mod first;

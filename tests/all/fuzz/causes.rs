@@ -106,6 +106,15 @@ fn a_rule_that_was_taken_out_of_a_version_is_new() {
 }
 
 #[test]
+#[ignore = "it runs a weakness some hundred times: cargo test --profile ci --test all fuzz:: -- --ignored"]
+fn a_limit_is_known_also_if_a_rule_is_missing_that_it_does_not_need() {
+    let overrides = ["cluster.version=redis-7.2", "cluster.rules=[\"-forget-travels\"]"];
+    let overrides = overrides.map(str::to_owned);
+    let found = origin("tests/data/causes", "key_goes_to_a_replaced_master", &overrides);
+    assert!(matches!(found.cause, BreachCause::Known(limit) if limit.ends.is_none()), "{found:?}");
+}
+
+#[test]
 #[ignore = "it cuts plans down: cargo test --profile ci --test all fuzz:: -- --ignored"]
 fn known_weaknesses_do_not_stand_in_front_of_others() {
     let find = |rules: Vec<RuleChange>| {
