@@ -65,6 +65,7 @@ fn a_cause_is_known_also_if_it_is_rare_or_not_the_only_one() {
         ("rival_in_a_planned_failover", "+candidates-have-voted"),
         ("replica_leaves_behind_a_partition", "+disconnected-replicas-stay"),
         ("known_epoch_of_a_dead_rival", "+dead-owners-are-told-of"),
+        ("old_votes_after_a_takeover", "+elections-restart"),
         ("two_takeovers_at_once", "+old-roles-are-dropped"),
         ("old_message_and_a_clock", "+clocks-are-steady"),
         ("dead_successor", "+claimed-slots-are-handed-over"),
