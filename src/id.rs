@@ -297,4 +297,12 @@ mod tests {
         assert_eq!((ids.intern_group(&[ib, ia]), ids.intern_group(&[])), (both, none));
         assert_eq!((ids.group(both), ids.group(none)), (&[ib, ia][..], &[][..]));
     }
+
+    #[test]
+    fn an_ip_is_written_as_the_standard_library_writes_it() {
+        for text in ["0.0.0.0", "127.0.0.1", "10.99.100.255", "::1", ""] {
+            let endpoint = Endpoint { ip: text.parse().ok(), port: 7000, cport: 17000, pport: 0 };
+            assert_eq!(endpoint.ip_text(), text);
+        }
+    }
 }

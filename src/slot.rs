@@ -170,7 +170,7 @@ impl SlotSet {
         let (first, mut ahead) = self.words.get(usize::from(from) / 64..)?.split_first()?;
         let mut differing = (first ^ pattern) & u64::MAX << (from % 64);
         if differing == 0 {
-            // Most runs are long.
+            // Most runs are long. Comparing arrays would call memcmp, which is slower for so few words.
             while let Some((some, rest)) = ahead.split_first_chunk::<16>()
                 && some.iter().fold(0, |differing, word| differing | word ^ pattern) == 0
             {

@@ -372,7 +372,7 @@ mod tests {
         let other = "a newer owner had an epoch that is as great";
         let missed = "it was told to take over, and a newer owner had an epoch as great";
         let by_order = "it was told to take over, and its master had an epoch as great";
-        // Node 2 has heard of something that the replica does not know, but for the last time.
+        // Node 2 knows an epoch of the owner. The replica has heard of it only in the last case.
         for (owner, known, has_order, has_heard, expected) in [
             (0, 7, false, false, None),
             (0, 8, false, false, Some(master)),

@@ -183,6 +183,7 @@ impl<'a> LiveSession<'a> {
 
     fn with_runner<T>(&mut self, sink: &mut dyn Sink, act: impl FnOnce(&mut Runner<'_>) -> T) -> T {
         let options = Options { without_logs: true, ..Options::default() };
+        // Only this function takes it, and puts it back before it returns.
         let run = self.run.take().expect("the run is here between two calls");
         let mut runner = run.resume(&self.plan, &options, sink);
         let outcome = act(&mut runner);
