@@ -5,13 +5,15 @@ use std::collections::BTreeMap;
 use rayon::prelude::*;
 
 use crate::fuzz::cause::{BreachCause, RuleChange};
-use crate::fuzz::changed_runs::ChangedRuns;
+use crate::fuzz::change::alterations;
+use crate::fuzz::changed_runs::{self, ChangedRuns};
 use crate::fuzz::draw::{self, Ground};
 use crate::fuzz::kind::Kinds;
+use crate::fuzz::known::Weakness;
 use crate::fuzz::profile::Profile;
 use crate::fuzz::shrink::{self, Shrunk};
 use crate::fuzz::signature::Signature;
-use crate::fuzz::tally::Tally;
+use crate::fuzz::tally::{Hits, Tally};
 use crate::fuzz::trial;
 use crate::rng::Seed;
 use crate::scenario::diagnostic::Rejected;
@@ -144,7 +146,8 @@ impl Campaign {
     /// If it cannot be run, which is a mistake in drawing it.
     pub fn run_one(&self, seed: Seed) -> Result<Tally, Box<Rejected>> {
         let file = self.plan(seed);
-        let mut verdict = trial::judge(&trial::load_drawn(&file)?);
+        let plan = trial::load_drawn(&file)?;
+        let mut verdict = trial::judge(&plan);
         if !verdict.broken.is_empty()
             && let Some(sound) = trial::without_defects(&file)
         {
@@ -152,8 +155,11 @@ impl Campaign {
             let sound = trial::judge(&trial::load_drawn(&sound)?);
             verdict.broken.retain(|signature| !sound.broken.contains(signature));
         }
-        let mut tally = Tally::default();
-        tally.add(seed, Kinds::of(&file), &verdict);
+        let (mut tally, kinds) = (Tally::default(), Kinds::of(&file));
+        tally.add(seed, kinds, &verdict);
+        for signature in changed_runs::due_to_alterations(&plan, verdict.broken) {
+            tally.altered.entry(signature).or_default().count_plan(kinds, seed);
+        }
         Ok(tally)
     }
 
@@ -172,7 +178,10 @@ impl Campaign {
         go_on: impl Fn(Cutting) -> bool,
     ) -> Vec<Finding> {
         let mut found = FoundSoFar::of(cut);
-        let all = PlanBreach::all(tally);
+        let all = PlanBreach::all(&tally.broken, usize::MAX);
+        self.cut_down_altered(tally, &mut found, cut, || {
+            go_on(Cutting { number: 1, of: all.len() })
+        });
         for (done, &breach) in all.iter().enumerate() {
             let PlanBreach { signature, kinds, seed } = breach;
             if found.has_one_like(signature, kinds) {
@@ -205,6 +214,44 @@ impl Campaign {
         }
         cut.found = found.findings.iter().map(|it| (it.hit(), it.also.clone())).collect();
         found.findings.iter().filter(|it| !found.explains(it)).cloned().collect()
+    }
+
+    /// Looks for what comes of rules that nodes were told to change. That may be rare, and would hide behind known weaknesses
+    /// that break the same.
+    fn cut_down_altered(
+        &self,
+        tally: &Tally,
+        found: &mut FoundSoFar<'_>,
+        cut: &mut Cut,
+        goes_on: impl Fn() -> bool,
+    ) {
+        /// So many plans are cut down at most for each way to break an invariant.
+        const TRIES: usize = 3;
+        let mut breaches = PlanBreach::all(&tally.altered, TRIES);
+        let plan = breaches.first().and_then(|first| trial::load(&self.plan(first.seed)).ok());
+        let changes = plan.as_ref().map(alterations).unwrap_or_default();
+        // A rule that is missing shows best by the weakness that it was made for.
+        breaches.sort_by_key(|it| {
+            !Weakness::remedies_for(it.signature).any(|it| changes.contains(&it))
+        });
+        for breach in breaches {
+            if changes.iter().all(|&change| found.has_cause(&BreachCause::Altered(change))) {
+                return;
+            }
+            let hit = breach.hit();
+            if !cut.shrunk.contains_key(&hit) && !goes_on() {
+                return;
+            }
+            let shrunk = cut
+                .shrunk
+                .entry(hit)
+                .or_insert_with(|| shrink::shrink(&self.plan(breach.seed), breach.signature));
+            if let Some(shrunk) =
+                shrunk.as_ref().filter(|it| matches!(it.cause, BreachCause::Altered(_)))
+            {
+                found.add(Finding::new(breach.signature, breach.seed, shrunk));
+            }
+        }
     }
 
     /// Finds out what seems to end the first of these breaches, and some others at the same time.
@@ -255,10 +302,10 @@ struct PlanBreach<'a> {
 
 impl<'a> PlanBreach<'a> {
     /// The simplest plans for each way of breaking an invariant: first one for each way, then a second one, and so on. So
-    /// different findings come soon.
-    fn all(tally: &'a Tally) -> Vec<PlanBreach<'a>> {
-        let ranked = tally.broken.iter().flat_map(|(signature, hits)| {
-            let hits = hits.in_order().into_iter().enumerate();
+    /// different findings come soon. Each way has `most` of them at most.
+    fn all(broken: &'a BTreeMap<Signature, Hits>, most: usize) -> Vec<PlanBreach<'a>> {
+        let ranked = broken.iter().flat_map(|(signature, hits)| {
+            let hits = hits.in_order().into_iter().take(most).enumerate();
             hits.map(move |(rank, (kinds, seed))| (rank, PlanBreach { signature, kinds, seed }))
         });
         let mut ranked: Vec<_> = ranked.collect();
@@ -321,6 +368,10 @@ impl<'a> FoundSoFar<'a> {
         let remedies: Vec<RuleChange> = others().filter_map(|other| other.cause.ends()).collect();
         others().any(is_found)
             && ChangedRuns::of(&rare.shrunk.file, &[signature]).end_with(&remedies, signature)
+    }
+
+    fn has_cause(&self, cause: &BreachCause) -> bool {
+        self.findings.iter().any(|finding| finding.cause == *cause)
     }
 
     /// Whether something was found that breaks the same.

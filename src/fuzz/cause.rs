@@ -8,9 +8,10 @@ use std::fmt;
 
 pub use crate::fuzz::change::RuleChange;
 use crate::fuzz::change::{
-    taken_back, with_change, with_changes, with_seed, without, without_remedies,
+    alterations, taken_back, with_change, with_changes, without, without_remedies,
 };
 use crate::fuzz::changed_runs::first_end;
+use crate::fuzz::evidence::{BREACHES, BreachRuns, OtherSeeds};
 use crate::fuzz::first::find_first;
 use crate::fuzz::first_effect::last_that_prevents;
 use crate::fuzz::known::Weakness;
@@ -21,12 +22,7 @@ use crate::scenario::file::ScenarioFile;
 use crate::scenario::plan::Plan;
 use rayon::prelude::*;
 
-/// So many runs that break an invariant are enough to tell a cause: the odds that a change that does nothing ends all of
-/// them are below one in a thousand.
-const BREACHES: usize = 8;
-/// With fewer nothing is said.
-const BREACHES_MIN: usize = 5;
-/// How many seeds are tried for them.
+/// How many seeds are tried for enough breaches.
 const SEEDS: u64 = 256;
 /// How many are tried for a breach that is rarer, if nothing else tells its cause, and how many events they may have together:
 /// that takes some seconds.
@@ -72,17 +68,18 @@ impl BreachOrigin {
     pub fn of(file: &ScenarioFile, target: &Signature) -> BreachOrigin {
         let unknown = |cause| BreachOrigin { cause, versions: Vec::new() };
         let Ok(plan) = trial::load(file) else { return unknown(BreachCause::Unknown) };
-        let mut evidence = BreachRuns::gather(&plan, target, SEEDS, BREACHES);
-        if evidence.broken.len() < BREACHES_MIN {
+        let mut evidence =
+            BreachRuns::gather(&plan, target, OtherSeeds::Throughout, SEEDS, BREACHES);
+        if !evidence.are_enough() {
             let cause = BreachCause::that_acts_there(&plan, target)
                 .or_else(|| BreachCause::limit(&plan, target, Weakness::that_breaks));
             if let Some(cause) = cause {
                 return unknown(cause);
             }
             let seeds = (EVENTS_FOR_RARE / trial::length(&plan).max(1)).min(SEEDS_FOR_RARE);
-            evidence = BreachRuns::gather(&plan, target, seeds, BREACHES);
+            evidence = BreachRuns::gather(&plan, target, OtherSeeds::Throughout, seeds, BREACHES);
         }
-        if evidence.broken.len() < BREACHES_MIN {
+        if !evidence.are_enough() {
             return unknown(BreachCause::Unknown);
         }
         let has_it = |(_, version): &&(&str, Version)| evidence.is_in(&plan, *version);
@@ -103,11 +100,15 @@ impl BreachCause {
         find(target).filter(|_| is_broken_with_all_rules(plan, target)).map(BreachCause::Known)
     }
 
-    /// The known weakness of which the remedy begins to act right where an invariant is broken.
+    /// The cause of a rare breach: a rule that was taken out of a version, or the remedy of a known weakness.
     fn that_acts_there(plan: &Plan, target: &Signature) -> Option<BreachCause> {
         if let Some(back) = without_remedies(plan) {
             return last_that_prevents(plan, target, &back)
                 .map(|it| BreachCause::SideEffect(Some(it)));
+        }
+        let back: Vec<RuleChange> = taken_back(plan).collect();
+        if let Some(change) = last_that_prevents(plan, target, &back) {
+            return Some(BreachCause::Altered(change));
         }
         let changes: Vec<RuleChange> = Weakness::remedies_for(target).collect();
         let change = last_that_prevents(plan, target, &changes);
@@ -194,42 +195,12 @@ impl Telling {
     }
 }
 
-/// The runs that break an invariant, and all that were tried for them.
-struct BreachRuns<'a> {
-    target: &'a Signature,
-    broken: Vec<u64>,
-    held: Vec<u64>,
-}
-
 impl BreachRuns<'_> {
-    /// Runs of a plan with so many seeds at most, until enough of them break an invariant.
-    fn gather<'a>(plan: &Plan, target: &'a Signature, seeds: u64, enough: usize) -> BreachRuns<'a> {
-        let mut evidence = BreachRuns { target, broken: Vec::new(), held: Vec::new() };
-        let own = plan.header.seed.0;
-        let others = (1..seeds).filter(|&seed| seed != own);
-        let seeds: Vec<u64> = std::iter::once(own).chain(others).collect();
-        let mut left = &seeds[..];
-        while evidence.broken.len() < enough && !left.is_empty() {
-            // So many are needed at least, and no thread is to be idle.
-            let count = (enough - evidence.broken.len()).max(rayon::current_num_threads());
-            let (some, others) = left.split_at(count.min(left.len()));
-            left = others;
-            let broken: Vec<bool> =
-                some.par_iter().map(|&seed| evidence.breaks(plan, seed)).collect();
-            for (&seed, is_broken) in some.iter().zip(broken) {
-                if evidence.broken.len() < enough {
-                    if is_broken { &mut evidence.broken } else { &mut evidence.held }.push(seed);
-                }
-            }
-        }
-        evidence
-    }
-
     /// Why a plan breaks an invariant. `versions` are those that do so, too.
     fn cause(&self, plan: &Plan, versions: &[&str]) -> BreachCause {
         self.defect(plan)
             .map(BreachCause::Defect)
-            .or_else(|| self.altered(plan).map(BreachCause::Altered))
+            .or_else(|| self.first(plan, &alterations(plan)).map(BreachCause::Altered))
             .or_else(|| self.side_effect(plan))
             .or_else(|| self.special(plan).map(BreachCause::Known))
             .or_else(|| self.mended(plan, versions).map(BreachCause::Known))
@@ -259,13 +230,6 @@ impl BreachRuns<'_> {
         }
     }
 
-    /// What takes back that nodes were told to change a rule of their version, but for remedies that they follow together.
-    fn altered(&self, plan: &Plan) -> Option<RuleChange> {
-        let remedies = without_remedies(plan).unwrap_or_default();
-        let back: Vec<RuleChange> = taken_back(plan).filter(|it| !remedies.contains(it)).collect();
-        self.first(plan, &back)
-    }
-
     /// What nodes break because they follow the remedies of all known weaknesses. If they break it without them as well, it
     /// counts for what it is there, if that is known.
     fn side_effect(&self, plan: &Plan) -> Option<BreachCause> {
@@ -274,8 +238,8 @@ impl BreachRuns<'_> {
             return Some(BreachCause::SideEffect(Some(change)));
         }
         let usual = with_changes(plan, back.into_iter());
-        let runs = BreachRuns::gather(&usual, self.target, SEEDS, BREACHES);
-        if runs.broken.len() < BREACHES_MIN {
+        let runs = BreachRuns::gather(&usual, self.target, OtherSeeds::Throughout, SEEDS, BREACHES);
+        if !runs.are_enough() {
             return Some(BreachCause::SideEffect(None));
         }
         let cause = runs.cause(&usual, &[]);
@@ -291,10 +255,8 @@ impl BreachRuns<'_> {
     /// The known weakness that ends with a rule which just those versions have that do not break the invariant. Another
     /// remedy may end it as well, but does not tell the difference between versions.
     fn mended(&self, plan: &Plan, versions: &[&str]) -> Option<&'static Weakness> {
-        let names = Version::ALL.iter().map(|(name, _)| *name);
-        let others: Vec<&str> = names.filter(|name| !versions.contains(name)).collect();
-        let is_there = |change: &RuleChange| !others.is_empty() && change.versions() == others;
-        let changes: Vec<RuleChange> = self.remedies().filter(is_there).collect();
+        let changes: Vec<RuleChange> =
+            self.remedies().filter(|it| it.is_in_all_but(versions)).collect();
         self.first(plan, &changes).and_then(Weakness::that_ends)
     }
 
@@ -314,7 +276,13 @@ impl BreachRuns<'_> {
 
     /// The known weakness that almost all breaches are. With some seeds the same may have another cause.
     fn mostly_known(&self, plan: &Plan) -> Option<&'static Weakness> {
-        let more = BreachRuns::gather(plan, self.target, MANY_SEEDS, MANY_BREACHES);
+        let more = BreachRuns::gather(
+            plan,
+            self.target,
+            OtherSeeds::Throughout,
+            MANY_SEEDS,
+            MANY_BREACHES,
+        );
         if more.broken.len() < MANY_BREACHES {
             return None;
         }
@@ -366,7 +334,9 @@ impl BreachRuns<'_> {
                 && !(change.has && change.rule.is_about_time())
                 && !change.versions().iter().any(|it| versions.contains(it))
         });
-        self.first(plan, &others.collect::<Vec<_>>())
+        let mut others: Vec<RuleChange> = others.collect();
+        others.sort_by_key(|change| !change.is_in_all_but(versions));
+        self.first(plan, &others)
     }
 
     /// Whether nodes of another version break it, too.
@@ -374,16 +344,6 @@ impl BreachRuns<'_> {
         let mut other = plan.clone();
         other.nodes.iter_mut().for_each(|node| node.config.upgrade(version));
         self.broken.iter().any(|&seed| self.breaks(&other, seed))
-    }
-
-    fn breaks(&self, plan: &Plan, seed: u64) -> bool {
-        !trial::broken_of(&with_seed(plan.clone(), seed), &[self.target]).is_empty()
-    }
-
-    /// Whether nothing is left of it in this plan.
-    fn ends(&self, plan: &Plan) -> bool {
-        // Those that broke it before tell most, so they come first.
-        !self.broken.iter().chain(&self.held).any(|&seed| self.breaks(plan, seed))
     }
 
     /// The first of these changes that ends it.

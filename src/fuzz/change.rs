@@ -69,6 +69,13 @@ impl RuleChange {
         let having = Version::ALL.iter().filter(|(_, version)| version.has(self.rule) == self.has);
         having.map(|(name, _)| *name).collect()
     }
+
+    /// Whether some versions have it, and just these do not.
+    pub(super) fn is_in_all_but(self, versions: &[&str]) -> bool {
+        let names = Version::ALL.iter().map(|(name, _)| *name);
+        let others: Vec<&str> = names.filter(|name| !versions.contains(name)).collect();
+        !others.is_empty() && self.versions() == others
+    }
 }
 
 impl fmt::Display for RuleChange {
@@ -82,6 +89,16 @@ pub(super) fn taken_back(plan: &Plan) -> impl Iterator<Item = RuleChange> {
     let changes = || plan.nodes.iter().flat_map(|node| node.config.version.changes());
     let changed = move |&rule: &Rule| changes().find(|(it, _)| *it == rule);
     Rule::ALL.iter().filter_map(changed).map(|(rule, has)| RuleChange { rule, has: !has })
+}
+
+/// The same, but for the remedies of known weaknesses if the nodes follow all of them.
+pub(super) fn alterations(plan: &Plan) -> Vec<RuleChange> {
+    // Each plan of a search that breaks anything is asked, and most have no changes.
+    if plan.nodes.iter().all(|node| node.config.version.changes().next().is_none()) {
+        return Vec::new();
+    }
+    let remedies = without_remedies(plan).unwrap_or_default();
+    taken_back(plan).filter(|it| !remedies.contains(it)).collect()
 }
 
 /// What takes the remedies of all known weaknesses back. None, if the nodes of a plan do not follow all of them.

@@ -2,12 +2,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::fuzz::change::{RuleChange, with_change, with_changes, with_seed};
+use crate::fuzz::change::{RuleChange, alterations, with_change, with_changes, with_seed};
 use crate::fuzz::known::Weakness;
 use crate::fuzz::signature::Signature;
 use crate::fuzz::trial;
 use crate::scenario::file::ScenarioFile;
 use crate::scenario::plan::Plan;
+
+/// With how many seeds besides its own a plan has to hold, for a change to seem the cause.
+const OTHER_SEEDS: u64 = 4;
 
 /// Which of some breaches a plan has when its nodes follow other rules: with its own seed and a few others.
 /// [`BreachOrigin`](super::cause::BreachOrigin) looks more closely, at what was cut down.
@@ -51,14 +54,13 @@ impl<'a> ChangedRuns<'a> {
         // The change with which it ends if all those before it are made, too, is mostly the one that ends it alone.
         let last = first_end(all.len(), |count| !self.breaks(&all[..count], own, target))?;
         let mut likely = std::iter::once(all[last]).chain(all);
-        likely.find(|&at| self.end(&[at], 4, target)).map(|at| self.changes[at])
+        likely.find(|&at| self.end(&[at], OTHER_SEEDS, target)).map(|at| self.changes[at])
     }
 
     /// Whether these changes end a breach, with the plan's own seed and so many others.
     fn end(&mut self, changes: &[usize], others: u64, target: &Signature) -> bool {
         let Some(own) = self.plan.as_ref().map(|plan| plan.header.seed.0) else { return false };
-        let mut seeds = std::iter::once(own).chain((1..=others).filter(|&seed| seed != own));
-        !seeds.any(|seed| self.breaks(changes, seed, target))
+        !few_seeds(own, others).any(|seed| self.breaks(changes, seed, target))
     }
 
     fn breaks(&mut self, changes: &[usize], seed: u64, target: &Signature) -> bool {
@@ -70,6 +72,32 @@ impl<'a> ChangedRuns<'a> {
         };
         self.broken.entry((changes.to_vec(), seed)).or_insert_with(run).contains(target)
     }
+}
+
+/// Those breaches of a plan that are not there if its nodes follow just the rules of their version, with its own seed and a few
+/// others.
+pub(super) fn due_to_alterations(
+    plan: &Plan,
+    mut broken: BTreeSet<Signature>,
+) -> BTreeSet<Signature> {
+    let back = if broken.is_empty() { Vec::new() } else { alterations(plan) };
+    if back.is_empty() {
+        return BTreeSet::new();
+    }
+    let usual = with_changes(plan, back.into_iter());
+    for seed in few_seeds(plan.header.seed.0, OTHER_SEEDS) {
+        let targets: Vec<&Signature> = broken.iter().collect();
+        broken = &broken - &trial::broken_of(&with_seed(usual.clone(), seed), &targets);
+        if broken.is_empty() {
+            break;
+        }
+    }
+    broken
+}
+
+/// The seed of a plan, and so many others.
+fn few_seeds(own: u64, others: u64) -> impl Iterator<Item = u64> {
+    std::iter::once(own).chain((1..=others).filter(move |&seed| seed != own))
 }
 
 /// The place of the change with which a breach ends if all those before it are made, too. None, if it does not end with all

@@ -1,8 +1,8 @@
-//! The cause of a breach that is too rare for statistics.
+//! The cause of a breach that is too rare to come again with other seeds.
 //!
-//! A run in which the nodes follow another rule is the same run until this rule makes a difference. If it makes the first one
-//! right before an invariant would be broken, and the invariant holds, then the rule is the cause: there was no time for luck.
-//! In a cluster that is not well in the end, that is when the nodes have told anything new for the last time.
+//! A run in which the nodes follow another rule is the same run until this rule makes a difference. So the run is kept up to that
+//! moment, and goes on from there with other seeds. If the breach comes again with enough of them, and with none when the nodes
+//! follow the rule, then the rule is its cause.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -11,40 +11,48 @@ use std::sync::Arc;
 use rayon::prelude::*;
 
 use crate::fuzz::change::{RuleChange, with_change};
+use crate::fuzz::evidence::{BREACHES, BreachRuns, OtherSeeds};
 use crate::fuzz::signature::Signature;
 use crate::fuzz::trial;
 use crate::id::Ids;
 use crate::scenario::plan::Plan;
 use crate::time::{EventId, Span, Time};
-use crate::world::observe::{Observer, Record, Wants, What};
+use crate::world::observe::{Observer, Record, Wants};
 
-/// The first difference may come so long before a breach: a vote that should not count does so when its election begins, up to a
-/// second later (§8.2.4).
-const SHORTLY: Span = Span::secs(1);
 /// Differences within this time begin together.
 const TOGETHER: Span = Span::millis(50);
+/// With how many seeds a run goes on at most.
+const LATE_SEEDS: u64 = 128;
 
-/// The change that keeps an invariant from being broken and begins to act last, if that is right before it would be broken.
-/// Of those that begin together it is the first one.
+/// The change that keeps an invariant from being broken and begins to act last. Of those that begin together it is the first one.
 pub(super) fn last_that_prevents(
     plan: &Plan,
     target: &Signature,
     changes: &[RuleChange],
 ) -> Option<RuleChange> {
-    let event = trial::find_breach(plan, target)?;
-    let (original, _) = follow(plan, target, TimedEvents::default());
-    let breach = event.unwrap_or(original.last_news);
-    let original = Arc::new(original.events);
+    let original = Arc::new(follow(plan, target, TimedEvents::default()).0.events);
     let acts_from = |&change: &RuleChange| {
         let course =
             TimedEvents { original: Some(Arc::clone(&original)), ..TimedEvents::default() };
-        let (course, is_broken) = follow(&with_change(plan, change)?, target, course);
-        let begin = course.differs_from.filter(|&at| !is_broken && at + SHORTLY >= breach)?;
-        Some((begin, change))
+        let changed = with_change(plan, change)?;
+        let (course, is_broken) = follow(&changed, target, course);
+        Some((course.differs_from.filter(|_| !is_broken)?, change, changed))
     };
-    let all: Vec<_> = changes.par_iter().filter_map(acts_from).collect();
-    let last = all.iter().map(|&(begin, _)| begin).max()?;
-    all.into_iter().find(|&(begin, _)| begin + TOGETHER >= last).map(|(_, change)| change)
+    let mut left: Vec<_> = changes.par_iter().filter_map(acts_from).collect();
+    while let Some(last) = left.iter().map(|&(begin, ..)| begin).max() {
+        let next = left.iter().position(|&(begin, ..)| begin + TOGETHER >= last)?;
+        let (begin, change, changed) = left.remove(next);
+        let seeds = OtherSeeds::From(begin + Span::micros(1));
+        let runs = BreachRuns::gather(plan, target, seeds, LATE_SEEDS, BREACHES);
+        // From an earlier moment on it would come again even less often.
+        if !runs.are_enough() {
+            return None;
+        }
+        if runs.ends(&changed) {
+            return Some(change);
+        }
+    }
+    None
 }
 
 /// The course of a run of this plan, and whether the invariant is broken in it.
@@ -59,8 +67,6 @@ fn follow(plan: &Plan, target: &Signature, course: TimedEvents) -> (TimedEvents,
 #[derive(Default)]
 struct TimedEvents {
     events: Vec<(Time, EventId)>,
-    /// When a node has told anything new last.
-    last_news: Time,
     /// Another run to compare with.
     original: Option<Arc<Vec<(Time, EventId)>>>,
     /// When something has happened first that is different there.
@@ -82,9 +88,6 @@ impl Observer for TimedEvents {
     fn record(&mut self, record: &Record<'_>, _: &Ids) {
         if self.differs_from.is_some() {
             return;
-        }
-        if matches!(record.what, What::Notice { .. }) {
-            self.last_news = record.at;
         }
         let event = (record.at, record.event);
         if let Some(original) = &self.original

@@ -12,6 +12,7 @@ mod change;
 mod changed_runs;
 mod draw;
 pub mod effects;
+mod evidence;
 mod first;
 mod first_effect;
 pub mod kind;

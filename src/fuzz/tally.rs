@@ -32,6 +32,9 @@ pub struct Tally {
     pub examined: BTreeMap<Invariant, u64>,
     /// What was broken.
     pub broken: BTreeMap<Signature, Hits>,
+    /// What of that holds if nodes that were told to change rules follow just those of their version.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub altered: BTreeMap<Signature, Hits>,
 }
 
 /// Plans in which two masters served the same slots for some time.
@@ -64,6 +67,20 @@ pub struct Hits {
 }
 
 impl Hits {
+    pub(super) fn count_plan(&mut self, kinds: Kinds, seed: Seed) {
+        self.count += 1;
+        self.note_first(Some(seed.0));
+        self.add(kinds, seed.0);
+    }
+
+    fn merge(&mut self, other: &Hits) {
+        self.count += other.count;
+        self.note_first(other.first);
+        for (&kinds, &seed) in &other.simplest {
+            self.add(kinds, seed);
+        }
+    }
+
     fn note_first(&mut self, seed: Option<u64>) {
         self.first = [self.first, seed].into_iter().flatten().min();
     }
@@ -103,10 +120,7 @@ impl Tally {
             *self.examined.entry(invariant).or_default() += verdict.report.count(invariant);
         }
         for signature in &verdict.broken {
-            let hits = self.broken.entry(signature.clone()).or_default();
-            hits.count += 1;
-            hits.note_first(Some(seed.0));
-            hits.add(kinds, seed.0);
+            self.broken.entry(signature.clone()).or_default().count_plan(kinds, seed);
         }
     }
 
@@ -125,12 +139,10 @@ impl Tally {
             *self.examined.entry(invariant).or_default() += count;
         }
         for (signature, theirs) in &other.broken {
-            let hits = self.broken.entry(signature.clone()).or_default();
-            hits.count += theirs.count;
-            hits.note_first(theirs.first);
-            for (&kinds, &seed) in &theirs.simplest {
-                hits.add(kinds, seed);
-            }
+            self.broken.entry(signature.clone()).or_default().merge(theirs);
+        }
+        for (signature, theirs) in &other.altered {
+            self.altered.entry(signature.clone()).or_default().merge(theirs);
         }
     }
 

@@ -8,7 +8,7 @@ use crate::fuzz::reached::Reached;
 use crate::fuzz::signature::Signature;
 use crate::invariants::{Invariant, Report};
 use crate::runner::record::{Ending, Silence};
-use crate::runner::{self, Options};
+use crate::runner::{self, LateSeed, Options};
 use crate::scenario;
 use crate::scenario::diagnostic::Rejected;
 use crate::scenario::file::ScenarioFile;
@@ -80,6 +80,13 @@ pub fn without_defects(file: &ScenarioFile) -> Option<ScenarioFile> {
     (sound != *file).then_some(sound)
 }
 
+/// The same plan with nodes that follow just the rules of their version. None, if they do already.
+pub(super) fn without_changed_rules(file: &ScenarioFile) -> Option<ScenarioFile> {
+    let mut usual = file.clone();
+    usual.cluster.as_mut()?.value.rules.take()?;
+    Some(usual)
+}
+
 /// Runs a plan, no longer than anything could come of it.
 #[must_use]
 pub fn judge(plan: &Plan) -> TrialResult {
@@ -94,12 +101,18 @@ pub fn judge_to_the_end(plan: &Plan) -> TrialResult {
 
 /// Which of these a plan breaks, as [`judge`] finds. It is run no longer than until all of them are broken.
 pub(super) fn broken_of(plan: &Plan, targets: &[&Signature]) -> BTreeSet<Signature> {
-    run_for(plan, targets, options(true)).broken
+    run_for(plan, targets, options(true), None).broken
+}
+
+/// Whether a plan breaks an invariant in this way if its run goes on with another seed.
+pub(super) fn breaks_with(plan: &Plan, target: &Signature, late_seed: LateSeed) -> bool {
+    !run_for(plan, &[target], options(true), Some(late_seed)).broken.is_empty()
 }
 
 /// Whether a plan breaks an invariant in this way until then, both as [`judge`] and as [`judge_to_the_end`] find.
 pub(super) fn breaks(plan: &Plan, target: &Signature, until: Option<Time>) -> bool {
-    let run = |ends_at_rest| run_for(plan, &[target], Options { until, ..options(ends_at_rest) });
+    let run =
+        |ends_at_rest| run_for(plan, &[target], Options { until, ..options(ends_at_rest) }, None);
     let early = run(true);
     // What is broken before a run could end early is also broken in the whole run: until then they are the same.
     !early.broken.is_empty() && (early.is_cut_short || !run(false).broken.is_empty())
@@ -108,7 +121,7 @@ pub(super) fn breaks(plan: &Plan, target: &Signature, until: Option<Time>) -> bo
 /// When an event of a plan breaks an invariant in this way. Nothing, if it is broken because something does not happen.
 pub(super) fn find_breach(plan: &Plan, target: &Signature) -> Option<Option<Time>> {
     let is_broken = |report: &Report| report.breaches().any(|it| target.is_of(it));
-    let report = runner::run_until_broken(plan, &options(true), &is_broken).report?;
+    let report = runner::run_until_broken(plan, &options(true), None, &is_broken).report?;
     let breach = report.breaches().find(|breach| target.is_of(breach))?;
     Some((breach.event != EventId::OUTSIDE).then_some(breach.at))
 }
@@ -126,11 +139,16 @@ struct SoughtBreaches {
     is_cut_short: bool,
 }
 
-fn run_for(plan: &Plan, targets: &[&Signature], options: Options) -> SoughtBreaches {
+fn run_for(
+    plan: &Plan,
+    targets: &[&Signature],
+    options: Options,
+    late_seed: Option<LateSeed>,
+) -> SoughtBreaches {
     let is_broken =
         |report: &Report, target: &Signature| report.breaches().any(|it| target.is_of(it));
     let is_enough = |report: &Report| targets.iter().all(|target| is_broken(report, target));
-    let finished = runner::run_until_broken(plan, &options, &is_enough);
+    let finished = runner::run_until_broken(plan, &options, late_seed, &is_enough);
     let report = finished.report.unwrap_or_default();
     let broken = targets.iter().copied().filter(|target| is_broken(&report, target));
     SoughtBreaches {

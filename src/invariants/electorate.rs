@@ -387,9 +387,12 @@ impl Electorate {
         at: Time,
         name: NodeIx,
         (first, last): (Slot, Slot),
+        situation: &Situation,
     ) -> bool {
         let mut its = self.claims.get(&name).into_iter().flat_map(|claim| &claim.slots);
-        let is_recent = |&changed: &Time| at.since(changed) <= STALE;
+        // After a long cut an open connection delivers even later.
+        let are_late = situation.well_from().is_some_and(|from| at < from);
+        let is_recent = |&changed: &Time| at.since(changed) <= STALE || are_late;
         !its.any(|run| run.0 <= last && first <= run.1)
             || self.changed.get(&name).is_some_and(is_recent)
     }

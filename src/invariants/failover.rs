@@ -417,10 +417,18 @@ fn can_be_elected(
         return false;
     }
     let voters: Vec<NodeIx> = electorate.members(view, replica).filter(can_vote).collect();
-    // They have to tell each other.
+    // They have to tell each other. A node that was told to forget another one ignores what that says (§5.1).
+    let listens = |node, other| {
+        let its = view.node(node);
+        !situation.is_forgotten(other) || its.name() == Some(other) || its.knows(other)
+    };
     let is_heard = |master: NodeIx| {
         let number = view.named(master);
-        let hears = |other| number.is_some_and(|number| reaches(view, situation, number, other));
+        let hears = |other| {
+            number.is_some_and(|number| {
+                reaches(view, situation, number, other) && listens(number, other)
+            })
+        };
         voters.contains(&master) && voters.iter().all(|&other| hears(other))
     };
     // While the network is cut, the other side cannot know of masters that an administrator has made.

@@ -12,6 +12,7 @@ use crate::node::rules::Rule;
 use crate::node::wire::packet::Epoch;
 use crate::slot::Slot;
 use crate::time::{Span, Time};
+use crate::world::View;
 use crate::world::observe::{Fault, What};
 
 /// Remembers what was ordered, and looks whether it is so when the cluster has settled.
@@ -64,7 +65,7 @@ struct Ordered {
     /// When it must have come, if the cluster is left alone until then.
     due: Option<Time>,
     has_come: bool,
-    /// Another replica has asked for votes before it could hear of this one.
+    /// Another replica has asked for votes before it could hear of this one, or the process has ended before it had synced.
     may_be_undone: bool,
     /// From when on that is on the disk of the replica. Before, no other node hears of it, nor the administrator (§0.1.2).
     kept_from: Option<Time>,
@@ -102,8 +103,8 @@ impl InvariantCheck for OrderChecks {
             }
             What::Ended { node, .. } => {
                 let is_kept = |its: &Ordered| its.kept_from.is_some_and(|at| at <= scene.record.at);
-                if self.failovers.get(&node).is_some_and(|its| its.has_come && !is_kept(its)) {
-                    self.failovers.remove(&node);
+                if let Some(ordered) = self.failovers.get_mut(&node) {
+                    ordered.may_be_undone |= ordered.has_come && !is_kept(ordered);
                 }
             }
             What::Notice { node, notice: Notice::Promoted { over, by, .. } } => {
@@ -144,13 +145,11 @@ impl InvariantCheck for OrderChecks {
             {
                 self.failovers.remove(&node);
             }
-            // All slots of its master have gone while it asked for votes, and it has followed them.
             What::Notice {
                 node,
                 notice: Notice::Role { of, role: NodeRole::Replica(Some(master)) },
             } if scene.view.node(node).name() == Some(of)
-                && self.failovers.get(&node).is_some_and(|its| !its.has_come)
-                && self.has_given_all_to(scene, node, master) =>
+                && self.ends_order(scene, node, master) =>
             {
                 self.failovers.remove(&node);
             }
@@ -287,6 +286,15 @@ impl OrderChecks {
         owners.any(|from| scene.dealt.moved_from(from).any(has_them))
     }
 
+    /// Whether it is right that a node which was told to take over begins to follow this master: all slots of its own master
+    /// have gone there while it asked for votes, or that master was told to take over after it.
+    fn ends_order(&self, scene: &Scene<'_>, node: NodeNo, master: NodeIx) -> bool {
+        self.failovers.get(&node).is_some_and(|ordered| match ordered.has_come {
+            false => self.has_given_all_to(scene, node, master),
+            true => self.was_told_later(scene.view, ordered, master),
+        })
+    }
+
     fn obeyed(&mut self, scene: &Scene<'_>, node: NodeNo, order: Order) {
         // The connections of a process that stood still, or on a path that was closed, are made anew (§3.7). Without one
         // the command is refused, and a vote is lost (§8.4.7).
@@ -409,7 +417,7 @@ impl OrderChecks {
                 let has_them = |to| master.is_some_and(|master| places(to).contains(&master));
                 let mut owners = ordered.over.into_iter().chain(its.name());
                 if owners.any(|from| rest.dealt.moved_from(from).any(has_them))
-                    || master.is_some_and(|master| self.was_told_later(rest, ordered, master))
+                    || master.is_some_and(|master| self.was_told_later(rest.view, ordered, master))
                 {
                     continue;
                 }
@@ -431,13 +439,11 @@ impl OrderChecks {
             }
         }
     }
-}
 
-impl OrderChecks {
     /// Whether a master has the place of a replica that was told to take over, because it was told the same after that: of
     /// two orders about one shard the last one counts.
-    fn was_told_later(&self, rest: &CalmChecks<'_>, before: &Ordered, master: NodeIx) -> bool {
-        let node = rest.view.named(master);
+    fn was_told_later(&self, view: &View, before: &Ordered, master: NodeIx) -> bool {
+        let node = view.named(master);
         let later = node.and_then(|node| self.failovers.get(&node));
         later.is_some_and(|later| {
             let mut places = before.over.into_iter().flat_map(|over| self.place_of(over));

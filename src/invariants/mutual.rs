@@ -49,8 +49,9 @@ impl InvariantCheck for Mutual {
                 if told.any(|&(by, whom)| whom == name && (travels || by == there)) {
                     continue;
                 }
-                // Their meeting was broken off, and no node is there to tell the new one of the other's new address (§3.8).
-                if size == 1 && self.moved.contains(&there) {
+                // Their meeting was broken off, and no node is there to tell one of them the new address of the other (§3.8).
+                let is_alone = size == 1 || theirs.known().next().is_none();
+                if is_alone && self.moved.contains(&there) {
                     continue;
                 }
                 report.examined(Invariant::MembershipIsMutual);

@@ -133,8 +133,11 @@ fn clusters_come_back(rest: &CalmChecks<'_>, cluster: &[NodeNo], report: &mut Re
         .members(cluster)
         .flat_map(|(_, its)| its.slots().runs().iter().map(|run| run.owner))
         .collect();
-    let masters = owners.iter().filter(|&&name| rest.answering(name).is_some()).count();
-    let has_majority = masters > owners.len() / 2;
+    // A node whose claim loses against that of another master has no vote (§5.8.3).
+    let (alive, dead): (Vec<NodeIx>, Vec<NodeIx>) =
+        owners.iter().partition(|&&name| rest.answering(name).is_some());
+    let voters = alive.into_iter().filter(|&name| rest.electorate.owns_slots(name)).count();
+    let has_majority = voters > dead.len();
     for (node, its) in rest.members(cluster) {
         let needs_all = its.settings().require_full_coverage;
         if !has_majority || needs_all && !served {

@@ -50,8 +50,9 @@ const NEWS: Span = Span::secs(1);
 
 impl InvariantCheck for Shards {
     fn record(&mut self, scene: &Scene<'_>, report: &mut Report) {
-        // Whether a node could hear of its master until now cannot be told any more when the network has changed.
-        if let What::Fault(_) = scene.record.what {
+        // Whether a node could hear of its master until now cannot be told any more when the network has changed, or
+        // that master has come back.
+        if let What::Fault(_) | What::Started { .. } = scene.record.what {
             self.wait_for_links(scene);
         }
         if self.due.is_some_and(|due| due < scene.record.at) {
@@ -272,8 +273,11 @@ impl Shards {
     fn no_circle(&mut self, scene: &Scene<'_>, report: &mut Report, node: NodeNo, of: NodeIx) {
         report.examined(Invariant::ReplicasFollowMasters);
         let view = scene.view;
-        let own_role =
-            |name| view.named(name).map_or(NodeRole::Unknown, |node| view.node(node).role());
+        // A dead node follows no other one.
+        let own_role = |name| {
+            let its = view.named(name).map(|node| view.node(node)).filter(|its| its.runs());
+            its.map_or(NodeRole::Unknown, NodeView::role)
+        };
         let way = if view.node(node).name() == Some(of) && is_in_circle(of, own_role) {
             "replicas follow each other in a circle"
         } else if !is_in_circle(of, |name| view.node(node).role_of(name)) {
@@ -457,6 +461,15 @@ mod tests {
         healed.sleep(Span::secs(10));
         healed.fault(&Fault::Heal);
         assert_eq!(healed.ways(FOLLOW), NOTHING);
+        // So is the start of a new master that was dead.
+        let mut dead = Tale::new();
+        dead.tell(3, Notice::Role { of: NodeIx(3), role: NodeRole::Master });
+        dead.tell(0, follows(0, 3));
+        dead.kill(3);
+        dead.tell(1, follows(0, 3));
+        dead.sleep(Span::secs(10));
+        dead.launch(3);
+        assert_eq!(dead.ways(FOLLOW), NOTHING);
         // Node 2 has heard of it, and an old message arrives.
         tale.handle(2, [Notice::Role { of: NodeIx(3), role: NodeRole::Master }, follows(0, 3)]);
         tale.tell(2, follows(3, 0));

@@ -71,7 +71,7 @@ fn newer_claims_win(
     // Later versions do not compare epochs with those of an owner that has given the slots up.
     let version = its.settings().version;
     let is_free = version.has(Rule::UnclaimedSlotsAreFree) || version.has(Rule::SlotsAreHandedOver);
-    if is_free && scene.electorate.may_be_unclaimed(scene.record.at, from, slots) {
+    if is_free && scene.electorate.may_be_unclaimed(scene.record.at, from, slots, scene.situation) {
         return;
     }
     report.examined(Invariant::NewerClaimsWin);

@@ -36,6 +36,8 @@ pub(super) struct Writes {
     troubles: Vec<(Time, Option<Time>)>,
     /// When nodes served again that had stopped.
     resumed: Vec<(Time, NodeNo)>,
+    /// When processes went on that had stood still.
+    continued: Vec<(Time, NodeNo)>,
     /// Which processes began when.
     starts: Vec<(Time, NodeNo)>,
     /// Which nodes lost their data when, because their process ended or they were told to.
@@ -63,6 +65,7 @@ struct Promotion {
     over: Option<NodeNo>,
     /// The name that this master had then: it has another one if nodes.conf is lost.
     replaced: NodeIx,
+    by: Mandate,
     /// Whether the master has helped.
     is_agreed: bool,
     /// Whether masters have voted for it because the old one had failed. A vote that an administrator has asked for does not say
@@ -134,6 +137,7 @@ impl InvariantCheck for Writes {
                         heir: node,
                         over: master,
                         replaced: over,
+                        by,
                         is_agreed,
                         is_elected,
                     });
@@ -146,6 +150,7 @@ impl InvariantCheck for Writes {
             | What::Fault(&(Fault::Pause(node) | Fault::Resume(node))) => {
                 match scene.record.what {
                     What::Started { .. } => self.starts.push((scene.record.at, node)),
+                    What::Fault(Fault::Resume(_)) => self.continued.push((scene.record.at, node)),
                     What::Ended { .. } | What::Crashed { .. } => {
                         self.ends.push((scene.record.at, node));
                     }
@@ -259,6 +264,12 @@ impl Writes {
         last(&self.ends) > last(&self.starts)
     }
 
+    /// Whether the process of a master went on so shortly before some time that it could not know of a cut yet (§6.2).
+    fn has_stood_still(&self, master: NodeNo, at: Time, node_timeout: Span) -> bool {
+        let mut own = self.continued.iter().filter(|&&(_, node)| node == master);
+        own.any(|&(since, _)| since <= at && at <= since + node_timeout.times(2) + LAG)
+    }
+
     /// Whether a node has got data from a master between two times.
     fn was_linked(&self, node: NodeNo, master: NodeIx, (from, to): (Time, Time)) -> bool {
         let mut phases = self.phases.get(&node).into_iter().flatten();
@@ -282,6 +293,12 @@ impl Writes {
         let is_linked =
             |(phase, _): (&Phase, _)| phase.is_linked && phase.master == self.name_at(over, before);
         by == over || by == heir || phase.is_none_or(is_linked) && self.is_well(before)
+    }
+
+    /// Whether a replica was told to take over, and got slots of another master than its own: it had not heard of their move.
+    fn has_taken_back(&self, heir: NodeNo, holder: Option<NodeNo>, at: Time) -> bool {
+        let mut own = self.promotions.iter().filter(|its| (its.heir, its.at) == (heir, at));
+        own.any(|its| its.by == Mandate::Nobody && holder.is_some_and(|it| its.over != Some(it)))
     }
 
     /// Whether a write was still there when something happened: no process of its master had ended meanwhile.
@@ -373,6 +390,9 @@ impl Writes {
                 was_replicated()?;
                 let way = match self.outlived(loss, event.at) {
                     true if !self.can_have_got(heir, master, loss, event.at) => return None,
+                    true if self.has_taken_back(heir, master, event.at) => {
+                        "a takeover has taken its slot back"
+                    }
                     true => "the replica that was elected had got it, and has it no more",
                     false => "a master came back without it before a replica took over",
                 };
@@ -393,9 +413,12 @@ impl Writes {
                 if self.was_left_behind((by, at), heir, event.at) {
                     return Some(("its slot was moved without it", vec![master, heir]));
                 }
-                let way = match self.has_ended(heir, at) {
-                    true => "a master goes on because its successor has died before it was heard",
-                    false => "a master goes on long after it was replaced",
+                let way = if self.has_ended(heir, at) {
+                    "a master goes on because its successor has died before it was heard"
+                } else if self.has_stood_still(by, at, node_timeout) {
+                    "a master goes on that has stood still while it was replaced"
+                } else {
+                    "a master goes on long after it was replaced"
                 };
                 self.goes_on_too_long(heir, (by, at), event.at, node_timeout)
                     .then_some((way, vec![master, heir]))
@@ -485,7 +508,8 @@ fn one_copy_of_each_key(world: &World, report: &mut Report) {
     let nodes = (0..world.node_count() as u32).map(NodeNo);
     let idle = nodes.filter(|&node| world.status(node) == ProcessStatus::Running);
     let idle: Vec<_> = idle.filter_map(|node| Some((node, world.node(node)?))).collect();
-    let masters = || idle.iter().filter_map(|&(no, node)| Some((no, node, node.cluster()?)));
+    let members = || idle.iter().filter_map(|&(no, node)| Some((no, node, node.cluster()?)));
+    let masters = || members().filter(|(_, node, _)| node.is_master());
     for (target, its, bus) in masters() {
         for (&slot, &from) in &bus.slots.importing {
             let name = bus.table.node(from);

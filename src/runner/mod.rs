@@ -88,6 +88,13 @@ pub struct Options {
     pub ends_despite_clients: bool,
 }
 
+/// A seed that takes the place of that of a plan in the middle of its run.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct LateSeed {
+    pub from: Time,
+    pub seed: Seed,
+}
+
 /// Whose log lines are shown as they are written.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub enum LiveLogs {
@@ -137,11 +144,15 @@ pub fn run_watched(
 pub(crate) fn run_until_broken(
     plan: &Plan,
     options: &Options,
+    late_seed: Option<LateSeed>,
     is_enough: &dyn Fn(&Report) -> bool,
 ) -> Finished {
     let mut sink = Silence;
     let mut runner = Runner::new(plan, options, &mut sink);
     runner.is_enough = Some(is_enough);
+    if let Some(LateSeed { from, seed }) = late_seed {
+        runner.stage.world.reseed_at(from, seed);
+    }
     let result = runner.run();
     runner.finish(result)
 }

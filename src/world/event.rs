@@ -3,6 +3,7 @@
 use crate::network::NodeNo;
 use crate::network::message::Message;
 use crate::node::effect::LinkId;
+use crate::rng::Seed;
 use crate::time::Time;
 use crate::world::formation::Formation;
 use crate::world::queue::EventId;
@@ -26,6 +27,8 @@ pub(crate) enum Happening {
     Due(NodeNo, Incarnation, ProcessTimer),
     /// The kernel has closed all sockets of a process that was killed.
     PortsClose(NodeNo, Incarnation),
+    /// What is left to chance is drawn from another seed from now on.
+    Reseed(Seed),
     /// Something happens to a connection, which is not forgotten before.
     At(LinkId, LinkEvent),
 }

@@ -101,6 +101,21 @@ impl<P: Program> World<P> {
         }
     }
 
+    /// Lets the run take another course from this time on: processes then draw from this seed.
+    pub(crate) fn reseed_at(&mut self, at: Time, seed: Seed) {
+        self.schedule(at, Happening::Reseed(seed));
+    }
+
+    pub(super) fn reseed(&mut self, seed: Seed) {
+        self.seed = seed;
+        for (subject, machine) in (0..).zip(&mut self.machines) {
+            let Some(running) = &mut machine.running else { continue };
+            let incarnation = u64::from(running.incarnation);
+            running.loop_draws = seed.stream(Purpose::Loop, subject | TICKS, incarnation);
+            running.program.reseed(&|purpose| seed.stream(purpose, subject, incarnation));
+        }
+    }
+
     /// A node of a formed cluster starts by itself, unless it was started before.
     pub(super) fn start_formed(&mut self, node: NodeNo) {
         self.fingerprint.absorb_event(EventTag::FormedStart, node.0);

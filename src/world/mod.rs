@@ -422,6 +422,7 @@ impl<P: Program> World<P> {
             }
             Happening::Start(node) => self.start_formed(node),
             Happening::Settled(formation) => self.begin_settled(&formation),
+            Happening::Reseed(seed) => self.reseed(seed),
             Happening::PortsClose(node, incarnation) => self.ports_close(node, incarnation),
             Happening::Due(node, incarnation, due) => self.due(node, incarnation, due),
         }

@@ -11,6 +11,7 @@ use crate::node::effect::{Ctx, Input, LinkEnd, LinkId};
 use crate::node::keys::dump::Dump;
 use crate::node::keyspace::Keyspace;
 use crate::node::process::{Boot, Death};
+use crate::rng::{Purpose, Stream};
 use crate::time::{Span, Wall};
 
 /// A process as a pure state machine.
@@ -43,6 +44,9 @@ pub trait Program: Sized {
 
     /// Has followed its master on this link for some time, since this came.
     fn settle_upstream(&mut self, _link: LinkId, _sent: &Arc<Dump>, _ctx: &mut Ctx<'_>) {}
+
+    /// Draws from these streams from now on.
+    fn reseed(&mut self, _stream: &dyn Fn(Purpose) -> Stream) {}
 
     /// How long after one tick the next is due, apart from what the ticks themselves take.
     fn tick_period(&self) -> Span;
@@ -96,6 +100,10 @@ impl Program for Node {
 
     fn settle_upstream(&mut self, link: LinkId, sent: &Arc<Dump>, ctx: &mut Ctx<'_>) {
         Node::settle_upstream(self, ctx, link, sent);
+    }
+
+    fn reseed(&mut self, stream: &dyn Fn(Purpose) -> Stream) {
+        Node::reseed(self, stream);
     }
 
     fn takes_in_peers(&self) -> bool {

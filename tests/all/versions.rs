@@ -301,6 +301,7 @@ const REMEDIES: &[(Rule, &str)] = &[
     (Rule::EmptyReplicasWait, "found/planned_failover_empties_a_shard"),
     (Rule::ElectionsComeFirst, "found/old_master_takes_a_newer_epoch"),
     (Rule::DeadOwnersAreToldOf, "found/takeover_ties_with_a_dead_master"),
+    (Rule::ReplicasChangeNoSlots, "found/replica_adds_slots"),
     (Rule::NewOwnersTakeAnEpoch, "found/slot_has_two_owners"),
     (Rule::MovedSlotsAreSynced, "found/power_loss_undoes_a_move"),
     (Rule::MovesNeedAMajority, "found/minority_moves_slots"),
@@ -342,6 +343,31 @@ fn nodes_of_one_cluster_can_be_of_different_versions() {
     let plan = scenario::load("mixed.toml", text.as_bytes(), &[]).unwrap();
     assert_eq!(plan.servers(), "Redis 8.10.2 and Valkey 9.1.2");
     common::run(&plan);
+}
+
+/// So it is in Valkey 8.1.8 and 9.1.2.
+#[test]
+fn open_slots_stay_with_their_shard() {
+    let own_line = |port| format!("redis-cli -p {port} cluster nodes | grep myself");
+    let steps = [
+        "send on 7001 cluster setslot 5 importing {7000.id}",
+        "send on 7000 cluster setslot 5 migrating {7001.id}",
+        "send on 7003 cluster failover",
+        "wait 2s",
+        &own_line(7000),
+        "expect output contains '[5->-'",
+        "send on 7004 cluster replicate {7003.id}",
+        &own_line(7004),
+        "expect not output contains '[5-'",
+        "wait 8s",
+        &own_line(7004),
+        "expect output contains '[5->-'",
+    ];
+    for version in ["valkey-8.1", "valkey-9.1"] {
+        let text = common::three_masters(2_000, "")
+            + &format!("version = \"{version}\"\n[script]\nsteps = {steps:?}\n");
+        common::run(&scenario::load("open.toml", text.as_bytes(), &[]).unwrap());
+    }
 }
 
 /// Valkey 9.1.2 logs `Target node is not a master` in the same place.

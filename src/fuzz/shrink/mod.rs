@@ -15,6 +15,7 @@ use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
 
 use crate::fuzz::cause::{BreachCause, BreachOrigin};
+use crate::fuzz::change::alterations;
 use crate::fuzz::first::find_first;
 use crate::fuzz::shrink::plan::{ReadPlan, ReadStep};
 use crate::fuzz::signature::Signature;
@@ -45,14 +46,21 @@ pub struct Shrunk {
 }
 
 /// Cuts a plan down as far as it goes. None, if it does not break the invariant in this way, or would also
-/// without the defects that it has.
+/// without the defects that it has. If it needs the rules that its nodes were told to change, so does what is left.
 #[must_use]
 pub fn shrink(file: &ScenarioFile, target: &Signature) -> Option<Shrunk> {
-    let goal = ShrinkGoal { target, until: None, tried: &Mutex::default() };
+    let goal =
+        ShrinkGoal { target, until: None, needs_changed_rules: false, tried: &Mutex::default() };
     let file = goal.with_some_seed(file)?;
+    let needs_changed_rules =
+        has_changed_rules(&file) && goal.holds_without(&file, trial::without_changed_rules);
     let breach = trial::load(&file).ok().and_then(|plan| trial::find_breach(&plan, target)?);
     let until = breach.map(|breach| breach + SHORTLY);
-    ShrinkGoal { until, tried: &Mutex::default(), ..goal }.reach(file)
+    ShrinkGoal { until, needs_changed_rules, tried: &Mutex::default(), ..goal }.reach(file)
+}
+
+fn has_changed_rules(file: &ScenarioFile) -> bool {
+    trial::load(file).is_ok_and(|plan| !alterations(&plan).is_empty())
 }
 
 /// What has to stay while a plan becomes smaller.
@@ -62,6 +70,8 @@ struct ShrinkGoal<'a> {
     target: &'a Signature,
     /// Smaller plans are not run any longer. None, if it is broken because something does not happen.
     until: Option<Time>,
+    /// Whether the invariant has to hold if the nodes follow just the rules of their version.
+    needs_changed_rules: bool,
     /// Whether the plans that were run have broken it, by their text. Each pass proposes many plans once more.
     tried: &'a Mutex<BTreeMap<String, bool>>,
 }
@@ -94,17 +104,26 @@ impl ShrinkGoal<'_> {
     /// The plan with a seed with which it holds, if one of the few does.
     fn with_some_seed(self, file: &ScenarioFile) -> Option<ScenarioFile> {
         let found = with_few_seeds(file).find(|file| self.is_broken(file))?;
-        self.needs_its_defects(&found).then_some(found)
+        self.keeps_its_cause(&found).then_some(found)
     }
 
     fn holds(self, file: &ScenarioFile) -> bool {
-        self.is_broken(file) && self.needs_its_defects(file)
+        self.is_broken(file) && self.keeps_its_cause(file)
     }
 
-    /// Nodes that follow every rule may lose a race, too, which is then not due to the defects.
-    fn needs_its_defects(self, file: &ScenarioFile) -> bool {
-        let sound = trial::without_defects(file);
-        sound.is_none_or(|sound| !with_few_seeds(&sound).any(|file| self.is_broken(&file)))
+    /// Nodes that follow the rules of their version may lose a race, too, which is then not due to what was changed.
+    fn keeps_its_cause(self, file: &ScenarioFile) -> bool {
+        self.holds_without(file, trial::without_defects)
+            && (!self.needs_changed_rules || self.holds_without(file, trial::without_changed_rules))
+    }
+
+    /// Whether the invariant holds with a few seeds when something is taken out of a plan, or there is nothing to take out.
+    fn holds_without(
+        self,
+        file: &ScenarioFile,
+        without: fn(&ScenarioFile) -> Option<ScenarioFile>,
+    ) -> bool {
+        without(file).is_none_or(|usual| !with_few_seeds(&usual).any(|file| self.is_broken(&file)))
     }
 
     fn is_broken(self, file: &ScenarioFile) -> bool {

@@ -28,7 +28,15 @@ fn a_failover_in_good_order_loses_nothing() {
     {
         let over = Some(master);
         let replaced = NodeIx(0);
-        let promotion = Promotion { at, heir, over, replaced, is_agreed, is_elected: true };
+        let promotion = Promotion {
+            at,
+            heir,
+            over,
+            replaced,
+            by: Mandate::Nobody,
+            is_agreed,
+            is_elected: true,
+        };
         let promotions = vec![promotion];
         let starts = vec![(began, master)];
         let writes = Writes { promotions, starts, ..Writes::default() };
@@ -84,7 +92,15 @@ fn a_node_that_has_not_heard_of_the_new_master_does_not_get_its_writes() {
     };
     let promotion = |over, heir| {
         let (replaced, over, heir) = (NodeIx(over), Some(NodeNo(over)), NodeNo(heir));
-        Promotion { at: at(2), heir, over, replaced, is_agreed: true, is_elected: true }
+        Promotion {
+            at: at(2),
+            heir,
+            over,
+            replaced,
+            by: Mandate::Nobody,
+            is_agreed: true,
+            is_elected: true,
+        }
     };
     let (cut_off, follows) = (phase(0, Some(0), false), phase(7, Some(4), true));
     let cases = [
@@ -172,6 +188,7 @@ fn a_failover_does_not_answer_for_a_master_that_was_replaced_before_8_5_1() {
         heir,
         over: Some(over),
         replaced: NodeIx(over.0),
+        by: Mandate::Nobody,
         is_agreed: true,
         is_elected: false,
     };
@@ -197,6 +214,7 @@ fn a_failover_does_not_answer_for_what_the_old_master_never_got_8_3() {
             heir,
             over: Some(over),
             replaced: NodeIx(over.0),
+            by: Mandate::Nobody,
             is_agreed,
             is_elected: false,
         };
@@ -218,6 +236,7 @@ fn what_a_master_has_acknowledged_goes_with_its_slots() {
         heir: NodeNo(3),
         over: Some(master),
         replaced: NodeIx(0),
+        by: Mandate::Nobody,
         is_agreed: false,
         is_elected: true,
     };
@@ -238,6 +257,7 @@ fn a_replaced_master_may_go_on_for_a_while() {
         heir: NodeNo(3),
         over: None,
         replaced: NodeIx(0),
+        by: Mandate::Nobody,
         is_agreed: false,
         is_elected: true,
     };

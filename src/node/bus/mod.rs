@@ -33,6 +33,7 @@ pub mod manual_failover;
 mod membership;
 mod migration;
 pub mod nodes_conf;
+mod open_slots;
 mod persist;
 mod receive;
 mod reset;

@@ -93,13 +93,16 @@ impl Node {
         if was_master {
             bus.table.clear_flags(me, Flags::MASTER | Flags::MIGRATE_TO);
             bus.table.set_flags(me, Flags::REPLICA);
-            bus.slots.close_all();
         } else if let Some(old) = bus.my_master() {
             bus.remove_replica(old, me);
         }
         bus.table.peer_mut(me).set_replica_of(Some(master));
         bus.add_replica(master, me);
         let is_other_shard = bus.rules.version.has_shards() && !bus.same_shard(master, me);
+        // A replica that knows the open slots of its shard keeps them for as long as it stays there.
+        if is_other_shard || !bus.rules.version.has(Rule::ReplicasKnowOpenSlots) && was_master {
+            bus.slots.close_all();
+        }
         if is_other_shard {
             bus.set_shard(me, bus.shard(master));
             self.replication.has_synced = false;

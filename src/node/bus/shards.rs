@@ -62,19 +62,6 @@ impl Bus {
         }
     }
 
-    /// Follows the failover of a node that gives me a slot, or gets one from me.
-    pub(crate) fn follow_open_slots(&mut self) {
-        if !self.rules.version.has(Rule::ImportsFollowFailovers) {
-            return;
-        }
-        let Bus { slots, table, .. } = self;
-        for other in slots.importing.values_mut().chain(slots.migrating.values_mut()) {
-            if let Some(master) = table.peer(*other).replica_of() {
-                *other = master;
-            }
-        }
-    }
-
     /// The slots that their owners do not claim any more change hands, or come back.
     pub(crate) fn claimed_again(&mut self, is_claimed: impl Fn(Slot) -> bool) {
         if !self.unclaimed.is_empty() {

@@ -4,8 +4,10 @@
 //! A file is written, sent and loaded in parts. Where they end is where a process that loads it looks
 //! at what has come in meanwhile.
 
+use crate::id::NodeIx;
 use crate::node::keys::keyspace::{Keyspace, StoredValue};
 use crate::node::keys::rdb;
+use crate::slot::Slot;
 use crate::time::Span;
 
 /// The keys of one moment and the size of their file.
@@ -13,7 +15,16 @@ use crate::time::Span;
 pub struct Dump {
     /// The keys. They know when they were saved, and where in which replication history.
     pub keys: Keyspace,
+    /// What its master was moving, if the file says that.
+    pub(crate) open_slots: OpenSlots,
     marks: Vec<Mark>,
+}
+
+/// The open slots of a master, each with the node at the other side, as it sends them with its data set.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct OpenSlots {
+    pub migrating: Vec<(Slot, NodeIx)>,
+    pub importing: Vec<(Slot, NodeIx)>,
 }
 
 /// A place in a file, between two keys.
@@ -57,7 +68,7 @@ impl Dump {
     pub fn new(keys: Keyspace) -> Dump {
         let head = EMPTY_BYTES + replication_bytes(&keys) + head_bytes(&keys);
         let marks = marks(&keys, head);
-        Dump { keys, marks }
+        Dump { keys, open_slots: OpenSlots::default(), marks }
     }
 
     /// The file, byte by byte.

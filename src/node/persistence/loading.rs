@@ -343,6 +343,9 @@ impl Node {
                 self.loaded_at_start(ctx, &loading.dump, in_all);
             }
             LoadPurpose::Synchronize { link, goal } => {
+                if self.replication.upstream.link() == Some(link) {
+                    self.bus.open_slots_of_master(&loading.dump.open_slots);
+                }
                 self.synchronized(ctx, link, goal);
                 self.read_on(ctx, link, loading.unread);
             }

@@ -95,7 +95,9 @@ impl Node {
         keys.saved_at = Some(ctx.now.secs());
         keys.position = self.replication.position_to_save();
         keys.copied_in = Some(self.replication.history.id);
-        Dump::new(keys)
+        let mut dump = Dump::new(keys);
+        dump.open_slots = self.bus.open_slots_to_send();
+        dump
     }
 
     /// Takes over the keys that were found on disk, before the node answers any client (§13.3.11).

@@ -19,7 +19,7 @@ use crate::node::rules::version::Release::{Redis, Valkey};
 use crate::node::table::PeerIx;
 use crate::node::text::log::{Level, Role};
 use crate::node::wire::section::GivenNames;
-use crate::rng::Purpose;
+use crate::rng::{Purpose, Stream};
 use crate::time::{Millis, Span};
 
 /// The greatest port for clients that leaves room for the bus port (§1.2.3).
@@ -63,6 +63,13 @@ enum Fatal {
 }
 
 impl Node {
+    /// Draws what decides the timing of the protocol from these streams from now on.
+    pub(crate) fn reseed(&mut self, stream: &dyn Fn(Purpose) -> Stream) {
+        self.bus.gossip_draws = stream(Purpose::Gossip);
+        self.bus.election.draws = stream(Purpose::Election);
+        self.process.loop_draws = stream(Purpose::Loop);
+    }
+
     /// Executes the program: the first log lines are written and the first
     /// [`BootStep`](crate::node::effect::Input::BootStep) is asked for. The node answers nothing before it says
     /// [`Listen`](Effect::Listen).

@@ -163,6 +163,10 @@ rules! {
         "a master does not vote in the two seconds after its start in which it does not serve";
 
     // Manual failovers and replication (§8.5).
+    PlannedFailoversNeedALink = "planned-failovers-need-a-link", NO_RELEASE,
+        "in a manual failover a replica compares its offset with that of its master only while it gets the stream of that master";
+    WinnersTellLater = "winners-tell-later", Redis(8, 4.., _) | Valkey(8, 1.., _) | Valkey(9.., ..),
+        "the winner of a manual failover ends it before it tells the others, so its message does not say that writes are paused";
     FailoverPauseEnds = "failover-pause-ends", Redis(7.., ..) | Valkey(..),
         "after a manual failover writes go on at once, not when ten seconds are over";
     FullSyncsWait = "full-syncs-wait", Redis(7.., ..) | Valkey(..),
@@ -201,6 +205,8 @@ rules! {
         "a slot that its owner does not claim any more goes to the next node that claims it, whatever the epochs are";
     SlotsGoToMasters = "slots-go-to-masters", Redis(7.., ..) | Valkey(..),
         "SETSLOT refuses to give a slot to a replica";
+    ReplicasChangeNoSlots = "replicas-change-no-slots", NO_RELEASE,
+        "a replica refuses ADDSLOTS and DELSLOTS";
     NewOwnersTakeAnEpoch = "new-owners-take-an-epoch", NO_RELEASE,
         "a master that is given a slot by SETSLOT takes a new epoch, also if it has not imported the slot: one that is greater than any which it may have missed";
     LastSlotMakesAReplica = "last-slot-makes-a-replica", Redis(7.., ..) | Valkey(..),
@@ -212,7 +218,7 @@ rules! {
     ReplicasLoadNoEpoch = "replicas-load-no-epoch", Redis(7.., ..) | Valkey(..),
         "a replica that is started does not take the epoch of its master in nodes.conf for its own";
     ReplicasKnowOpenSlots = "replicas-know-open-slots", Valkey(8.., ..),
-        "SETSLOT goes to the replicas, too, and waits while writes are paused: open slots survive a failover";
+        "SETSLOT goes to the replicas, too, and waits while writes are paused: open slots survive a failover, and come with a full sync";
     SplitKeysWait = "split-keys-wait", Redis(7.., ..) | Valkey(..),
         "a command with several keys, of which some have moved already, is answered with TRYAGAIN and not with ASK";
     ImportsFollowFailovers = "imports-follow-failovers", Valkey(8.., ..),

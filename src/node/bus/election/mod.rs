@@ -453,7 +453,7 @@ impl Node {
         self.save_config(ctx, true);
         // Later versions tell the others in the next pass, when the order to take over is done: what they say does not look
         // like the word of a master that holds back writes.
-        match self.bus.rules.version.has(Rule::EpochsAreTold) {
+        match self.bus.rules.version.has(Rule::WinnersTellLater) {
             true => self.bus.todo.add(Todo::TELL_ALL),
             false => self.broadcast_pong(ctx, PongTo::All),
         }

@@ -164,7 +164,10 @@ impl Node {
             return;
         }
         let Some(goal) = manual.master_offset else { return };
-        if goal != self.replication.processed_offset() {
+        // Without a link my offset may be one of another history.
+        let is_unsure =
+            self.bus.rules.version.has(Rule::PlannedFailoversNeedALink) && self.lacks_master();
+        if is_unsure || goal != self.replication.processed_offset() {
             self.bus.todo.add(Todo::MANUAL_FAILOVER);
             return;
         }

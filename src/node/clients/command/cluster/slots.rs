@@ -110,8 +110,18 @@ fn take(
     Ok(())
 }
 
+/// Every release lets a replica add and delete slots.
+fn may_change_slots(call: &CommandCall<'_, '_>) -> Result<(), CommandError> {
+    let bus = &call.node.bus;
+    match !bus.is_master() && bus.rules.version.has(Rule::ReplicasChangeNoSlots) {
+        true => Err(CommandError::fixed("ERR Please use this command only with masters.")),
+        false => Ok(()),
+    }
+}
+
 /// CLUSTER ADDSLOTS and ADDSLOTSRANGE (§9.8)
 pub(super) fn add(call: &mut CommandCall<'_, '_>, named: NamedSlots) -> CommandResult {
+    may_change_slots(call)?;
     let me = call.node.bus.myself;
     let slots = named(call, false)?;
     call.node.cancel_migration_of(call.ctx, &slots);
@@ -124,6 +134,7 @@ pub(super) fn add(call: &mut CommandCall<'_, '_>, named: NamedSlots) -> CommandR
 
 /// CLUSTER DELSLOTS and DELSLOTSRANGE: whatever the owners are, in my view only (§9.8).
 pub(super) fn delete(call: &mut CommandCall<'_, '_>, named: NamedSlots) -> CommandResult {
+    may_change_slots(call)?;
     let slots = named(call, true)?;
     slots.iter().try_for_each(|&slot| defend(call, slot))?;
     call.node.cancel_migration_of(call.ctx, &slots);
