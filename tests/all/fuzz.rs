@@ -3,6 +3,7 @@
 mod causes;
 mod defects;
 mod draws;
+mod left_out;
 
 use std::collections::BTreeSet;
 

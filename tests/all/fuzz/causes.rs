@@ -70,6 +70,7 @@ fn a_cause_is_known_also_if_it_is_rare_or_not_the_only_one() {
         ("old_message_and_a_clock", "+clocks-are-steady"),
         ("dead_successor", "+claimed-slots-are-handed-over"),
         ("voter_misses_a_failure", "+failed-owners-are-gossiped"),
+        ("votes_for_another_shard", "+elections-restart"),
         ("equal_offsets", "+planned-failovers-need-a-link"),
         ("successor_long_before_the_end", "+replaced-heirs-get-nothing"),
         ("fix_during_a_failover", "+replicas-change-no-slots"),

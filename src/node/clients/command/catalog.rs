@@ -3,6 +3,8 @@
 mod docs;
 mod facts;
 
+use std::sync::LazyLock;
+
 use crate::node::clients::command::error::{CommandResult, text};
 use crate::node::clients::command::server::{describe, keys_of};
 use crate::node::clients::command::{CommandCall, CommandError, table};
@@ -20,8 +22,11 @@ pub(super) fn count(release: Release) -> Reply {
 
 /// COMMAND and COMMAND INFO without names
 pub(super) fn all(release: Release) -> Reply {
+    /// Each interactive redis-cli asks for this, in each run of a sweep.
+    static BEFORE_7: LazyLock<Vec<Reply>> =
+        LazyLock::new(|| table::COMMANDS.iter().map(describe).collect());
     Reply::Array(match release.is_before_7() {
-        true => table::COMMANDS.iter().map(describe).collect(),
+        true => BEFORE_7.clone(),
         false => facts::describe_all(release),
     })
 }

@@ -1,0 +1,55 @@
+//! A search in a version that lacks one of its rules says so, although known weaknesses break the same.
+
+use redis_cluster_sim::fuzz::campaign::{Campaign, Cut};
+use redis_cluster_sim::fuzz::cause::{BreachCause, RuleChange};
+use redis_cluster_sim::fuzz::known::Weakness;
+use redis_cluster_sim::fuzz::profile::Profile;
+use redis_cluster_sim::fuzz::tally::Tally;
+use redis_cluster_sim::rng::Seed;
+
+const PLANS: u64 = 2_000;
+const AT_ONCE: u64 = 250;
+
+/// Rules that show in another version than Valkey 9.1, where later rules do their work as well.
+const ELSEWHERE: [(&str, &str); 6] = [
+    ("epochs-are-told", "redis-8.10"),
+    ("followers-tell-all", "redis-8.10"),
+    ("imports-follow-failovers", "valkey-8.1"),
+    ("replicas-follow-masters", "redis-7.0"),
+    ("replicas-load-no-epoch", "redis-7.0"),
+    ("sole-master-decides", "redis-7.2"),
+];
+
+/// Rules that matter in too few plans of the default profile. `docs/fuzzing.md` names them.
+const TOO_RARE: [&str; 3] = ["empty-masters-are-replaced", "ties-go-by-id", "winners-tell-later"];
+
+fn is_missed(remedy: RuleChange) -> bool {
+    let name = remedy.rule.name();
+    let elsewhere = ELSEWHERE.iter().find(|(rule, _)| *rule == name);
+    let mut profile = Profile::default();
+    profile.version = Some(elsewhere.map_or("valkey-9.1", |(_, version)| version));
+    profile.rules = vec![RuleChange { has: false, ..remedy }];
+    if name == "sole-master-decides" {
+        profile.masters = (1, 1);
+    }
+    let campaign = Campaign { profile, ground: None };
+    let (mut tally, mut cut) = (Tally::default(), Cut::new());
+    (0..PLANS).step_by(AT_ONCE as usize).any(|first| {
+        let seeds: Vec<Seed> = (first..first + AT_ONCE).map(Seed).collect();
+        tally.merge(&campaign.run(seeds).unwrap());
+        // Known weaknesses take most of the time, and are cut down after these.
+        let altered = Tally { altered: tally.altered.clone(), ..Tally::default() };
+        let findings = campaign.findings(&altered, &mut cut, || true);
+        findings.iter().any(|finding| finding.cause == BreachCause::Altered(remedy))
+    })
+}
+
+#[test]
+#[ignore = "it runs some ten thousand plans: cargo test --profile ci --test all fuzz:: -- --ignored"]
+fn each_remedy_that_a_version_has_is_missed_when_it_is_left_out() {
+    let remedies = Weakness::all().iter().filter_map(|weakness| weakness.ends);
+    let remedies = remedies.filter(|it| it.has && !it.versions().is_empty());
+    let unnoticed = remedies.filter(|it| !TOO_RARE.contains(&it.rule.name()) && !is_missed(*it));
+    let unnoticed: Vec<&str> = unnoticed.map(|it| it.rule.name()).collect();
+    assert!(unnoticed.is_empty(), "{unnoticed:?}");
+}
