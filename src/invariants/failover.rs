@@ -47,6 +47,7 @@ impl InvariantCheck for Detection {
                 }
                 let can_agree = |master| {
                     master != other
+                        && rest.electorate.owns_slots(master)
                         && reaches(rest.view, rest.situation, node, master)
                         && lacks(rest.view, rest.situation, master, other)
                 };

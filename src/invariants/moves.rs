@@ -67,6 +67,8 @@ struct Ordered {
     has_come: bool,
     /// Another replica has asked for votes before it could hear of this one, or the process has ended before it had synced.
     may_be_undone: bool,
+    /// It has stepped down for a replica that was told to take over, whichever master it follows in the end.
+    is_lost_to_takeover: bool,
     /// From when on that is on the disk of the replica. Before, no other node hears of it, nor the administrator (§0.1.2).
     kept_from: Option<Time>,
 }
@@ -148,11 +150,7 @@ impl InvariantCheck for OrderChecks {
             What::Notice {
                 node,
                 notice: Notice::Role { of, role: NodeRole::Replica(Some(master)) },
-            } if scene.view.node(node).name() == Some(of)
-                && self.ends_order(scene, node, master) =>
-            {
-                self.failovers.remove(&node);
-            }
+            } if scene.view.node(node).name() == Some(of) => self.follows(scene, node, master),
             What::Notice { node, notice: Notice::Ordered(order) } => {
                 self.ordered(scene, node, order)
             }
@@ -200,6 +198,7 @@ impl OrderChecks {
                     due: None,
                     has_come: false,
                     may_be_undone: false,
+                    is_lost_to_takeover: false,
                     kept_from: None,
                 };
                 self.failovers.insert(node, ordered);
@@ -284,6 +283,16 @@ impl OrderChecks {
         let mut owners = ordered.over.into_iter().chain(ordered.name);
         let has_them = |to| self.place_of(to).contains(&master);
         owners.any(|from| scene.dealt.moved_from(from).any(has_them))
+    }
+
+    /// A node begins to follow this master.
+    fn follows(&mut self, scene: &Scene<'_>, node: NodeNo, master: NodeIx) {
+        let is_takeover = self.has_no_votes(master);
+        if self.ends_order(scene, node, master) {
+            self.failovers.remove(&node);
+        } else if let Some(ordered) = self.failovers.get_mut(&node).filter(|its| its.has_come) {
+            ordered.is_lost_to_takeover |= is_takeover;
+        }
     }
 
     /// Whether it is right that a node which was told to take over begins to follow this master: all slots of its own master
@@ -429,7 +438,9 @@ impl OrderChecks {
                     _ if master.as_ref().is_some_and(has_unvoted) => {
                         "a failover is undone by a newer epoch for which no master has voted"
                     }
-                    _ if master.is_some_and(|master| self.has_no_votes(master)) => {
+                    _ if ordered.is_lost_to_takeover
+                        || master.is_some_and(|master| self.has_no_votes(master)) =>
+                    {
                         "a takeover has taken a moved slot back"
                     }
                     Order::ForceFailOver => "a forced failover is undone",

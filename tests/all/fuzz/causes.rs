@@ -91,6 +91,13 @@ fn what_the_protocol_allows_breaks_no_invariant() {
 }
 
 #[test]
+fn a_takeover_is_named_also_if_its_replica_is_replaced_later() {
+    let plan = common::load("tests/data/causes/takeover_wins_and_is_replaced.toml", &[]);
+    let broken = trial::judge_to_the_end(&plan).broken;
+    assert!(broken.iter().any(|it| it.to_string() == plan.header.title), "{broken:?}");
+}
+
+#[test]
 fn a_key_that_is_lost_on_its_way_to_another_master_is_explained() {
     let plan = common::load("tests/data/causes/key_goes_to_a_replaced_master.toml", &[]);
     let broken = trial::judge_to_the_end(&plan).broken;
