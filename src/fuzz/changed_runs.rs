@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::fuzz::change::{RuleChange, alterations, with_change, with_changes, with_seed};
+use crate::fuzz::evidence::own_seed_and_others;
 use crate::fuzz::known::Weakness;
 use crate::fuzz::signature::Signature;
 use crate::fuzz::trial;
@@ -60,7 +61,7 @@ impl<'a> ChangedRuns<'a> {
     /// Whether these changes end a breach, with the plan's own seed and so many others.
     fn end(&mut self, changes: &[usize], others: u64, target: &Signature) -> bool {
         let Some(own) = self.plan.as_ref().map(|plan| plan.header.seed.0) else { return false };
-        !few_seeds(own, others).any(|seed| self.breaks(changes, seed, target))
+        !own_seed_and_others(own, others).any(|seed| self.breaks(changes, seed, target))
     }
 
     fn breaks(&mut self, changes: &[usize], seed: u64, target: &Signature) -> bool {
@@ -85,7 +86,7 @@ pub(super) fn due_to_alterations(
         return BTreeSet::new();
     }
     let usual = with_changes(plan, back.into_iter());
-    for seed in few_seeds(plan.header.seed.0, OTHER_SEEDS) {
+    for seed in own_seed_and_others(plan.header.seed.0, OTHER_SEEDS) {
         let targets: Vec<&Signature> = broken.iter().collect();
         broken = &broken - &trial::broken_of(&with_seed(usual.clone(), seed), &targets);
         if broken.is_empty() {
@@ -93,11 +94,6 @@ pub(super) fn due_to_alterations(
         }
     }
     broken
-}
-
-/// The seed of a plan, and so many others.
-fn few_seeds(own: u64, others: u64) -> impl Iterator<Item = u64> {
-    std::iter::once(own).chain((1..=others).filter(move |&seed| seed != own))
 }
 
 /// The place of the change with which a breach ends if all those before it are made, too. None, if it does not end with all

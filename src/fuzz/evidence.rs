@@ -16,6 +16,11 @@ pub(super) const BREACHES: usize = 8;
 /// With fewer nothing is said.
 const BREACHES_MIN: usize = 5;
 
+/// The seed of a plan, and so many others.
+pub(super) fn own_seed_and_others(own: u64, others: u64) -> impl Iterator<Item = u64> {
+    std::iter::once(own).chain((1..=others).filter(move |&seed| seed != own))
+}
+
 /// From when on runs differ from that of the plan.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum OtherSeeds {
@@ -41,9 +46,8 @@ impl BreachRuns<'_> {
         enough: usize,
     ) -> BreachRuns<'a> {
         let mut evidence = BreachRuns { target, seeds, broken: Vec::new(), held: Vec::new() };
-        let own = plan.header.seed.0;
-        let others = (1..count).filter(|&seed| seed != own);
-        let seeds: Vec<u64> = std::iter::once(own).chain(others).collect();
+        let seeds: Vec<u64> =
+            own_seed_and_others(plan.header.seed.0, count.saturating_sub(1)).collect();
         let mut left = &seeds[..];
         while evidence.broken.len() < enough && !left.is_empty() {
             // So many are needed at least, and no thread is to be idle.

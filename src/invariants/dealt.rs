@@ -78,7 +78,7 @@ impl Dealt {
             Notice::SlotMigration { from, to, begins: true, .. } => {
                 self.migrations.insert(to, from);
             }
-            // The source says that it has failed, whatever it may hear of the destination later.
+            // One of the two nodes says that it has failed, whatever the source may hear of the destination later.
             Notice::SlotMigration { from, to, begins: false, .. } => {
                 let is_it = |its: &OrderedMove| (its.from, its.to) == (Some(from), to);
                 self.moves.retain(|_, its| its.is_confirmed() || !is_it(its));

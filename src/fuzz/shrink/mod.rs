@@ -16,6 +16,7 @@ use std::sync::{Mutex, PoisonError};
 
 use crate::fuzz::cause::{BreachCause, BreachOrigin};
 use crate::fuzz::change::alterations;
+use crate::fuzz::evidence::own_seed_and_others;
 use crate::fuzz::first::find_first;
 use crate::fuzz::shrink::plan::{ReadPlan, ReadStep};
 use crate::fuzz::signature::Signature;
@@ -143,7 +144,7 @@ impl ShrinkGoal<'_> {
 
 fn with_few_seeds(file: &ScenarioFile) -> impl Iterator<Item = ScenarioFile> {
     let own = file.seed.as_ref().map_or(1, |seed| seed.value);
-    let seeds = std::iter::once(own).chain((1..=SEEDS).filter(move |&seed| seed != own));
+    let seeds = own_seed_and_others(own, SEEDS);
     seeds.map(|seed| ScenarioFile { seed: Some(Located::new(seed)), ..file.clone() })
 }
 
