@@ -20,6 +20,8 @@ pub(crate) struct Dealt {
     open: BTreeSet<(Slot, NodeNo)>,
     /// By slot, where it was moved last.
     moves: BTreeMap<Slot, OrderedMove>,
+    /// By slot, where it had been moved when a node lost its files. The other nodes go on believing that.
+    destinations: BTreeMap<Slot, NodeIx>,
     /// The nodes that have given slots away, with the nodes that have imported them. That stays true when the slots move on.
     imported: BTreeSet<(NodeIx, NodeIx)>,
     /// The slots that nodes were told to give away although their new owner had not imported them.
@@ -109,9 +111,9 @@ impl Dealt {
         let mut before = std::mem::take(self);
         let gifts = before.moves.iter().filter(|(_, its)| !its.was_imported);
         before.gifts.extend(gifts.map(|(&slot, _)| slot));
+        before.destinations.extend(before.moves.iter().map(|(&slot, its)| (slot, its.to)));
         before.moves.retain(|_, its| !its.is_confirmed());
-        let Dealt { open, moves, imported, gifts, migrations, .. } = before;
-        Dealt { open, moves, imported, gifts, migrations, ..Dealt::default() }
+        Dealt { dropped: PerNode::default(), ..before }
     }
 
     /// A node is told whose a slot is from now on.
@@ -201,7 +203,8 @@ impl Dealt {
 
     /// Whether a slot was moved to a node last.
     pub(crate) fn is_given_to(&self, slot: Slot, to: NodeIx) -> bool {
-        self.moves.get(&slot).is_some_and(|its| its.to == to)
+        self.moves.get(&slot).map(|its| &its.to).or_else(|| self.destinations.get(&slot))
+            == Some(&to)
     }
 
     /// The nodes that have imported slots of a node.

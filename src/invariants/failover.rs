@@ -45,8 +45,15 @@ impl InvariantCheck for Detection {
                 if reaches(rest.view, rest.situation, node, other) {
                     continue;
                 }
+                // In a manual failover the master pings its replica at each cron, and each ping begins the timeout anew (§8.5.2).
+                let is_late = |master| {
+                    matches!(self, Detection::InTime)
+                        && rest.node(dead).role() == NodeRole::Replica(Some(master))
+                        && rest.situation.was_helped_since(dead)
+                };
                 let can_agree = |master| {
                     master != other
+                        && !is_late(master)
                         && rest.electorate.owns_slots(master)
                         && reaches(rest.view, rest.situation, node, master)
                         && lacks(rest.view, rest.situation, master, other)
@@ -60,7 +67,8 @@ impl InvariantCheck for Detection {
                     Detection::AfterTheNews => news == NewsOfFailure::ComesByGossip,
                 };
                 if !is_due
-                    || !rest.electorate.are_most(rest.view, node, can_agree)
+                    || rest.is_astray(node)
+                    || !rest.electorate.are_most_for(rest.view, node, can_agree)
                     || rest.dealt.counts_a_dead_master(rest.view, its)
                 {
                     continue;
@@ -131,6 +139,8 @@ pub(super) struct Failovers {
     candidates: BTreeMap<NodeNo, Candidacy>,
     /// The greatest epoch in which any replica has asked for votes.
     newest_request: Epoch,
+    /// The last such epoch after which a master has taken a greater one without votes (§2.8).
+    outbid: Option<Epoch>,
     /// By replica, when it was last told to be elected.
     ordered: BTreeMap<NodeNo, Time>,
     /// The nodes that others have forgotten before they knew that they own slots, and these others. They do not notice that such a
@@ -290,6 +300,11 @@ impl Failovers {
                     vacancy.requests.insert(node, epoch);
                 }
             }
+            Notice::ConfigEpoch { of, epoch }
+                if epoch > self.newest_request && scene.view.node(node).name() == Some(of) =>
+            {
+                self.outbid = Some(self.newest_request);
+            }
             Notice::DataTooOld { .. } => self.of_heir(node, |vacancy| vacancy.is_too_old = true),
             Notice::VoteRefused { to, epoch, why } => {
                 if let Some(heir) = scene.view.named(to) {
@@ -312,8 +327,8 @@ impl Failovers {
         // It may be elected when it asks again.
         let is_split = match why {
             Denial::AlreadyVoted | Denial::TooSoon(_) | Denial::JustStarted => true,
-            // Another replica has asked since, of this shard or of another one (§8.4.2).
-            Denial::OldRequest(_) => epoch < self.newest_request,
+            // Another replica has asked since, of this shard or of another one, or a master has taken an epoch (§8.4.2).
+            Denial::OldRequest(_) => epoch < self.newest_request || self.outbid == Some(epoch),
             Denial::OldSlot(..) => voter.has(Rule::RefusalsExplain),
             // The news of a failure is sent once. A node whose connections are just made anew after a fault (§3.7) has to
             // hear it from gossip.
@@ -408,13 +423,15 @@ fn can_be_elected(
     let knows = |master| {
         view.named(master).zip(name).is_none_or(|(master, name)| view.node(master).knows(name))
     };
+    let was_misinformed = |node| scene.dealt.counts_a_dead_master(view, view.node(node));
     let can_vote = |&master: &NodeIx| {
         reaches(view, situation, replica, master)
             && lacks(master)
             && knows(master)
             && electorate.has_vote(view, master)
+            && !view.named(master).is_some_and(was_misinformed)
     };
-    if scene.dealt.counts_a_dead_master(view, view.node(replica)) {
+    if was_misinformed(replica) {
         return false;
     }
     let voters: Vec<NodeIx> = electorate.members(view, replica).filter(can_vote).collect();
@@ -434,7 +451,7 @@ fn can_be_elected(
     };
     // While the network is cut, the other side cannot know of masters that an administrator has made.
     match situation.is_cut() {
-        true => electorate.are_most(view, replica, is_heard),
+        true => electorate.are_most_for(view, replica, is_heard),
         false => electorate.will_be_most(view, replica, is_heard),
     }
 }

@@ -221,9 +221,11 @@ impl FailureChecks {
         // Where masters vote for a second replica at once, the first one is a master with slots until it hears of the other (§8.4).
         let is_first_heir = |&reporter: &NodeIx| {
             let own = scene.view.named(reporter).map(|number| scene.view.node(number));
+            let is_so = scene.electorate.has_just_won(reporter)
+                && own
+                    .is_some_and(|own| own.role() == NodeRole::Master && own.owns_slots(reporter));
             its.settings().version.has(Rule::VotesAreNotSpaced)
-                && scene.electorate.has_just_won(reporter)
-                && own.is_some_and(|own| own.role() == NodeRole::Master && own.owns_slots(reporter))
+                && (is_so || scene.electorate.has_won_and_lost(reporter, since))
         };
         if is_majority(valid.len())
             && valid.iter().any(is_first_heir)

@@ -41,12 +41,16 @@ struct Wait {
 }
 
 /// How a replica has asked for votes.
-#[derive(Debug, Clone, Copy, Default)]
+#[derive(Debug, Clone, Default)]
 struct VoteRequest {
     /// An administrator has told it to.
     by_order: bool,
     /// Another one was about to ask that knows more.
     too_early: bool,
+    /// How much it knew of its master's stream.
+    offset: u64,
+    /// If it has not waited at all: the other replicas that did not know of the failure then.
+    uninformed: Vec<NodeNo>,
 }
 
 impl InvariantCheck for Heirs {
@@ -62,7 +66,9 @@ impl InvariantCheck for Heirs {
                 let is_recent = |at: Time| scene.record.at <= at + valid;
                 let by_order = delay <= Millis(0) && self.ordered.of(node).is_some_and(is_recent);
                 let too_early = !by_order && self.is_too_early(scene, node, offset);
-                *self.asked.of(node) = VoteRequest { by_order, too_early };
+                let uninformed =
+                    if delay <= Millis(0) { uninformed(scene, node) } else { Vec::new() };
+                *self.asked.of(node) = VoteRequest { by_order, too_early, offset, uninformed };
             }
             Notice::Promoted { over, by: Mandate::Votes { .. }, .. } => {
                 self.promoted(scene, report, node, over);
@@ -104,13 +110,20 @@ impl Heirs {
     /// it followed before (§8.3 compares offsets whatever they are of), and as much of it as the others.
     fn promoted(&mut self, scene: &Scene<'_>, report: &mut Report, winner: NodeNo, over: NodeIx) {
         let Some(old) = scene.view.named(over) else { return };
-        let asked = *self.asked.of(winner);
+        let asked = std::mem::take(self.asked.of(winner));
         if asked.by_order {
             return;
         }
         report.examined(Invariant::BestReplicaWins);
+        let mut has_more = |&other: &NodeNo| {
+            let is_ahead = |wait: Wait| wait.master == Some(over) && wait.offset > asked.offset;
+            self.waits.of(other).is_some_and(is_ahead)
+                && scene.copies.of(other) == scene.copies.of(winner)
+        };
         let way = if scene.copies.of(winner) != scene.copies.of(old) {
             "it did not have the data of its master"
+        } else if asked.uninformed.iter().any(&mut has_more) {
+            "it asked at once, before a replica that had more knew of the failure"
         } else if asked.too_early {
             "another replica that had more was about to ask"
         } else {
@@ -120,10 +133,25 @@ impl Heirs {
     }
 }
 
+/// The other replicas of the master of a node that do not hold this master for failed. With `best-replica-asks-at-once` the node
+/// skips its delay only when all of them have said that they do.
+fn uninformed(scene: &Scene<'_>, node: NodeNo) -> Vec<NodeNo> {
+    let its = scene.view.node(node);
+    let NodeRole::Replica(Some(master)) = its.role() else { return Vec::new() };
+    let others = scene.view.nodes().filter(|(_, theirs)| {
+        theirs.answers()
+            && theirs.role() == its.role()
+            && theirs.name().is_some_and(|name| its.role_of(name) == its.role())
+            && !theirs.holds_failed(master)
+    });
+    others.map(|(other, _)| other).collect()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::invariants::tale::Tale;
+    use crate::node::effect::notice::FailEvidence;
     use crate::node::wire::packet::Epoch;
 
     /// How a replica of a master that has died gets on.
@@ -174,6 +202,26 @@ mod tests {
                 "{offsets:?}"
             );
             assert_eq!(tale.count(Invariant::BestReplicaWins), 1);
+        }
+    }
+
+    #[test]
+    fn a_replica_skips_its_delay_only_if_the_others_know_of_the_failure() {
+        let way = "it asked at once, before a replica that had more knew of the failure";
+        for (knows, its_offset, expected) in
+            [(false, 114, Some(way)), (false, 100, None), (true, 114, None)]
+        {
+            let mut tale = Tale::new();
+            repoint(&mut tale, 4, true);
+            tale.tell(3, Notice::Role { of: NodeIx(4), role: NodeRole::Replica(Some(NodeIx(0))) });
+            let fail = Notice::Fail { about: NodeIx(0), by: FailEvidence::Inherited };
+            [3, 4][..1 + usize::from(knows)].iter().for_each(|&node| tale.tell(node, fail));
+            let (rank, delay, epoch) = (0, Millis(0), Epoch(9));
+            tale.tell(3, Notice::Election { epoch, rank, delay, offset: 100 });
+            tale.tell(4, Notice::Candidate { delay: Millis(70), rank, offset: its_offset });
+            let by = Mandate::Votes { from: tale.group(&[1, 2]), needed: 2 };
+            tale.tell(3, Notice::Promoted { over: NodeIx(0), epoch, by });
+            assert_eq!(tale.ways(Invariant::BestReplicaWins), Vec::from_iter(expected));
         }
     }
 

@@ -22,6 +22,8 @@ pub(super) struct Membership {
     greeters: BTreeSet<NodeNo>,
     /// The names that these nodes had then: a reset gives them another one, perhaps before they are known (§9.21).
     greeting: BTreeSet<NodeIx>,
+    /// The nodes that have got another address since such an order. It may be the address of a node that is being met.
+    moved: BTreeSet<NodeNo>,
     /// Whether a node that is being met tells its name now, and whether it is met by order.
     introduced: PerNode<Option<bool>>,
     /// Whether a node handles a MEET now, and believes what that tells of others.
@@ -51,6 +53,9 @@ impl InvariantCheck for Membership {
             What::Ended { node, .. } => {
                 let now = at + kept_out(scene, node);
                 self.forgotten.retain(|&(by, _), until| by != node || *until != now);
+            }
+            What::Fault(&Fault::Move(node, _)) if !self.greeters.is_empty() => {
+                self.moved.insert(node);
             }
             // How long a minute is for it cannot be told any more.
             What::Fault(
@@ -108,7 +113,9 @@ impl Membership {
             Some(by_order) => {
                 let is_member = self.clusters.unite(me, name);
                 let is_greeter = |other| {
-                    self.greeters.contains(&other) || is_member && introduces_itself(scene, other)
+                    self.greeters.contains(&other)
+                        || is_member
+                            && (introduces_itself(scene, other) || self.moved.contains(&other))
                 };
                 let is_met = by_order
                     || self.greeting.contains(&name)

@@ -10,6 +10,7 @@
 // Older programs use these names.
 #[doc(hidden)]
 pub use catalogue::InvariantKind as Kind;
+mod addresses;
 mod catalogue;
 mod copies;
 mod dealt;

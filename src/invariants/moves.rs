@@ -34,12 +34,14 @@ pub(super) struct OrderChecks {
 }
 
 /// How a replica has taken the place of a master that went on giving slots away.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Succession {
     Takeover,
     Force,
     /// The master was taken for failed.
     Election,
+    /// The master may have helped. The destination of an atomic migration takes the slots at a time that the source does not choose.
+    DuringMigration,
 }
 
 impl Succession {
@@ -49,6 +51,7 @@ impl Succession {
             Succession::Takeover => "a takeover has taken a moved slot back",
             Succession::Force => "a forced failover has taken a moved slot back",
             Succession::Election => "a slot is back that a replaced master has given away",
+            Succession::DuringMigration => "a failover has undone an atomic migration",
         }
     }
 }
@@ -65,7 +68,8 @@ struct Ordered {
     /// When it must have come, if the cluster is left alone until then.
     due: Option<Time>,
     has_come: bool,
-    /// Another replica has asked for votes before it could hear of this one, or the process has ended before it had synced.
+    /// Another replica has asked for votes before it could hear of this one, or the process has ended before it had synced or told
+    /// any node.
     may_be_undone: bool,
     /// It has stepped down for a replica that was told to take over, whichever master it follows in the end.
     is_lost_to_takeover: bool,
@@ -77,6 +81,12 @@ struct Ordered {
 /// within a second.
 fn due(scene: &Scene<'_>) -> Time {
     scene.record.at + scene.situation.timing().manual_failover().span() + Span::secs(1)
+}
+
+/// Whether any other node has heard that this one is a master.
+fn is_known_as_master(view: &View, node: NodeNo) -> bool {
+    let Some(name) = view.node(node).name() else { return false };
+    view.nodes().any(|(other, its)| other != node && its.role_of(name) == NodeRole::Master)
 }
 
 impl InvariantCheck for OrderChecks {
@@ -106,7 +116,8 @@ impl InvariantCheck for OrderChecks {
             What::Ended { node, .. } => {
                 let is_kept = |its: &Ordered| its.kept_from.is_some_and(|at| at <= scene.record.at);
                 if let Some(ordered) = self.failovers.get_mut(&node) {
-                    ordered.may_be_undone |= ordered.has_come && !is_kept(ordered);
+                    ordered.may_be_undone |= ordered.has_come
+                        && !(is_kept(ordered) && is_known_as_master(scene.view, node));
                 }
             }
             What::Notice { node, notice: Notice::Promoted { over, by, .. } } => {
@@ -140,7 +151,7 @@ impl InvariantCheck for OrderChecks {
                 node,
                 notice: Notice::Slots { first, last, from: Some(from), to: Some(to) },
             } if scene.view.node(node).name() == Some(to) && scene.dealt.migrates(from, to) => {
-                self.given(from, to, first.up_to(last));
+                self.given(scene, from, to, first.up_to(last));
             }
             What::Notice { node, notice: Notice::Migrated { from, .. } }
                 if self.has_given_all_to(scene, node, from) =>
@@ -205,7 +216,7 @@ impl OrderChecks {
             }
             Order::GiveSlot(slot, to) => {
                 if let Some(owner) = scene.view.node(node).slots().owner(slot) {
-                    self.given(owner, to, [slot]);
+                    self.given(scene, owner, to, [slot]);
                 }
             }
             _ => {}
@@ -220,16 +231,25 @@ impl OrderChecks {
             Mandate::Nobody => Succession::Takeover,
             Mandate::Votes { .. } if order == Some(Order::ForceFailOver) => Succession::Force,
             Mandate::Votes { .. } if scene.situation.is_cut() => Succession::Election,
-            Mandate::Votes { .. } => return,
+            Mandate::Votes { .. } => Succession::DuringMigration,
         };
         let slots = scene.view.node(node).slots();
-        let taken = scene.dealt.given_by(over).filter(|&(slot, _)| slots.owner(slot) == Some(over));
+        let taken = scene.dealt.given_by(over).filter(|&(slot, to)| {
+            slots.owner(slot) == Some(over)
+                && (succession != Succession::DuringMigration || scene.dealt.migrates(over, to))
+        });
         self.taken_back.extend(taken.map(|slot| (slot, succession)));
     }
 
     /// A master gives slots to another one. It may not know yet that a replica has just taken its place, with these slots, and
     /// without its help (§8.2, §8.5.1).
-    fn given(&mut self, from: NodeIx, to: NodeIx, slots: impl IntoIterator<Item = Slot>) {
+    fn given(
+        &mut self,
+        scene: &Scene<'_>,
+        from: NodeIx,
+        to: NodeIx,
+        slots: impl IntoIterator<Item = Slot>,
+    ) {
         let Some(heirs) = self.heirs.get(&from) else { return };
         let was_forced = |heir: &NodeIx| {
             let mut told = self.failovers.values().filter(|its| its.name == Some(*heir));
@@ -242,6 +262,8 @@ impl OrderChecks {
             Succession::Force
         } else if !heirs.keys().all(was_told) {
             Succession::Election
+        } else if scene.dealt.migrates(from, to) {
+            Succession::DuringMigration
         } else {
             return;
         };
@@ -471,6 +493,7 @@ impl OrderChecks {
 fn is_possible(scene: &Scene<'_>, node: NodeNo) -> bool {
     let Scene { view, situation, .. } = *scene;
     let its = view.node(node);
+    let NodeRole::Replica(Some(master)) = its.role() else { return false };
     // A node that was told to forget the replica ignores what it says (§5.1).
     let knows_it = |other| its.name().is_some_and(|name| view.node(other).knows(name));
     let can_vote = |master| {
@@ -480,14 +503,12 @@ fn is_possible(scene: &Scene<'_>, node: NodeNo) -> bool {
     };
     // For some voters a slot of its master belongs to another node already, and they refuse their votes (§8.4.6). That ends
     // when the administrator has told the others, too.
-    let loses_a_slot = match its.role() {
-        NodeRole::Replica(Some(master)) => scene.dealt.is_half_given(master),
-        _ => false,
-    };
+    let loses_a_slot = scene.dealt.is_half_given(master);
     // What its master has sent during a cut, it may get as late as the cut was long (§3.9.2), and it waits for all of it.
     situation.well_from().is_some_and(|from| from <= scene.record.at)
         && its.master_link()
         && !loses_a_slot
+        && can_vote(master)
         && scene.electorate.members(view, node).all(can_vote)
 }
 

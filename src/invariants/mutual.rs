@@ -63,6 +63,10 @@ impl InvariantCheck for Mutual {
         }
         for cluster in &rest.clusters {
             self.who_was_forgotten_is_gone(rest, cluster, report);
+            if cluster.iter().any(|&node| rest.is_astray(node)) {
+                let way = "nodes have moved at the same time, and no third node connects them";
+                report.missed(Invariant::MembershipIsMutual, way, rest.at, cluster.clone());
+            }
         }
     }
 }

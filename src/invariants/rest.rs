@@ -34,6 +34,8 @@ pub(crate) struct CalmChecks<'a> {
     side: Option<BTreeSet<NodeNo>>,
     /// Those that cannot talk to another one on this side, though it answers. What they miss is not held against them.
     hindered: BTreeSet<NodeNo>,
+    /// The nodes of clusters whose parts have lost each other's addresses. They are hindered, too.
+    astray: BTreeSet<NodeNo>,
 }
 
 /// What is known of a cluster that was left alone.
@@ -60,8 +62,30 @@ impl<'a> CalmChecks<'a> {
             hindered = there.iter().copied().filter(|node| !reaches_all(node)).collect();
             beyond = Some(side);
         }
-        let clusters = clusters(view, there);
-        CalmChecks { at, view, ids, situation, dealt, electorate, clusters, side: beyond, hindered }
+        let clusters =
+            groups(there, |one, other| know_each_other(view.node(one), view.node(other)));
+        let is_split = |cluster: &&Vec<NodeNo>| {
+            let can_find = |one, other| {
+                know_each_other(view.node(one), view.node(other))
+                    && !situation.have_lost_each_other(one, other)
+            };
+            groups(cluster.iter().copied().collect(), can_find).len() > 1
+        };
+        let astray: BTreeSet<NodeNo> =
+            clusters.iter().filter(is_split).flatten().copied().collect();
+        hindered.extend(&astray);
+        CalmChecks {
+            at,
+            view,
+            ids,
+            situation,
+            dealt,
+            electorate,
+            clusters,
+            side: beyond,
+            hindered,
+            astray,
+        }
     }
 
     /// What had to come has not come. `nodes` are those of which it was expected.
@@ -80,6 +104,11 @@ impl<'a> CalmChecks<'a> {
     /// Whether a node on this side cannot talk to another one on it.
     pub(crate) fn is_hindered(&self, node: NodeNo) -> bool {
         self.hindered.contains(&node)
+    }
+
+    /// Whether the parts of the cluster of a node have lost each other's addresses.
+    pub(crate) fn is_astray(&self, node: NodeNo) -> bool {
+        self.astray.contains(&node)
     }
 
     /// A node and what it believes.
@@ -139,15 +168,18 @@ fn know_each_other(one: &NodeView, other: &NodeView) -> bool {
     knows(one, other) && knows(other, one)
 }
 
-fn clusters(view: &View, mut rest: BTreeSet<NodeNo>) -> Vec<Vec<NodeNo>> {
+/// The nodes that are linked to each other, directly or through others.
+fn groups(
+    mut rest: BTreeSet<NodeNo>,
+    are_linked: impl Fn(NodeNo, NodeNo) -> bool,
+) -> Vec<Vec<NodeNo>> {
     let mut clusters = Vec::new();
     while let Some(first) = rest.pop_first() {
         let mut cluster = vec![first];
         let mut asked = 0;
         while let Some(&node) = cluster.get(asked) {
-            let its = view.node(node);
             let (known, unknown): (BTreeSet<NodeNo>, BTreeSet<NodeNo>) =
-                rest.into_iter().partition(|&other| know_each_other(its, view.node(other)));
+                rest.into_iter().partition(|&other| are_linked(node, other));
             rest = unknown;
             cluster.extend(known);
             asked += 1;

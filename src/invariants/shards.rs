@@ -12,7 +12,7 @@ use crate::network::NodeNo;
 use crate::node::effect::Notice;
 use crate::node::effect::notice::{NodeRole, Order};
 use crate::time::{Span, Time};
-use crate::world::observe::What;
+use crate::world::observe::{Fault, What};
 use crate::world::view::NodeView;
 
 /// Looks at which node follows which: at every step whether they go round in a circle, and at the rest when the cluster
@@ -43,10 +43,15 @@ pub(super) struct Shards {
     /// The nodes of which it was reported already that they take a master for a replica of its own replica, and that
     /// master.
     reported: BTreeMap<NodeNo, NodeIx>,
+    /// Until when a process that has stood still reads what has come meanwhile, one connection after the other.
+    reads_until: PerNode<Time>,
 }
 
 /// How much longer than half a node timeout the news of a new master may take (§7.4.3).
 const NEWS: Span = Span::secs(1);
+
+/// How long a process takes to read all that has come while it stood still.
+const READING: Span = Span::millis(100);
 
 impl InvariantCheck for Shards {
     fn record(&mut self, scene: &Scene<'_>, report: &mut Report) {
@@ -54,6 +59,9 @@ impl InvariantCheck for Shards {
         // that master has come back.
         if let What::Fault(_) | What::Started { .. } = scene.record.what {
             self.wait_for_links(scene);
+        }
+        if let What::Fault(&Fault::Resume(node)) = scene.record.what {
+            *self.reads_until.of(node) = scene.record.at + READING;
         }
         if self.due.is_some_and(|due| due < scene.record.at) {
             self.circles_are_over(scene, report);
@@ -282,7 +290,8 @@ impl Shards {
             "replicas follow each other in a circle"
         } else if !is_in_circle(of, |name| view.node(node).role_of(name)) {
             return;
-        } else if own_role(of) == NodeRole::Master {
+        } else if own_role(of) == NodeRole::Master && *self.reads_until.of(node) <= scene.record.at
+        {
             self.reported.insert(node, of);
             "a master is taken for a replica of its own replica"
         } else {
@@ -375,7 +384,6 @@ mod tests {
     use super::*;
     use crate::invariants::tale::{Tale, share};
     use crate::node::effect::notice::Mandate;
-    use crate::world::observe::Fault;
 
     const FOLLOW: Invariant = Invariant::ReplicasFollowMasters;
     const NOTHING: [&str; 0] = [];

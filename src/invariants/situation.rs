@@ -5,6 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::id::NodeIx;
+use crate::invariants::addresses::Addresses;
 use crate::invariants::handled::Handled;
 use crate::network::graph::{Path, Paths};
 use crate::network::{NodeNo, Site};
@@ -27,6 +28,9 @@ pub(crate) struct Situation {
     banned_until: Time,
     /// The nodes that others were told to forget, if none was told to meet another one since.
     forgotten: BTreeSet<NodeIx>,
+    /// By replica, until when its master may be helping it to take over.
+    failovers: BTreeMap<NodeNo, Time>,
+    addresses: Addresses,
     /// When the nodes last changed their roles by themselves, and when they began to after they had settled.
     stirred: Time,
     restless: Time,
@@ -101,6 +105,8 @@ impl Situation {
             since: world.now(),
             banned_until: Time::ZERO,
             forgotten: BTreeSet::new(),
+            failovers: BTreeMap::new(),
+            addresses: Addresses::default(),
             stirred: world.now(),
             restless: world.now(),
             paths: world.graph().clone(),
@@ -119,6 +125,7 @@ impl Situation {
 
     /// Takes note of something that has happened. Says whether the cluster has to settle anew, and why.
     pub(crate) fn absorb(&mut self, at: Time, what: &What<'_>, handled: Handled) -> Option<Unrest> {
+        self.addresses.absorb(what);
         match *what {
             What::Fault(Fault::Snapshot(_)) => return None,
             What::Fault(fault) => self.fault(at, fault),
@@ -158,12 +165,15 @@ impl Situation {
             }
             What::Notice { notice: Notice::Stalled(_), .. } => {}
             // What has come of an order is known by now.
-            What::Notice { notice: Notice::AllTold, .. } => match handled.order {
+            What::Notice { node: told, notice: Notice::AllTold } => match handled.order {
                 Some(Order::Forget(node)) => {
                     self.banned_until = at + self.timing().blacklist().span() + ROUNDING;
                     self.forgotten.insert(node);
                 }
                 Some(Order::Meet) => self.forgotten.clear(),
+                Some(Order::FailOver) => {
+                    self.failovers.insert(told, at + self.timing().manual_failover().span());
+                }
                 Some(_) => {}
                 None => return None,
             },
@@ -171,6 +181,16 @@ impl Situation {
         }
         self.since = at;
         Some(Unrest::FromOutside)
+    }
+
+    /// Whether two nodes have got new addresses at the same time, so that neither can tell the other one.
+    pub(crate) fn have_lost_each_other(&self, one: NodeNo, other: NodeNo) -> bool {
+        self.addresses.are_lost(one, other)
+    }
+
+    /// Whether the master of a replica may have helped it to take over after the last disturbance.
+    pub(crate) fn was_helped_since(&self, replica: NodeNo) -> bool {
+        self.failovers.get(&replica).is_some_and(|&until| self.since < until)
     }
 
     /// What was held on its way is over, too, when its connection is.

@@ -18,6 +18,8 @@ use crate::world::view::{NodeView, View};
 pub(super) struct Slots {
     /// The nodes that have become replicas for a node, or own slots, by what it handles now.
     changed: PerNode<SmallVec<[(NodeIx, SlotChange); 2]>>,
+    /// The replicas that have slots in the nodes.conf with which a node has started. An earlier version may have written that.
+    loaded: PerNode<Vec<NodeIx>>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -31,8 +33,10 @@ impl InvariantCheck for Slots {
         let What::Notice { node, notice } = scene.record.what else { return };
         match notice {
             Notice::Role { of, role: NodeRole::Replica(_) } => {
-                self.changed.of(node).push((of, SlotChange::BecomesReplica));
+                let is_news = scene.handled.is_start || !self.loaded.of(node).contains(&of);
+                self.changed.of(node).extend(is_news.then_some((of, SlotChange::BecomesReplica)));
             }
+            Notice::Role { of, .. } => self.loaded.of(node).retain(|&other| other != of),
             Notice::Slots { first, last, from, to } => {
                 let by_order = scene.handled.order.is_some();
                 match (from.filter(|_| !by_order), to) {
@@ -46,7 +50,12 @@ impl InvariantCheck for Slots {
             }
             Notice::AllTold => {
                 let changed = std::mem::take(self.changed.of(node));
-                if !changed.is_empty() && !scene.handled.is_start {
+                if scene.handled.is_start {
+                    let its = scene.view.node(node);
+                    let names = changed.iter().map(|&(name, _)| name);
+                    *self.loaded.of(node) =
+                        names.filter(|&name| is_replica_with_slots(its, name)).collect();
+                } else if !changed.is_empty() {
                     only_masters_own_slots(scene, report, node, &changed);
                 }
             }
@@ -113,6 +122,10 @@ fn living_owner(view: &View, (first, last): (Slot, Slot)) -> Option<NodeNo> {
     view.nodes().find_map(|(node, its)| owns(its).then_some(node))
 }
 
+fn is_replica_with_slots(view: &NodeView, name: NodeIx) -> bool {
+    matches!(view.role_of(name), NodeRole::Replica(_)) && view.owns_slots(name)
+}
+
 fn only_masters_own_slots(
     scene: &Scene<'_>,
     report: &mut Report,
@@ -127,12 +140,11 @@ fn only_masters_own_slots(
     let may_wait = |name, change| {
         let own = scene.view.named(name).map(|node| scene.view.node(node).role());
         // One that is just being started does not know its role yet.
-        waits && change == SlotChange::BecomesReplica && own != Some(NodeRole::Master)
+        let was_replica = own != Some(NodeRole::Master) || scene.electorate.has_just_changed(name);
+        waits && change == SlotChange::BecomesReplica && was_replica
     };
     let is_wrong = |&&(name, change): &&(NodeIx, SlotChange)| {
-        matches!(its.role_of(name), NodeRole::Replica(_))
-            && its.owns_slots(name)
-            && !may_wait(name, change)
+        is_replica_with_slots(its, name) && !may_wait(name, change)
     };
     if let Some(&(name, change)) = changed.iter().rfind(is_wrong) {
         let own = scene.view.named(name).map(|node| scene.view.node(node).role());

@@ -370,6 +370,35 @@ fn open_slots_stay_with_their_shard() {
     }
 }
 
+/// The replies and what the replica does later are those of Valkey 9.1.2.
+#[test]
+fn setslot_waits_for_the_replicas() {
+    let own_line = |port| format!("redis-cli -p {port} cluster nodes | grep myself");
+    let steps = [
+        "redis-cli -p 7000 cluster setslot 1 stable other words timeout 100",
+        "expect output contains OK",
+        "redis-cli -p 7000 cluster setslot 1 stable timeout",
+        "expect output contains 'ERR Missing timeout value'",
+        "pause 7003 for 2500ms",
+        "redis-cli -p 7000 cluster setslot 6000 migrating {7001.id} timeout x",
+        "expect output contains 'not the owner of hash slot 6000'",
+        "redis-cli -p 7000 cluster setslot 1 migrating {7001.id} timeout 200",
+        "expect output contains 'NOREPLICAS Not enough good replicas to write.'",
+        "redis-cli -p 7000 cluster setslot 2 migrating {7001.id}",
+        "expect output contains NOREPLICAS",
+        "redis-cli -p 7000 cluster setslot 3 migrating {7001.id}",
+        "expect output contains OK",
+        &own_line(7000),
+        "expect output contains '0-5460 [3->-'",
+        &own_line(7003),
+        "expect output contains '[1->-'",
+        "expect output contains '[2->-'",
+    ];
+    let text = common::three_masters(15_000, "")
+        + &format!("version = \"valkey-9.1\"\n[script]\nsteps = {steps:?}\n");
+    common::run(&scenario::load("waits.toml", text.as_bytes(), &[]).unwrap());
+}
+
 /// Valkey 9.1.2 logs `Target node is not a master` in the same place.
 #[test]
 fn a_replica_gives_no_slot_to_a_node_that_is_no_master_any_more() {

@@ -2,6 +2,7 @@
 
 use crate::fuzz::draw::cast::PlanNodes;
 use crate::fuzz::draw::moves::MoveCommand;
+use crate::fuzz::draw::rivals::Rivals;
 use crate::fuzz::draw::{Upgrade, pick};
 use crate::fuzz::kind::FaultKind;
 use crate::rng::SmallStream;
@@ -49,6 +50,8 @@ pub(super) struct PlanWriter<'a> {
     pub(super) moves: Option<MoveCommand>,
     /// Whether they are: then no node may be of an earlier version.
     pub(super) moves_slots: bool,
+    /// The replicas that are told to be elected together with another one.
+    pub(super) rivals: Option<Rivals>,
 }
 
 /// What a plan does.
@@ -86,6 +89,7 @@ impl PlanWriter<'_> {
             upgrade: None,
             moves: None,
             moves_slots: false,
+            rivals: None,
         }
     }
 
@@ -272,9 +276,12 @@ impl PlanWriter<'_> {
                 let by = Span::secs(1 << self.draws.below(10));
                 self.say(format!("clock {name} {sign}{by} for {lasts}"));
             }
-            FaultKind::Failover => self.failover(""),
-            FaultKind::Force => self.failover(" force"),
-            FaultKind::Takeover => self.failover(" takeover"),
+            FaultKind::Failover => self.election("cluster failover"),
+            FaultKind::Force => self.election("cluster failover force"),
+            FaultKind::Takeover => {
+                let replica = self.replica();
+                self.order(replica, "cluster failover takeover");
+            }
             FaultKind::BumpEpoch => self.order(node, "cluster bumpepoch"),
             FaultKind::Reshard => self.reshard(),
             FaultKind::AbortReshard => self.abort_reshard(),
@@ -409,9 +416,14 @@ impl PlanWriter<'_> {
         }
     }
 
-    fn failover(&mut self, how: &str) {
+    fn election(&mut self, command: &str) {
         let replica = self.replica();
-        self.order(replica, &format!("cluster failover{how}"));
+        self.order(replica, command);
+        if let Some(rival) =
+            self.rivals.as_mut().and_then(|rivals| rivals.draw(&self.cast, self.shard))
+        {
+            self.order(rival, command);
+        }
     }
 
     fn reshard(&mut self) {

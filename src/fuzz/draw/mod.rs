@@ -9,6 +9,7 @@ mod lines;
 mod members;
 mod moves;
 mod restarts;
+mod rivals;
 mod settings;
 
 pub(super) use crate::fuzz::draw::cast::{FIRST_PORT, id as id_of_added};
@@ -18,6 +19,7 @@ use crate::fuzz::draw::cast::PlanNodes;
 use crate::fuzz::draw::lines::{PlanWriter, WrittenPlan};
 use crate::fuzz::draw::moves::MoveCommand;
 use crate::fuzz::draw::restarts::Upgrade;
+use crate::fuzz::draw::rivals::Rivals;
 use crate::fuzz::kind::FaultKind;
 use crate::fuzz::profile::Profile;
 use crate::rng::{Purpose, Seed, SmallStream};
@@ -156,6 +158,7 @@ pub(super) fn plan(seed: Seed, profile: &Profile, ground: Option<&Ground>) -> Sc
     let mut writer =
         PlanWriter::new(ground.cast, ground.timeout, profile.dead_for_good, upgrades, &mut draws);
     writer.moves = moves;
+    writer.rivals = Some(Rivals::new(seed, profile.failovers_together));
     for _ in 0..count {
         writer.add(&kinds);
     }

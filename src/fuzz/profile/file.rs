@@ -50,6 +50,8 @@ struct ProfileFile {
     rest: Option<Located<String>>,
     /// How many nodes may be killed for good; at most this many are, and each shard keeps a node.
     dead_for_good: Option<Located<u32>>,
+    /// Of a hundred orders to be elected, how many a replica of another shard gets at the same moment.
+    failovers_together: Option<Located<u32>>,
     /// Which server every node is, for example `valkey-9.1`.
     #[serde(skip_serializing_if = "Option::is_none")]
     version: Option<Located<String>>,
@@ -103,6 +105,7 @@ pub(super) fn write(profile: &Profile) -> String {
         clients: Some(Located::new(profile.clients)),
         rest: Some(Located::new(profile.rest.to_string())),
         dead_for_good: Some(Located::new(profile.dead_for_good)),
+        failovers_together: Some(Located::new(profile.failovers_together)),
         settings: SettingTable::of(&profile.settings),
         version: profile.version.map(|name| Located::new(name.to_owned())),
         rules: list(profile.rules.iter().map(RuleChange::to_string).collect())
@@ -158,14 +161,9 @@ impl ProfileReader<'_> {
             if high > TIMEOUT_MAX { Err(BadUnit { problem, hint: None }) } else { Ok((low, high)) }
         };
         self.list(&mut profile.latencies, file.latencies.as_ref(), range);
-        if let Some(clients) = &file.clients {
-            let number = units::count(&clients.value.to_string(), 0, CLIENTS_MAX);
-            profile.clients = self.right(number, &clients.span).unwrap_or_default() as u32;
-        }
-        if let Some(dead) = &file.dead_for_good {
-            let number = units::count(&dead.value.to_string(), 0, DEAD_MAX);
-            profile.dead_for_good = self.right(number, &dead.span).unwrap_or_default() as u32;
-        }
+        self.number(&mut profile.clients, file.clients.as_ref(), CLIENTS_MAX);
+        self.number(&mut profile.dead_for_good, file.dead_for_good.as_ref(), DEAD_MAX);
+        self.number(&mut profile.failovers_together, file.failovers_together.as_ref(), 100);
         if let Some(rest) = &file.rest {
             let time = up_to(REST_MAX, &rest.value);
             profile.rest = self.right(time, &rest.span).unwrap_or(Span::ZERO);
@@ -184,6 +182,13 @@ impl ProfileReader<'_> {
         settings::read(&file.settings, version, &mut profile.settings, self.mistakes);
         self.weights(&mut profile, &file.weights);
         profile
+    }
+
+    fn number(&mut self, number: &mut u32, given: Option<&Located<u32>>, most: u64) {
+        if let Some(given) = given {
+            let checked = units::count(&given.value.to_string(), 0, most);
+            *number = self.right(checked, &given.span).unwrap_or_default() as u32;
+        }
     }
 
     fn rule_change(&mut self, change: &Located<String>) -> Option<RuleChange> {
@@ -325,6 +330,7 @@ mod tests {
             ("rules = [\"elections-restart\"]", "expected `+` or `-` and a rule"),
             ("defects = [\"no-rank\"]", "did you mean `no-ranks`?"),
             ("defects = [\"no-ranks\", \"no-ranks\"]", "defect `no-ranks` is named twice"),
+            ("failovers-together = 101", "not between 0 and 100"),
             ("dead-for-good = 1000", "not between 0 and 100"),
             ("[settings]\nappendonyl = [\"no\"]", "did you mean `appendonly`?"),
             ("[settings]\nappendonly = [\"no\", \"maybe\"]", "`appendonly` cannot be `maybe`"),

@@ -30,6 +30,8 @@ pub struct Profile {
     pub rest: Span,
     /// How many nodes may be killed for good.
     pub dead_for_good: u32,
+    /// Of a hundred orders to be elected, how many a replica of another shard gets at the same moment.
+    pub failovers_together: u32,
     /// Settings of the nodes that differ between plans.
     pub settings: Vec<VariedSetting>,
     /// Wrong rules that all nodes follow.
@@ -57,6 +59,7 @@ impl Default for Profile {
             clients: 2,
             rest: Span::secs(90),
             dead_for_good: 3,
+            failovers_together: 20,
             settings: vec![
                 VariedSetting::new("cluster-require-full-coverage", ["yes", "yes", "yes", "no"]),
                 VariedSetting::new("cluster-replica-validity-factor", ["10", "10", "10", "0"]),
@@ -107,6 +110,7 @@ impl Profile {
     /// Leaves everything out that version 0.1.0 did not draw at first: what is drawn is then the same as there.
     fn leave_out_what_is_new(&mut self) {
         self.dead_for_good = 1;
+        self.failovers_together = 0;
         self.settings.clear();
         for kind in FaultKind::all().skip(FaultKind::first().count()) {
             self.set_weight(kind, 0);

@@ -417,7 +417,7 @@ fn a_master_may_give_slots_away_that_an_order_has_just_taken_8_5_1() {
     for (order, needed, way) in [
         (Some(Order::TakeOver), 0, "a takeover has taken a moved slot back"),
         (Some(Order::ForceFailOver), 2, "a forced failover has taken a moved slot back"),
-        (Some(Order::FailOver), 2, "a failover has taken a moved slot back"),
+        (Some(Order::FailOver), 2, "a failover has undone an atomic migration"),
         (None, 2, "a slot is back that a replaced master has given away"),
     ] {
         let mut tale = Tale::new();
@@ -522,13 +522,18 @@ fn slots_that_have_moved_on_leave_their_first_owner_behind_all_the_same() {
 }
 
 #[test]
-fn a_takeover_that_was_never_saved_is_not_missed() {
-    for (is_saved, expected) in [(true, vec!["a takeover is undone"]), (false, vec![])] {
+fn a_takeover_that_was_never_saved_or_heard_is_not_missed() {
+    for (is_saved, is_heard, expected) in
+        [(true, true, vec!["a takeover is undone"]), (false, true, vec![]), (true, false, vec![])]
+    {
         let mut tale = Tale::new();
         tale.tell(3, Notice::Ordered(Order::TakeOver));
         tale.tell(3, Notice::Promoted { over: NodeIx(0), epoch: Epoch(9), by: Mandate::Nobody });
         if is_saved {
             tale.save(3, Span::ZERO);
+        }
+        if is_heard {
+            tale.tell(1, Notice::Role { of: NodeIx(3), role: NodeRole::Master });
         }
         tale.die(3);
         tale.start(3);

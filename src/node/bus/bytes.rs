@@ -2,6 +2,7 @@
 
 use std::fmt::{self, Write as _};
 
+use crate::node::rules::version::Release;
 use crate::node::wire::packet::{MessageType, Packet};
 
 /// The bytes of both directions.
@@ -9,6 +10,11 @@ use crate::node::wire::packet::{MessageType, Packet};
 pub(crate) struct BusBytes {
     pub(crate) sent: BytesOneWay,
     pub(crate) received: BytesOneWay,
+}
+
+/// Whether a release tells them. The others need not count.
+pub(crate) const fn are_told(release: Release) -> bool {
+    matches!(release, Release::Valkey(9, 1.., _) | Release::Valkey(10.., ..))
 }
 
 /// The bytes of one direction.
@@ -21,6 +27,7 @@ pub(crate) struct BytesOneWay {
 
 impl BytesOneWay {
     /// Counts a message.
+    #[inline]
     pub(crate) fn add(&mut self, packet: &Packet) {
         let bytes = u64::from(packet.wire_bytes());
         self.all += bytes;

@@ -66,7 +66,7 @@ impl Bus {
         write!(out, "cluster_my_epoch:{}\r\n", self.shown_epoch(self.myself))?;
         write_counters(out, "sent", &self.sent)?;
         write_counters(out, "received", &self.received)?;
-        if matches!(release, Release::Valkey(9, 1.., _) | Release::Valkey(10.., ..)) {
+        if super::bytes::are_told(release) {
             self.bytes.write_to(out)?;
         }
         if !matches!(release, Release::Redis(..=6, ..)) {

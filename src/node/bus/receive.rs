@@ -35,7 +35,9 @@ impl Node {
     /// Handles a packet that came in on a link (§5.1).
     pub(crate) fn receive(&mut self, ctx: &mut Ctx<'_>, end: &LinkEnd, packet: &Packet) {
         self.bus.received[packet.number()] += 1;
-        self.bus.bytes.received.add(packet);
+        if super::bytes::are_told(self.config.version.release()) {
+            self.bus.bytes.received.add(packet);
+        }
         self.log_cluster(ctx, BusLine::Processing { packet });
         let sender = self.bus.table.find(packet.sender);
         if let Some(sender) = sender {

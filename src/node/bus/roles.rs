@@ -120,6 +120,7 @@ impl Node {
         } else {
             self.follow(ctx, endpoint);
         }
+        self.replication.has_old_offset = self.bus.rules.version.has(Rule::OldOffsetsDoNotCount);
         self.reset_manual_failover();
         self.forget_election();
     }

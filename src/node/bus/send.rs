@@ -43,7 +43,7 @@ impl Node {
             bus.slots.migrating.keys().for_each(|&slot| claimed.remove(slot));
         }
         packet.offset = match flags.is_replica() {
-            true => self.replication.processed_offset(),
+            true => self.replication.offset_for_rank(),
             false => self.replication.history.offset,
         };
         packet.gossip.extensions.shard = bus.shard(bus.myself);
@@ -62,7 +62,9 @@ impl Node {
     /// Queues a message on a link (§4.3).
     pub(crate) fn queue(&mut self, ctx: &mut Ctx<'_>, link: LinkId, packet: Box<Packet>) {
         self.bus.sent[packet.number()] += 1;
-        self.bus.bytes.sent.add(&packet);
+        if super::bytes::are_told(self.config.version.release()) {
+            self.bus.bytes.sent.add(&packet);
+        }
         self.bus.queued += 1;
         ctx.out.effects.push(Effect::Send(link, packet));
     }

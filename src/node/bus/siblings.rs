@@ -52,7 +52,7 @@ impl Node {
             false => bus.siblings.others.contains(&ix),
         };
         !bus.manual_failover.runs()
-            && self.replication.processed_offset() != 0
+            && self.replication.offset_for_rank() != 0
             && (bus.election.rank, bus.election.shard_rank) == (0, 0)
             && bus.table.replicas(master).iter().all(knows)
     }
@@ -88,7 +88,7 @@ impl Node {
     /// My master has changed, or I have become one: the last election was about something else.
     pub(crate) fn forget_election(&mut self) {
         if self.bus.rules.version.has(Rule::FailureMarksEnd) {
-            self.bus.siblings.i_know = false;
+            self.bus.siblings = Siblings::default();
         }
         if self.bus.rules.version.has(Rule::ElectionsRestart) {
             self.bus.election.time = Millis::NEVER;

@@ -135,6 +135,8 @@ pub struct Client {
     pub touched: bool,
     /// Why it gets no answer at the moment.
     pub block: Option<Block>,
+    /// Replicas have acknowledged the command for which it has waited.
+    pub(crate) is_acknowledged: bool,
     /// The length of the command that waits, if the traffic of slots is counted.
     pub(crate) waiting_bytes: u64,
     /// What it sent in the meantime.
@@ -199,6 +201,8 @@ pub enum Block {
         /// By how many.
         replicas: i64,
     },
+    /// CLUSTER SETSLOT with these words: for acknowledgements of replicas. Then it is carried out.
+    SetSlot(Acknowledgements, Arc<Args>),
     /// EVAL and the like: for the end of a script that does not end by itself.
     Script,
     /// BLPOP and the like: for an element of a list.
@@ -207,6 +211,17 @@ pub enum Block {
     SortedSet(ScorePopping),
     /// XREAD: for items of streams.
     Stream(Reading),
+}
+
+/// What a master waits to hear from its replicas.
+#[derive(Debug, Clone, Copy)]
+pub struct Acknowledgements {
+    /// Until when at most. `None` is for ever.
+    pub until: Option<Millis>,
+    /// What must be acknowledged.
+    pub offset: u64,
+    /// By how many.
+    pub replicas: i64,
 }
 
 /// What a client reads of a stream as soon as there is something.
@@ -270,7 +285,7 @@ impl Block {
             Block::List(popping) => &popping.keys,
             Block::SortedSet(popping) => &popping.keys,
             Block::Stream(reading) => &reading.keys,
-            Block::Paused(_) | Block::Wait { .. } | Block::Script => &[],
+            Block::Paused(_) | Block::Wait { .. } | Block::SetSlot(..) | Block::Script => &[],
         }
     }
 

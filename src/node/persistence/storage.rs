@@ -356,6 +356,7 @@ impl Node {
         if self.in_cluster_mode() && matches!(release, Valkey(8.., ..)) {
             let text = format_args!("Saving the cluster configuration file before exiting.");
             self.log(ctx, Level::Notice, text);
+            self.save_config(ctx, true);
         }
         if matches!(release, Valkey(9, 1.., _) | Valkey(10.., ..)) {
             self.log(ctx, Level::Notice, format_args!("Module lua unloaded"));

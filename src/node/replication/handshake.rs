@@ -333,6 +333,7 @@ impl Node {
         let size = self.config.repl_backlog_size;
         self.replication.upstream = Upstream::Connected { link, last_io, known };
         self.replication.has_synced = true;
+        self.replication.has_old_offset = false;
         self.replication.down_since = 0;
         self.replication.history.remember(size);
         self.log(

@@ -62,6 +62,8 @@ pub struct Replication {
     pub master_client: Registration,
     /// Whether I have data of my shard, if only old ones.
     pub(crate) has_synced: bool,
+    /// Whether my offset is of the time before I got my present master, with `old-offsets-do-not-count`.
+    pub(crate) has_old_offset: bool,
     /// What I knew when the link to the master ended, to go on from there.
     pub cached_master: Option<Position>,
     /// The history that I write or follow.
@@ -102,6 +104,7 @@ impl Replication {
             upstream: Upstream::Idle,
             master_client: Registration::default(),
             has_synced: false,
+            has_old_offset: false,
             cached_master: None,
             history: History::new(&mut draws),
             callers: BTreeMap::new(),
@@ -119,7 +122,7 @@ impl Replication {
         }
     }
 
-    /// How much of its master's stream a replica has processed (A.3): what the bus announces.
+    /// How much of its master's stream a replica has processed (A.3).
     #[must_use]
     pub fn processed_offset(&self) -> u64 {
         match (&self.upstream, self.cached_master) {
@@ -128,6 +131,11 @@ impl Replication {
             (_, Some(cached)) => cached.offset,
             _ => 0,
         }
+    }
+
+    /// The offset that the bus announces, and by which replicas are ranked (§8.3). In all releases it may be one of another history.
+    pub(crate) fn offset_for_rank(&self) -> u64 {
+        if self.has_old_offset { 0 } else { self.processed_offset() }
     }
 
     /// For how long nothing was heard from the master, in seconds of the cached clock (§8.2.2).

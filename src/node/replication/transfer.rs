@@ -135,6 +135,7 @@ impl Node {
         replication.master_client = master_client;
         replication.upstream = Upstream::Connected { link, last_io, known };
         replication.has_synced = true;
+        replication.has_old_offset = false;
         replication.down_since = 0;
         replication.history.adopt(known);
         replication.history.remember(size);

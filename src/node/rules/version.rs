@@ -143,6 +143,8 @@ rules! {
         "a replica takes over from a failed master that owns no slots, too";
     OldMastersHaveFreshData = "old-masters-have-fresh-data", NO_RELEASE,
         "the data of a master that becomes a replica count as up to date at that moment";
+    OldOffsetsDoNotCount = "old-offsets-do-not-count", NO_RELEASE,
+        "a replica that has got another master says that its offset is 0 until it is in sync with that master";
     EmptyReplicasWait = "empty-replicas-wait", NO_RELEASE,
         "a replica that has got no data of its master since its start does not take over, not even by order";
 
@@ -218,7 +220,7 @@ rules! {
     ReplicasLoadNoEpoch = "replicas-load-no-epoch", Redis(7.., ..) | Valkey(..),
         "a replica that is started does not take the epoch of its master in nodes.conf for its own";
     ReplicasKnowOpenSlots = "replicas-know-open-slots", Valkey(8.., ..),
-        "SETSLOT goes to the replicas, too, and waits while writes are paused: open slots survive a failover, and come with a full sync";
+        "SETSLOT goes to the replicas first, and waits 2 s for them, or for the end of a pause: open slots survive a failover, and come with a full sync";
     SplitKeysWait = "split-keys-wait", Redis(7.., ..) | Valkey(..),
         "a command with several keys, of which some have moved already, is answered with TRYAGAIN and not with ASK";
     ImportsFollowFailovers = "imports-follow-failovers", Valkey(8.., ..),

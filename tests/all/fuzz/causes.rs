@@ -74,6 +74,8 @@ fn a_cause_is_known_also_if_it_is_rare_or_not_the_only_one() {
         ("equal_offsets", "+planned-failovers-need-a-link"),
         ("successor_long_before_the_end", "+replaced-heirs-get-nothing"),
         ("fix_during_a_failover", "+replicas-change-no-slots"),
+        ("old_master_has_the_greater_offset", "+old-offsets-do-not-count"),
+        ("killed_after_setslot", "+moved-slots-are-synced"),
     ] {
         let cause = origin("tests/data/causes", name, &[]).cause;
         assert_eq!(cause.to_string(), format!("known {ends}"), "{name}");
@@ -98,11 +100,13 @@ fn a_takeover_is_named_also_if_its_replica_is_replaced_later() {
 }
 
 #[test]
-fn a_key_that_is_lost_on_its_way_to_another_master_is_explained() {
-    let plan = common::load("tests/data/causes/key_goes_to_a_replaced_master.toml", &[]);
-    let broken = trial::judge_to_the_end(&plan).broken;
-    assert!(broken.iter().any(|it| it.to_string() == plan.header.title), "{broken:?}");
-    assert!(broken.iter().all(|it| Weakness::that_breaks(it).is_some()), "{broken:?}");
+fn limits_of_the_protocol_are_known_by_what_they_break() {
+    for name in ["key_goes_to_a_replaced_master", "failover_undoes_a_migration", "all_nodes_move"] {
+        let plan = common::load(&format!("tests/data/causes/{name}.toml"), &[]);
+        let broken = trial::judge_to_the_end(&plan).broken;
+        let named = broken.iter().find(|it| it.to_string() == plan.header.title);
+        assert!(named.and_then(Weakness::that_breaks).is_some(), "{name}: {broken:?}");
+    }
 }
 
 #[test]

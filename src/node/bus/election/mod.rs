@@ -198,7 +198,7 @@ impl Node {
         let (now, timing) = (ctx.now.millis(), self.config.timing());
         let (rank, shard_rank) = (self.rank(ctx.ids, master), self.shard_rank(ctx));
         let manual = self.bus.manual_failover.runs();
-        let is_empty = self.replication.processed_offset() == 0;
+        let is_empty = self.replication.offset_for_rank() == 0;
         let election = &mut self.bus.election;
         let jitter = election.draws.below(timing.election_jitter().0 as u32);
         election.votes.clear();
@@ -221,7 +221,7 @@ impl Node {
         let (delay, rank) = (self.bus.election.time - now, self.bus.election.rank);
         let shard_rank = self.bus.election.shard_rank;
         self.bus.election.delay = delay;
-        let offset = self.replication.processed_offset();
+        let offset = self.replication.offset_for_rank();
         ctx.out.notice(Notice::Candidate { delay, rank, offset });
         self.log_cluster(ctx, BusLine::ElectionDelayed { delay, rank, shard_rank, offset });
         self.broadcast_pong(ctx, PongTo::LocalReplicas);
@@ -264,7 +264,7 @@ impl Node {
         if self.bus.rules.defects.has(Defect::NoRanks) {
             return 0;
         }
-        let mine = self.replication.processed_offset();
+        let mine = self.replication.offset_for_rank();
         let table = &self.bus.table;
         let others = table.replicas(master).iter().filter(|&&ix| ix != self.bus.myself);
         let ahead = others.filter(|&&ix| {
@@ -317,7 +317,7 @@ impl Node {
         election.delay = election.delay + added;
         election.rank = rank;
         let delay = election.time - ctx.now.millis();
-        let offset = self.replication.processed_offset();
+        let offset = self.replication.offset_for_rank();
         ctx.out.notice(Notice::Candidate { delay, rank, offset });
         self.log_cluster(ctx, BusLine::RankRaised { rank, added });
     }
@@ -342,7 +342,7 @@ impl Node {
         let own = self.bus.my_master().map_or(Epoch(0), |ix| self.bus.table.peer(ix).config_epoch);
         self.log_cluster(ctx, BusLine::ElectionStarts { epoch, own });
         let Election { rank, delay, .. } = self.bus.election;
-        let offset = self.replication.processed_offset();
+        let offset = self.replication.offset_for_rank();
         ctx.out.notice(Notice::Election { epoch, rank, delay, offset });
         self.bus.election.forces = self.bus.rules.version.has(Rule::BestReplicaForcesVotes)
             && self.bus.my_master().is_some_and(|master| self.is_best_replica(master));

@@ -157,7 +157,8 @@ fn serve_one(node: &mut Node, client: LinkId, key: &[u8], ctx: &mut Ctx<'_>) {
                 end_wait(node, client, reply, ctx);
             }
         }
-        Some(Block::Paused(_) | Block::Wait { .. } | Block::Script) | None => {}
+        Some(Block::Paused(_) | Block::Wait { .. } | Block::SetSlot(..) | Block::Script) | None => {
+        }
     }
 }
 

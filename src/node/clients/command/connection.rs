@@ -300,6 +300,7 @@ fn unblock(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let reply = match &client.block {
         _ if error => Reply::Error("UNBLOCKED client unblocked via CLIENT UNBLOCK".to_owned()),
         Some(Block::List(_) | Block::Stream(_)) => Reply::NilArray,
+        Some(Block::SetSlot(..)) => CommandError::NO_REPLICAS.into(),
         _ => Reply::Int(0),
     };
     wait::end_wait(call.node, link, reply, call.ctx);

@@ -38,6 +38,9 @@ impl CommandError {
     /// A plain server was told something that only a node of a cluster knows.
     pub(crate) const NO_CLUSTER: CommandError =
         CommandError::fixed("ERR This instance has cluster support disabled");
+    /// Too few replicas have acknowledged.
+    pub(crate) const NO_REPLICAS: CommandError =
+        CommandError::fixed("NOREPLICAS Not enough good replicas to write.");
     pub(crate) const BAD_PASSWORD: CommandError = CommandError::fixed(BAD_PASSWORD);
     /// The client has not logged in.
     pub(crate) const NOT_AUTHENTICATED: CommandError = CommandError::fixed(NOT_AUTHENTICATED);

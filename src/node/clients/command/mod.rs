@@ -267,7 +267,7 @@ fn check_role(
     let is_replica = node.replication.master.is_some();
     let writes = traits.any(Traits::WRITE);
     if writes && node.lacks_good_replicas() {
-        return Err(CommandError::fixed("NOREPLICAS Not enough good replicas to write."));
+        return Err(CommandError::NO_REPLICAS);
     }
     if writes && is_replica && config.replica_read_only {
         return Err(CommandError::fixed(READONLY));
@@ -321,7 +321,9 @@ fn call(
         CommandCall { node, ctx, client, args, spec, slot, in_exec, instead: Vec::new() };
     let outcome = match spec.action {
         Action::Answer(command) => command(&mut call).into(),
-        Action::InCluster(command) if call.node.in_cluster_mode() => command(&mut call).into(),
+        Action::InCluster(command) if call.node.in_cluster_mode() => {
+            cluster::ask_replicas(&mut call).unwrap_or_else(|| command(&mut call).into())
+        }
         Action::InCluster(_) => CommandOutcome::Reply(CommandError::NO_CLUSTER.into()),
         Action::Control(command) => command(&mut call),
         // Refused before, by `check`.
@@ -397,6 +399,10 @@ pub fn cron(node: &mut Node, ctx: &mut Ctx<'_>) {
 pub fn before_sleep(node: &mut Node, ctx: &mut Ctx<'_>) {
     if !node.clients.waiting.is_empty() {
         wait::release(node, ctx);
+        // In all releases nodes.conf is saved before this, so what these commands change is saved in the next pass.
+        if node.config.version.has(Rule::MovedSlotsAreSynced) {
+            node.before_sleep(ctx);
+        }
     }
     if node.clients.tracked.is_used() {
         node.invalidate(ctx);

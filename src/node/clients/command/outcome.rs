@@ -70,6 +70,7 @@ fn finish(node: &mut Node, client: LinkId, asking: bool) -> bool {
     let Some(state) = node.clients.get_mut(client) else { return true };
     // ASKING holds for one command, or for a whole transaction (§11.11).
     state.asking &= asking || state.transaction.is_some();
+    state.is_acknowledged = false;
     if let Some(tracking) = &mut state.tracking
         && state.transaction.is_none()
     {

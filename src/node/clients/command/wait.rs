@@ -1,9 +1,11 @@
 //! Clients that wait, and letting them go on (§0.2, §8.5.3).
 
 use crate::node::Node;
-use crate::node::clients::client::{Block, Pause, Popping, Reading, ScorePopping};
+use crate::node::clients::client::{
+    Acknowledgements, Block, Pause, Popping, Reading, ScorePopping,
+};
 use crate::node::clients::command::outcome::{CommandOutcome, conclude};
-use crate::node::clients::command::{CommandCall, CommandError, Traits, process};
+use crate::node::clients::command::{CommandCall, CommandError, Traits, process, state};
 use crate::node::effect::{Ctx, LinkId};
 use crate::node::text::number;
 use crate::resp::Reply;
@@ -40,7 +42,10 @@ pub(crate) fn release(node: &mut Node, ctx: &mut Ctx<'_>) {
             Some(Block::Paused(_)) => node.clients.held_back().is_none(),
             // Only SCRIPT KILL ends that.
             Some(Block::Script) => false,
-            &Some(Block::Wait { until, offset, replicas }) => {
+            &Some(
+                Block::Wait { until, offset, replicas }
+                | Block::SetSlot(Acknowledgements { until, offset, replicas }, _),
+            ) => {
                 acknowledged = node.acknowledged_by(offset);
                 acknowledged >= replicas || until.is_some_and(|until| until < now)
             }
@@ -57,6 +62,11 @@ pub(crate) fn release(node: &mut Node, ctx: &mut Ctx<'_>) {
         match node.clients.unblock(link) {
             Some(Block::Paused(args)) => process(node, link, &args, ctx),
             Some(Block::Wait { .. }) => end_wait(node, link, Reply::Int(acknowledged), ctx),
+            Some(Block::SetSlot(awaited, args)) if acknowledged >= awaited.replicas => {
+                state(node, link, ctx).is_acknowledged = true;
+                process(node, link, &args, ctx);
+            }
+            Some(Block::SetSlot(..)) => end_wait(node, link, CommandError::NO_REPLICAS.into(), ctx),
             Some(Block::List(_) | Block::SortedSet(_) | Block::Stream(_)) => {
                 end_wait(node, link, Reply::NilArray, ctx);
             }

@@ -7,11 +7,14 @@ mod migrate_slots;
 mod migration;
 mod nodes;
 mod report;
+mod set_slot;
 mod shards;
 mod slot_stats;
 mod slots;
 #[cfg(test)]
 mod tests;
+
+pub(super) use set_slot::ask_replicas;
 
 use crate::id::NodeId;
 use crate::node::clients::command::error::{CommandResult, text};
@@ -56,7 +59,7 @@ fn carry_out(call: &mut CommandCall<'_, '_>, subcommand: &str) -> CommandResult 
         ("delslots", 3..) => slots::delete(call, slots::listed),
         ("addslotsrange", 4..) if words.is_multiple_of(2) => slots::add(call, slots::ranged),
         ("delslotsrange", 4..) if words.is_multiple_of(2) => slots::delete(call, slots::ranged),
-        ("setslot", 4..) => slots::set(call),
+        ("setslot", 4..) => set_slot::set(call),
         ("bumpepoch", 2) => nodes::bump_epoch(call),
         ("info", 2) => report::info(call),
         ("saveconfig", 2) => nodes::save_config(call),
@@ -96,10 +99,10 @@ fn order(call: &CommandCall<'_, '_>, subcommand: &str) -> Option<Order> {
         ("addslots" | "addslotsrange" | "delslots" | "delslotsrange" | "flushslots", _) => {
             Order::ChangeSlots
         }
-        ("setslot", 4) => Order::Close(slot()?),
-        ("setslot", 5) if call.is(3, "importing") => Order::Import(slot()?),
-        ("setslot", 5) if call.is(3, "migrating") => Order::Migrate(slot()?),
-        ("setslot", 5) => Order::GiveSlot(slot()?, node(4)?),
+        ("setslot", 4..) if call.is(3, "stable") => Order::Close(slot()?),
+        ("setslot", 5..) if call.is(3, "importing") => Order::Import(slot()?),
+        ("setslot", 5..) if call.is(3, "migrating") => Order::Migrate(slot()?),
+        ("setslot", 5..) => Order::GiveSlot(slot()?, node(4)?),
         ("bumpepoch" | "set-config-epoch", _) => Order::ChangeEpoch,
         ("migration", _) if call.is(2, "import") => Order::ImportSlots,
         ("migration", _) if call.is(2, "cancel") => Order::CancelMigrations,
