@@ -4,6 +4,7 @@
 //! and address strings. The table behind them ([`Ids`]) is shared by all nodes of a run. That is storage, not
 //! knowledge: a node learns nothing from it but what an index that it was sent stands for.
 
+use std::cmp::Ordering;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::net::IpAddr;
@@ -13,8 +14,25 @@ use std::sync::Arc;
 use crate::rng::Stream;
 
 /// A node id: 40 lowercase hexadecimal digits. Compares as the text does.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub struct NodeId([u8; 20]);
+
+impl Ord for NodeId {
+    /// Ids are random, so the first byte mostly decides, and that takes no call.
+    #[inline]
+    fn cmp(&self, other: &NodeId) -> Ordering {
+        match self.0[0].cmp(&other.0[0]) {
+            Ordering::Equal if self != other => self.0.cmp(&other.0),
+            order => order,
+        }
+    }
+}
+
+impl PartialOrd for NodeId {
+    fn partial_cmp(&self, other: &NodeId) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
+}
 
 /// An interned [`NodeId`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]

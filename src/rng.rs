@@ -141,14 +141,16 @@ impl Wander {
         // than an hour counts as one, so that products fit.
         let width = width.min(u64::from(u32::MAX) - 1);
         let bits = u64::BITS - width.leading_zeros();
-        let (way, gone) = (now.0 >> bits, now.0 & ((1 << bits) - 1));
+        // No factor is above 2^32, so nothing wraps. This is needed for each segment, and checks would cost time.
+        let length = 1u64.wrapping_shl(bits);
+        let (way, gone) = (now.0.wrapping_shr(bits), now.0 & length.wrapping_sub(1));
         let value = |way: u64| {
             let word = mix(self.0.wrapping_add(way.wrapping_mul(GOLDEN)));
-            ((word >> 32) * (width + 1)) >> 32
+            (word >> 32).wrapping_mul(width + 1) >> 32
         };
-        let (from, to) = (value(way), value(way + 1));
-        let left = (1 << bits) - gone;
-        Span(low.0 + ((from * left + to * gone) >> bits))
+        let (from, to) = (value(way), value(way.wrapping_add(1)));
+        let sum = from.wrapping_mul(length.wrapping_sub(gone)).wrapping_add(to.wrapping_mul(gone));
+        Span(low.0 + sum.wrapping_shr(bits))
     }
 
     /// A stream of its own for what is left to chance at this time.

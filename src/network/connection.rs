@@ -4,12 +4,13 @@
 use crate::network::addresses::AddressIx;
 use crate::network::held::HeldList;
 use crate::network::kernel::Segments;
+use crate::network::latencies::Latencies;
 use crate::network::message::Kind;
 use crate::network::nagle::{Nagle, Pass};
 use crate::network::ports::PortIx;
 use crate::network::{NodeNo, Site};
 use crate::node::effect::LinkId;
-use crate::rng::{SmallStream, Wander, Wanders};
+use crate::rng::{SmallStream, Wander};
 use crate::time::Time;
 
 /// The ephemeral ports of Linux, from which the opener's port is taken.
@@ -156,9 +157,9 @@ impl TcpConnection {
     /// How long the way is from an end to the other one. It is the same for all connections between two
     /// places, so nothing overtakes what left before it.
     #[inline]
-    pub(crate) fn latency(&self, from: LinkId, latencies: Wanders) -> Wander {
+    pub(crate) fn latency(&self, from: LinkId, latencies: &mut Latencies) -> Wander {
         let (from, to) = (self.end(from), self.end(from.other()));
-        latencies.about(from.number() << 32 | to.number())
+        latencies.between(from.number(), to.number())
     }
 
     #[inline]

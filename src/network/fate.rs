@@ -105,7 +105,7 @@ pub(crate) fn travel(path: Path, network: &NetworkConfig, latency: Wander, now: 
 }
 
 /// How long a segment of a handshake takes that is not lost.
-#[inline]
+#[inline(always)]
 pub(crate) fn shake(path: Path, network: &NetworkConfig, latency: Wander, now: Time) -> Span {
     match network.handshake {
         None => travel(path, network, latency, now),

@@ -22,6 +22,7 @@ pub mod fate;
 pub mod graph;
 mod held;
 pub mod kernel;
+mod latencies;
 pub mod message;
 pub mod nagle;
 pub(crate) mod ports;

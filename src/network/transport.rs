@@ -15,12 +15,13 @@ use crate::network::fate::{Receiver, Rule, SendFate};
 use crate::network::graph::{Path, Paths, SiteHasher};
 use crate::network::held::{Held, HeldList};
 use crate::network::kernel::{Resending, Segments, TimerWheel};
+use crate::network::latencies::Latencies;
 use crate::network::message::{Kind, Message};
 use crate::network::nagle::Pass;
 use crate::network::ports::{PortOwner, Ports};
 use crate::network::{NetworkConfig, NodeNo, Sent, Site};
 use crate::node::effect::{LinkEnd, LinkId};
-use crate::rng::{Purpose, Seed, Wanders};
+use crate::rng::{Purpose, Seed};
 use crate::time::{EventId, Span, Time};
 
 /// When something met with what is wrong with a path, for the first time on some connection since the
@@ -32,7 +33,7 @@ type FirstHits = IndexMap<(Site, Site), Time, BuildHasherDefault<SiteHasher>>;
 pub struct Network {
     config: NetworkConfig,
     /// How long the ways are between all places.
-    latencies: Wanders,
+    latencies: Latencies,
     wheel: TimerWheel,
     paths: Paths,
     connections: Vec<TcpConnection>,
@@ -69,7 +70,7 @@ impl Network {
         let phase = seed.stream(Purpose::Timers, 0, 0).span(Span::ZERO, Span::secs(60));
         Network {
             config,
-            latencies: seed.wanders(Purpose::Latency),
+            latencies: Latencies::new(seed),
             wheel: TimerWheel { phase },
             paths: Paths::new(node_addresses.len() as u32),
             connections: Vec::new(),
@@ -212,7 +213,7 @@ impl Network {
         let rule = Rule {
             now,
             path,
-            latency: connection.latency(from, self.latencies),
+            latency: connection.latency(from, &mut self.latencies),
             unanswered_since,
             receiver,
             behind_others: !connection.held(from).is_empty(),

@@ -1,5 +1,7 @@
 //! Answers to conditions: asks nodes for what they know, the way a person would.
 
+use smallvec::{SmallVec, smallvec};
+
 use crate::id::NodeId;
 use crate::network::NodeNo;
 use crate::node::Node;
@@ -125,11 +127,11 @@ impl<'a> WatchedCondition<'a> {
 
     /// The entries of a node's table for another node: by its id, else by its address, under which
     /// it is listed while it is greeted and has no name yet.
-    fn peers(&self, world: &World, observer: &Bus, subject: NodeNo) -> Vec<PeerIx> {
+    fn peers(&self, world: &World, observer: &Bus, subject: NodeNo) -> SmallVec<[PeerIx; 2]> {
         let table = &observer.table;
         let by_id = id_of(world, subject).and_then(|id| table.find_id(world.ids(), id));
         if let Some(peer) = by_id {
-            return vec![peer];
+            return smallvec![peer];
         }
         let address = world.address(subject);
         let at_address = |&peer: &PeerIx| {

@@ -7,11 +7,11 @@ use crate::network::connection::TcpConnection;
 use crate::network::fate;
 use crate::network::graph::Paths;
 use crate::network::kernel::{STEADY_ATTEMPTS, Segments};
+use crate::network::latencies::Latencies;
 use crate::network::message::Kind;
 use crate::network::transport::{Network, path_of};
 use crate::network::{Attempt, Dial, NetworkConfig, NodeNo, Site};
 use crate::node::effect::LinkId;
-use crate::rng::Wanders;
 use crate::time::{Span, Time};
 
 impl Network {
@@ -36,7 +36,7 @@ impl Network {
         let opener_ip = self.address_of(dial.from);
         let addresses = (opener_ip, dialled);
         let mut connection = TcpConnection::new(dial.kind, (from, to), addresses);
-        connection.draw_port(connection.latency(dial.link, self.latencies).draws(now));
+        connection.draw_port(connection.latency(dial.link, &mut self.latencies).draws(now));
         let is_bus = matches!(dial.kind, Kind::Bus(_));
         let is_local = self.addresses.ip(opener_ip) == dial.to_ip;
         connection.segments = match (is_bus, is_local) {
@@ -82,7 +82,8 @@ impl Network {
             self.note_hit(now, link.other(), back);
         }
         let powerless = self.lacks_power(self.connection(link).end(link.other()).site());
-        let mut draws = self.connection(link).latency(link, self.latencies).draws(now);
+        let mut draws =
+            self.connections[link.connection()].latency(link, &mut self.latencies).draws(now);
         !(powerless
             || way.is_closed()
             || back.is_closed()
@@ -93,26 +94,26 @@ impl Network {
     /// A SYN gets to the other host.
     #[inline]
     fn syn_arrives(&mut self, now: Time, link: LinkId) -> Attempt {
-        let ways = (&self.paths, &self.config, self.latencies);
+        let (ways, latencies) = ((&self.paths, &self.config), &mut self.latencies);
         let connection = &mut self.connections[link.connection()];
-        let arrival = shake(ways, connection, link, now);
+        let arrival = shake(ways, latencies, connection, link, now);
         match self.ports.get(connection.dialled).listener(connection.kind) {
             Some(_) => Attempt::Arrives(arrival),
-            None => Attempt::Unheard(shake(ways, connection, link.other(), arrival)),
+            None => Attempt::Unheard(shake(ways, latencies, connection, link.other(), arrival)),
         }
     }
 
     /// When an answer to a SYN gets to the opener.
     pub(crate) fn answer_arrives(&mut self, now: Time, opener: LinkId) -> Time {
         let connection = &mut self.connections[opener.connection()];
-        shake((&self.paths, &self.config, self.latencies), connection, opener.other(), now)
+        shake((&self.paths, &self.config), &mut self.latencies, connection, opener.other(), now)
     }
 
     /// When a message that is neither held nor lost gets from an end to the other one.
     pub(crate) fn hop(&mut self, now: Time, from: LinkId) -> Time {
         let connection = &mut self.connections[from.connection()];
         let path = path_of(&self.paths, connection, from);
-        let latency = connection.latency(from, self.latencies);
+        let latency = connection.latency(from, &mut self.latencies);
         let arrival = now + fate::travel(path, &self.config, latency, now);
         connection.in_order(from, arrival)
     }
@@ -121,7 +122,8 @@ impl Network {
 /// When a segment of a handshake gets from an end to the other one.
 #[inline(always)]
 fn shake(
-    (paths, config, latencies): (&Paths, &NetworkConfig, Wanders),
+    (paths, config): (&Paths, &NetworkConfig),
+    latencies: &mut Latencies,
     connection: &mut TcpConnection,
     from: LinkId,
     now: Time,

@@ -9,9 +9,12 @@ impl Node {
     /// Works off the to-do set, again and again while there are messages to be written: these wake
     /// the event loop for another pass, and what a pass adds to the set is done in the next (§0.4).
     /// What is left then waits for the next input.
+    #[inline]
     pub(crate) fn before_sleep(&mut self, ctx: &mut Ctx<'_>) {
         loop {
-            self.work_off(ctx);
+            if self.bus.todo != Todo::NOTHING {
+                self.work_off(ctx);
+            }
             if std::mem::take(&mut self.bus.queued) == 0 || self.bus.todo == Todo::NOTHING {
                 return;
             }
@@ -19,6 +22,7 @@ impl Node {
         }
     }
 
+    #[inline(never)]
     fn work_off(&mut self, ctx: &mut Ctx<'_>) {
         let todo = std::mem::take(&mut self.bus.todo);
         let state_first = self.bus.rules.version.has(Rule::FailureActsAtOnce);

@@ -115,6 +115,7 @@ fn counts(link: LinkId, message: &ReplMessage) -> bool {
 }
 
 /// The exact length of a reply on the wire.
+#[inline]
 pub(super) fn reply_bytes(reply: &Reply) -> u64 {
     match reply {
         Reply::Status(text) | Reply::Error(text) => line_bytes(text.len()),
@@ -123,11 +124,14 @@ pub(super) fn reply_bytes(reply: &Reply) -> u64 {
         }
         Reply::Bulk(bytes) => line_bytes(digits(bytes.len() as u64)) + bytes.len() as u64 + 2,
         Reply::Nil | Reply::NilArray => line_bytes("-1".len()),
-        Reply::Array(parts) => {
-            let head = line_bytes(digits(parts.len() as u64));
-            head + parts.iter().map(reply_bytes).sum::<u64>()
-        }
+        Reply::Array(parts) => array_bytes(parts),
     }
+}
+
+/// Only arrays cost a call: the reply to COMMAND has thousands of parts.
+#[inline(never)]
+fn array_bytes(parts: &[Reply]) -> u64 {
+    line_bytes(digits(parts.len() as u64)) + parts.iter().map(reply_bytes).sum::<u64>()
 }
 
 #[cfg(test)]

@@ -16,6 +16,7 @@ mod table;
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
+use std::sync::LazyLock;
 
 pub use crate::node::config::directive::Directive;
 pub use crate::node::config::later::{LaterDirective, later};
@@ -314,7 +315,13 @@ impl Config {
 /// The directive of this name or alias.
 #[must_use]
 pub fn find(name: &str) -> Option<&'static Directive> {
-    directives().find(|directive| directive.is_called(name))
+    /// Each start of a node asks for some.
+    static BY_NAME: LazyLock<BTreeMap<&str, &Directive>> = LazyLock::new(|| {
+        let named =
+            |directive: &'static Directive| directive.names().map(move |name| (name, directive));
+        directives().flat_map(named).collect()
+    });
+    BY_NAME.get(name.to_ascii_lowercase().as_str()).copied()
 }
 
 /// Why a directive of this name cannot be set.

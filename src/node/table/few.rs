@@ -33,8 +33,7 @@ impl Few {
         mut hoped_for: usize,
     ) -> Few {
         let (traits, _) = vitals.lots();
-        let fit = bits(traits, |own| own.has(FIT));
-        let hopeless = !fit & !bits(vitals.all_flags(), |flags| flags.any(Flags::PASSED_OVER));
+        let flags = &vitals.all_flags()[..traits.len()];
         let mut few = Few { drawn: [PeerIx(0); ROOM], count: 0 };
         let (mut draws, mut told) = (quota.draws, 0);
         let mut open = quota.wanted.min(hoped_for) > 0;
@@ -42,12 +41,15 @@ impl Few {
             let word = burst.bits();
             for half in [word as u32, (word >> 32) as u32] {
                 let (at, lucky) = pick(traits, half);
-                let drawn = u64::from(lucky & open) << (at % PLACES);
+                let (is_drawn, is_fit) = (lucky & open, traits[at].has(FIT));
+                let is_hopeless = !is_fit & !flags[at].any(Flags::PASSED_OVER);
+                let news = u64::from(is_drawn & is_fit) << (at % PLACES) & !told;
                 few.drawn[few.count % ROOM] = PeerIx(at as u16);
-                few.count += usize::from(drawn & fit & !told != 0);
-                told |= drawn;
-                hoped_for -= usize::from(drawn & hopeless != 0);
-                draws -= usize::from(drawn != 0);
+                // Nothing wraps: a peer is drawn only while there is room for it, and hopes and draws are left.
+                few.count = few.count.wrapping_add(usize::from(news != 0));
+                told |= news;
+                hoped_for = hoped_for.wrapping_sub(usize::from(is_drawn & is_hopeless));
+                draws = draws.wrapping_sub(usize::from(is_drawn));
                 open = (few.count < quota.wanted.min(hoped_for)) & (draws > 0);
             }
         }
@@ -59,12 +61,6 @@ impl Few {
     pub(crate) fn drawn(&self) -> &[PeerIx] {
         &self.drawn[..self.count]
     }
-}
-
-/// A bit for each item, whether it has something.
-#[inline]
-fn bits<T: Copy>(items: &[T], has: impl Fn(T) -> bool) -> u64 {
-    items.iter().rev().fold(0, |bits, &item| bits << 1 | u64::from(has(item)))
 }
 
 #[cfg(test)]
