@@ -246,7 +246,7 @@ impl BreachRuns<'_> {
         matches!(cause, BreachCause::Known(_) | BreachCause::Several(_)).then_some(cause)
     }
 
-    /// The known weakness that can happen only after a rare fault of this plan.
+    /// The known weakness that can happen only after a rare event of this plan.
     fn special(&self, plan: &Plan) -> Option<&'static Weakness> {
         let changes: Vec<RuleChange> = Weakness::special_remedies_for(self.target).collect();
         self.first(plan, &changes).and_then(Weakness::that_ends)

@@ -23,7 +23,7 @@ pub struct Weakness {
     /// something new.
     #[serde(default)]
     can_break: Vec<Breakable>,
-    /// Whether it can happen only after a rare fault, so that it is looked for before all others.
+    /// Whether it can happen only after a rare event, so that it is looked for before all others.
     #[serde(default)]
     is_special: bool,
     /// By what a limit is recognised.

@@ -82,7 +82,8 @@ impl Dealt {
             }
             // One of the two nodes says that it has failed, whatever the source may hear of the destination later.
             Notice::SlotMigration { from, to, begins: false, .. } => {
-                let is_it = |its: &OrderedMove| (its.from, its.to) == (Some(from), to);
+                let is_it =
+                    |its: &OrderedMove| (its.from, its.to) == (Some(from), to) && its.was_imported;
                 self.moves.retain(|_, its| its.is_confirmed() || !is_it(its));
             }
             Notice::Slots { first, last, from, to } => {

@@ -1,5 +1,7 @@
 //! Replicas that take the place of a dead master: what they have of its data (§8.2.4, §8.3).
 
+use std::collections::BTreeSet;
+
 use crate::id::NodeIx;
 use crate::invariants::per_node::PerNode;
 use crate::invariants::{Invariant, InvariantCheck, Report, Scene};
@@ -28,6 +30,8 @@ pub(super) struct Heirs {
     ordered: PerNode<Option<Time>>,
     /// How a replica has last asked for votes.
     asked: PerNode<VoteRequest>,
+    /// Which nodes have ever held which for failed.
+    failures: BTreeSet<(NodeNo, NodeIx)>,
 }
 
 /// A replica that is going to ask for votes.
@@ -41,16 +45,14 @@ struct Wait {
 }
 
 /// How a replica has asked for votes.
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Clone, Copy, Default)]
 struct VoteRequest {
     /// An administrator has told it to.
     by_order: bool,
     /// Another one was about to ask that knows more.
     too_early: bool,
-    /// How much it knew of its master's stream.
-    offset: u64,
-    /// If it has not waited at all: the other replicas that did not know of the failure then.
-    uninformed: Vec<NodeNo>,
+    /// It has not waited at all, although another one had never heard of the failure.
+    too_sure: bool,
 }
 
 impl InvariantCheck for Heirs {
@@ -58,6 +60,9 @@ impl InvariantCheck for Heirs {
         let What::Notice { node, notice } = scene.record.what else { return };
         match notice {
             Notice::Candidate { delay, offset, .. } => self.waits(scene, node, delay, offset),
+            Notice::Fail { about, .. } => {
+                self.failures.insert((node, about));
+            }
             Notice::Ordered(Order::FailOver | Order::ForceFailOver) => {
                 *self.ordered.of(node) = Some(scene.record.at);
             }
@@ -66,9 +71,8 @@ impl InvariantCheck for Heirs {
                 let is_recent = |at: Time| scene.record.at <= at + valid;
                 let by_order = delay <= Millis(0) && self.ordered.of(node).is_some_and(is_recent);
                 let too_early = !by_order && self.is_too_early(scene, node, offset);
-                let uninformed =
-                    if delay <= Millis(0) { uninformed(scene, node) } else { Vec::new() };
-                *self.asked.of(node) = VoteRequest { by_order, too_early, offset, uninformed };
+                let too_sure = delay <= Millis(0) && self.has_uninformed_sibling(scene, node);
+                *self.asked.of(node) = VoteRequest { by_order, too_early, too_sure };
             }
             Notice::Promoted { over, by: Mandate::Votes { .. }, .. } => {
                 self.promoted(scene, report, node, over);
@@ -106,24 +110,32 @@ impl Heirs {
         })
     }
 
+    /// Whether another replica of the master of a node has never held this master for failed. The node may skip its delay only
+    /// when all have said that they do (`best-replica-asks-at-once`): until then it does not know how much data they have.
+    fn has_uninformed_sibling(&self, scene: &Scene<'_>, node: NodeNo) -> bool {
+        let its = scene.view.node(node);
+        let NodeRole::Replica(Some(master)) = its.role() else { return false };
+        scene.view.nodes().any(|(other, theirs)| {
+            theirs.answers()
+                && theirs.role() == its.role()
+                && theirs.name().is_some_and(|name| its.role_of(name) == its.role())
+                && !self.failures.contains(&(other, master))
+        })
+    }
+
     /// The replica that takes the place of a dead master has data of that master's history, not of another one that
     /// it followed before (§8.3 compares offsets whatever they are of), and as much of it as the others.
     fn promoted(&mut self, scene: &Scene<'_>, report: &mut Report, winner: NodeNo, over: NodeIx) {
         let Some(old) = scene.view.named(over) else { return };
-        let asked = std::mem::take(self.asked.of(winner));
+        let asked = *self.asked.of(winner);
         if asked.by_order {
             return;
         }
         report.examined(Invariant::BestReplicaWins);
-        let mut has_more = |&other: &NodeNo| {
-            let is_ahead = |wait: Wait| wait.master == Some(over) && wait.offset > asked.offset;
-            self.waits.of(other).is_some_and(is_ahead)
-                && scene.copies.of(other) == scene.copies.of(winner)
-        };
         let way = if scene.copies.of(winner) != scene.copies.of(old) {
             "it did not have the data of its master"
-        } else if asked.uninformed.iter().any(&mut has_more) {
-            "it asked at once, before a replica that had more knew of the failure"
+        } else if asked.too_sure {
+            "it has skipped its delay, although another replica had not heard of the failure"
         } else if asked.too_early {
             "another replica that had more was about to ask"
         } else {
@@ -131,20 +143,6 @@ impl Heirs {
         };
         report.broken(Invariant::BestReplicaWins, way, scene.record, vec![winner]);
     }
-}
-
-/// The other replicas of the master of a node that do not hold this master for failed. With `best-replica-asks-at-once` the node
-/// skips its delay only when all of them have said that they do.
-fn uninformed(scene: &Scene<'_>, node: NodeNo) -> Vec<NodeNo> {
-    let its = scene.view.node(node);
-    let NodeRole::Replica(Some(master)) = its.role() else { return Vec::new() };
-    let others = scene.view.nodes().filter(|(_, theirs)| {
-        theirs.answers()
-            && theirs.role() == its.role()
-            && theirs.name().is_some_and(|name| its.role_of(name) == its.role())
-            && !theirs.holds_failed(master)
-    });
-    others.map(|(other, _)| other).collect()
 }
 
 #[cfg(test)]
@@ -207,10 +205,8 @@ mod tests {
 
     #[test]
     fn a_replica_skips_its_delay_only_if_the_others_know_of_the_failure() {
-        let way = "it asked at once, before a replica that had more knew of the failure";
-        for (knows, its_offset, expected) in
-            [(false, 114, Some(way)), (false, 100, None), (true, 114, None)]
-        {
+        let way = "it has skipped its delay, although another replica had not heard of the failure";
+        for (knows, expected) in [(false, Some(way)), (true, None)] {
             let mut tale = Tale::new();
             repoint(&mut tale, 4, true);
             tale.tell(3, Notice::Role { of: NodeIx(4), role: NodeRole::Replica(Some(NodeIx(0))) });
@@ -218,7 +214,6 @@ mod tests {
             [3, 4][..1 + usize::from(knows)].iter().for_each(|&node| tale.tell(node, fail));
             let (rank, delay, epoch) = (0, Millis(0), Epoch(9));
             tale.tell(3, Notice::Election { epoch, rank, delay, offset: 100 });
-            tale.tell(4, Notice::Candidate { delay: Millis(70), rank, offset: its_offset });
             let by = Mandate::Votes { from: tale.group(&[1, 2]), needed: 2 };
             tale.tell(3, Notice::Promoted { over: NodeIx(0), epoch, by });
             assert_eq!(tale.ways(Invariant::BestReplicaWins), Vec::from_iter(expected));

@@ -85,7 +85,16 @@ impl Mutual {
         for name in gone {
             let others = || rest.members(cluster).filter(|(_, its)| its.name() != Some(name));
             let were_told = |(node, _)| self.forgotten.get(&(node, name)) == Some(&false);
-            if others().next().is_none() || !others().all(were_told) {
+            // A node that was taken out of the cluster still hears its gossip.
+            let still_tells = |other: NodeIx| {
+                let number = rest.view.named(other).filter(|_| other != name);
+                number.is_some_and(|number| !self.forgotten.contains_key(&(number, name)))
+                    && rest.answering(other).is_some_and(|theirs| theirs.knows(name))
+            };
+            if others().next().is_none()
+                || !others().all(were_told)
+                || others().any(|(_, its)| its.known().any(still_tells))
+            {
                 continue;
             }
             report.examined(Invariant::MembershipIsMutual);

@@ -76,6 +76,13 @@ impl InvariantCheck for Shards {
                 self.followed.extend(master.map(|master| (node, master)));
                 self.changed.of(node).push(of);
             }
+            // Those that followed it when it was a master before may not have been heard since.
+            Notice::Role { of, role: NodeRole::Master } => {
+                let its = scene.view.node(node);
+                let is_followed =
+                    its.known().any(|other| its.role_of(other) == NodeRole::Replica(Some(of)));
+                self.followed.extend(is_followed.then_some((node, of)));
+            }
             Notice::AllTold => {
                 let changed = std::mem::take(self.changed.of(node));
                 if !scene.handled.is_start {

@@ -124,7 +124,10 @@ impl Votes {
         }
         let rival = first.filter(|&(first, _)| first != winner);
         if let Some((rival, had_majority)) = rival {
+            let name = scene.view.node(rival).name();
+            let has_voted = name.is_some_and(|name| scene.ids.group(from).contains(&name));
             let way = match had_majority && minority.is_none() {
+                true if has_voted => "two winners, and the first one has voted for the second",
                 true => "two winners",
                 false => "two winners, and one without a majority",
             };
@@ -336,7 +339,7 @@ mod tests {
         let few = (Invariant::ElectedByMajority, "fewer than a majority have voted");
         let one_way = |way| (Invariant::OneWinnerPerEpoch, way);
         for (voters, expected) in [
-            (&[3, 2][..], vec![one_way("two winners")]),
+            (&[3, 2][..], vec![one_way("two winners, and the first one has voted for the second")]),
             (&[2], vec![few, one_way("two winners, and one without a majority")]),
         ] {
             let mut tale = Tale::new();

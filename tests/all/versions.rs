@@ -396,7 +396,13 @@ fn setslot_waits_for_the_replicas() {
     ];
     let text = common::three_masters(15_000, "")
         + &format!("version = \"valkey-9.1\"\n[script]\nsteps = {steps:?}\n");
-    common::run(&scenario::load("waits.toml", text.as_bytes(), &[]).unwrap());
+    let ending = |rules: &str| {
+        let plan =
+            scenario::load("waits.toml", text.as_bytes(), &[format!("cluster.rules=[{rules}]")]);
+        common::try_run(&plan.unwrap()).1.ending
+    };
+    assert_eq!(ending(""), Ending::Done);
+    assert_eq!(ending("\"-setslot-waits-for-replicas\""), Ending::Unexpected);
 }
 
 /// Valkey 9.1.2 logs `Target node is not a master` in the same place.

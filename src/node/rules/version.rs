@@ -220,7 +220,9 @@ rules! {
     ReplicasLoadNoEpoch = "replicas-load-no-epoch", Redis(7.., ..) | Valkey(..),
         "a replica that is started does not take the epoch of its master in nodes.conf for its own";
     ReplicasKnowOpenSlots = "replicas-know-open-slots", Valkey(8.., ..),
-        "SETSLOT goes to the replicas first, and waits 2 s for them, or for the end of a pause: open slots survive a failover, and come with a full sync";
+        "SETSLOT goes to the replicas, too, and waits while writes are paused: open slots survive a failover, and come with a full sync";
+    SetslotWaitsForReplicas = "setslot-waits-for-replicas", Valkey(8.., ..),
+        "with `replicas-know-open-slots` a master carries SETSLOT out only when its replicas have acknowledged it, and answers NOREPLICAS after 2 s";
     SplitKeysWait = "split-keys-wait", Redis(7.., ..) | Valkey(..),
         "a command with several keys, of which some have moved already, is answered with TRYAGAIN and not with ASK";
     ImportsFollowFailovers = "imports-follow-failovers", Valkey(8.., ..),
@@ -294,6 +296,7 @@ impl Rule {
                 | Rule::FullSyncsWait
                 | Rule::FollowersTellAll
                 | Rule::NodesHaveShards
+                | Rule::SetslotWaitsForReplicas
                 // Without it no step of a reshard waits for replicas.
                 | Rule::ReplicasKnowOpenSlots
         )

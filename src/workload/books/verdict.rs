@@ -81,7 +81,13 @@ impl<'a> BookAudit<'a> {
     fn judge(&mut self, key: usize, page: &WritePage) {
         let holder = self.holder(page);
         let lines = &self.books.lines;
-        let node = holder.map(|(node, _)| node).or(self.books.holders.owner(page.slot));
+        let last_holder = || {
+            self.books
+                .holders
+                .owner(page.slot)
+                .filter(|&node| !self.has_given_away(node, page.slot))
+        };
+        let node = holder.map(|(node, _)| node).or_else(last_holder);
         let line = node.and_then(|node| lines.present(node));
         // A key that was moved with its slot may not have been written to since.
         let is_home = |line| page.home.is_none_or(|home| lines[home].root == lines[line].root);
@@ -103,6 +109,14 @@ impl<'a> BookAudit<'a> {
                 self.verdict.applied += u64::from(count).saturating_sub(there);
             }
         }
+    }
+
+    /// Whether a slot belongs to another shard for a node. Its keys went there, so the data of this node say nothing of them.
+    fn has_given_away(&self, node: NodeNo, slot: Slot) -> bool {
+        self.world.node(node).and_then(bus_of).is_some_and(|bus| {
+            let master = bus.my_master().unwrap_or(bus.myself);
+            bus.slots.owner(slot).is_some_and(|owner| owner != master)
+        })
     }
 
     /// The node that has a key: the owner of its slot, or, if that has given it away already, the master that the

@@ -75,6 +75,7 @@ fn a_cause_is_known_also_if_it_is_rare_or_not_the_only_one() {
         ("successor_long_before_the_end", "+replaced-heirs-get-nothing"),
         ("fix_during_a_failover", "+replicas-change-no-slots"),
         ("old_master_has_the_greater_offset", "+old-offsets-do-not-count"),
+        ("clock_ends_a_pause", "+clocks-are-steady"),
         ("killed_after_setslot", "+moved-slots-are-synced"),
     ] {
         let cause = origin("tests/data/causes", name, &[]).cause;

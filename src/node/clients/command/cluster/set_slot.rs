@@ -1,6 +1,7 @@
 //! CLUSTER SETSLOT: opening a slot, closing it, and giving it an owner (§9.9).
 //!
-//! With `replicas-know-open-slots` a master sends the command to its replicas first, and carries it out when all have acknowledged it.
+//! With `replicas-know-open-slots` a master sends the command to its replicas, too. With `setslot-waits-for-replicas` it does that first,
+//! and carries the command out when all have acknowledged it.
 
 use crate::node::bus::{BusLine, PongTo, Todo};
 use crate::node::clients::client::{Acknowledgements, Block};
@@ -41,6 +42,7 @@ pub(in crate::node::clients::command) fn ask_replicas(
     let node = &*call.node;
     let replicas = node.replication.online().count() as i64;
     let has_to_ask = node.bus.rules.version.has(Rule::ReplicasKnowOpenSlots)
+        && node.bus.rules.version.has(Rule::SetslotWaitsForReplicas)
         && call.args.len() >= 4
         && call.is(1, "setslot")
         && node.bus.is_master()
@@ -89,6 +91,13 @@ pub(super) fn set(call: &mut CommandCall<'_, '_>) -> CommandResult {
             node.bus.slots.migrating.remove(&slot);
         }
         SlotAction::AssignTo(to) => assign(call, slot, to),
+    }
+    let version = call.node.bus.rules.version;
+    if version.has(Rule::ReplicasKnowOpenSlots)
+        && !version.has(Rule::SetslotWaitsForReplicas)
+        && !call.is_from_master()
+    {
+        call.node.tell_replicas(call.ctx, args(call.args));
     }
     slots::done(call)
 }
