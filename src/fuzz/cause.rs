@@ -203,8 +203,11 @@ impl BreachRuns<'_> {
             .or_else(|| self.first(plan, &alterations(plan)).map(BreachCause::Altered))
             .or_else(|| self.side_effect(plan))
             .or_else(|| self.special(plan).map(BreachCause::Known))
-            .or_else(|| self.mended(plan, versions).map(BreachCause::Known))
-            .or_else(|| self.known(plan, versions).map(BreachCause::Known))
+            .or_else(|| {
+                let weakness =
+                    self.mended(plan, versions).or_else(|| self.known(plan, versions))?;
+                Some(BreachCause::Known(self.surer_than(plan, weakness).unwrap_or(weakness)))
+            })
             .or_else(|| self.mostly_known(plan).map(BreachCause::Known))
             .or_else(|| self.several_known(plan).map(BreachCause::Several))
             .or_else(|| BreachCause::limit(plan, self.target, Weakness::that_always_breaks))
@@ -272,6 +275,16 @@ impl BreachRuns<'_> {
             .and_then(|at| self.first(plan, &changes[at..=at]))
             .or_else(|| self.first(plan, &changes))
             .and_then(Weakness::that_ends)
+    }
+
+    /// Another known weakness whose remedy ends it, if the remedy of this one is about time and only makes it rarer.
+    fn surer_than(&self, plan: &Plan, weakness: &Weakness) -> Option<&'static Weakness> {
+        let changed = with_change(plan, weakness.ends.filter(|it| it.rule.is_about_time())?)?;
+        let others: Vec<RuleChange> =
+            self.remedies().filter(|it| !it.rule.is_about_time()).collect();
+        let other = self.first(plan, &others)?;
+        let is_left = (0..MANY_SEEDS).into_par_iter().any(|seed| self.breaks(&changed, seed));
+        Weakness::that_ends(other).filter(|_| is_left)
     }
 
     /// The known weakness that almost all breaches are. With some seeds the same may have another cause.

@@ -115,12 +115,13 @@ impl Heirs {
     fn has_uninformed_sibling(&self, scene: &Scene<'_>, node: NodeNo) -> bool {
         let its = scene.view.node(node);
         let NodeRole::Replica(Some(master)) = its.role() else { return false };
-        scene.view.nodes().any(|(other, theirs)| {
-            theirs.answers()
-                && theirs.role() == its.role()
-                && theirs.name().is_some_and(|name| its.role_of(name) == its.role())
-                && !self.failures.contains(&(other, master))
-        })
+        its.holds_failed(master)
+            && scene.view.nodes().any(|(other, theirs)| {
+                theirs.answers()
+                    && theirs.role() == its.role()
+                    && theirs.name().is_some_and(|name| its.role_of(name) == its.role())
+                    && !self.failures.contains(&(other, master))
+            })
     }
 
     /// The replica that takes the place of a dead master has data of that master's history, not of another one that
