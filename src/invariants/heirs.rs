@@ -67,7 +67,8 @@ impl InvariantCheck for Heirs {
                 *self.ordered.of(node) = Some(scene.record.at);
             }
             Notice::Election { delay, offset, .. } => {
-                let valid = scene.view.node(node).timing().manual_failover().span();
+                // That its time is over, the replica notices in a cron (§8.5.1).
+                let valid = (scene.view.node(node).timing().manual_failover() + CRONS).span();
                 let is_recent = |at: Time| scene.record.at <= at + valid;
                 let by_order = delay <= Millis(0) && self.ordered.of(node).is_some_and(is_recent);
                 let too_early = !by_order && self.is_too_early(scene, node, offset);
