@@ -345,10 +345,14 @@ fn nodes_of_one_cluster_can_be_of_different_versions() {
     common::run(&plan);
 }
 
+/// The step that prints what a node says of itself.
+fn own_line(port: u16) -> String {
+    format!("redis-cli -p {port} cluster nodes | grep myself")
+}
+
 /// So it is in Valkey 8.1.8 and 9.1.2.
 #[test]
 fn open_slots_stay_with_their_shard() {
-    let own_line = |port| format!("redis-cli -p {port} cluster nodes | grep myself");
     let steps = [
         "send on 7001 cluster setslot 5 importing {7000.id}",
         "send on 7000 cluster setslot 5 migrating {7001.id}",
@@ -373,7 +377,6 @@ fn open_slots_stay_with_their_shard() {
 /// The replies and what the replica does later are those of Valkey 9.1.2.
 #[test]
 fn setslot_waits_for_the_replicas() {
-    let own_line = |port| format!("redis-cli -p {port} cluster nodes | grep myself");
     let steps = [
         "redis-cli -p 7000 cluster setslot 1 stable other words timeout 100",
         "expect output contains OK",

@@ -101,8 +101,16 @@ fn a_takeover_is_named_also_if_its_replica_is_replaced_later() {
 }
 
 #[test]
+fn a_key_that_is_lost_on_its_way_to_another_master_is_explained() {
+    let plan = common::load("tests/data/causes/key_goes_to_a_replaced_master.toml", &[]);
+    let broken = trial::judge_to_the_end(&plan).broken;
+    assert!(broken.iter().any(|it| it.to_string() == plan.header.title), "{broken:?}");
+    assert!(broken.iter().all(|it| Weakness::that_breaks(it).is_some()), "{broken:?}");
+}
+
+#[test]
 fn limits_of_the_protocol_are_known_by_what_they_break() {
-    for name in ["key_goes_to_a_replaced_master", "failover_undoes_a_migration", "all_nodes_move"] {
+    for name in ["failover_undoes_a_migration", "all_nodes_move"] {
         let plan = common::load(&format!("tests/data/causes/{name}.toml"), &[]);
         let broken = trial::judge_to_the_end(&plan).broken;
         let named = broken.iter().find(|it| it.to_string() == plan.header.title);

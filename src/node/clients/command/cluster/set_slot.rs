@@ -40,14 +40,13 @@ pub(in crate::node::clients::command) fn ask_replicas(
     call: &mut CommandCall<'_, '_>,
 ) -> Option<CommandOutcome> {
     let node = &*call.node;
-    let replicas = node.replication.online().count() as i64;
     let has_to_ask = node.bus.rules.version.has(Rule::ReplicasKnowOpenSlots)
         && node.bus.rules.version.has(Rule::SetslotWaitsForReplicas)
         && call.args.len() >= 4
         && call.is(1, "setslot")
         && node.bus.is_master()
         && !node.bus.table.replicas(node.bus.myself).is_empty()
-        && replicas > 0
+        && node.replication.online().next().is_some()
         && !node.clients.get(call.client)?.is_acknowledged;
     let SetSlot { until, .. } = has_to_ask.then(|| check(call).ok())??;
     if call.in_exec {
@@ -57,6 +56,7 @@ pub(in crate::node::clients::command) fn ask_replicas(
     call.node.tell_replicas(call.ctx, command.clone());
     call.node.replication.acks_wanted = true;
     let offset = call.node.replication.history.offset;
+    let replicas = call.node.replication.online().count() as i64;
     let awaited = Acknowledgements { until, offset, replicas };
     Some(CommandOutcome::Blocked(Block::SetSlot(awaited, command.into())))
 }
