@@ -67,80 +67,31 @@
 //! and `RUSTDOCFLAGS="--cfg internals" cargo doc --open` shows them. `default-features = false` leaves out the command
 //! line and what it needs.
 
-#[cfg_attr(not(internals), doc(hidden))]
-pub mod admin;
-#[cfg_attr(not(internals), doc(hidden))]
+mod challenge;
+#[doc(hidden)]
 #[cfg(feature = "terminal")]
 pub mod cli;
-#[cfg_attr(not(internals), doc(hidden))]
-pub mod cluster;
-#[cfg_attr(not(internals), doc(hidden))]
-pub mod codec;
-#[cfg_attr(not(internals), doc(hidden))]
-pub mod diagnosis;
-#[cfg_attr(not(internals), doc(hidden))]
-pub mod fuzz;
-#[cfg_attr(not(internals), doc(hidden))]
-pub mod id;
-#[cfg_attr(not(internals), doc(hidden))]
-pub mod invariants;
-#[cfg_attr(not(internals), doc(hidden))]
-pub mod lesson;
-#[cfg_attr(not(internals), doc(hidden))]
-pub mod listing;
-#[cfg_attr(not(internals), doc(hidden))]
+mod compat;
+#[doc(hidden)]
 #[cfg(all(feature = "terminal", unix))]
 pub mod live;
-#[cfg_attr(not(internals), doc(hidden))]
-pub mod network;
-#[cfg_attr(not(internals), doc(hidden))]
-pub mod node;
-#[cfg_attr(not(internals), doc(hidden))]
+mod page;
+#[doc(hidden)]
 pub mod playground;
-#[cfg_attr(not(internals), doc(hidden))]
-#[cfg(all(feature = "terminal", unix))]
-pub mod real;
-#[cfg_attr(not(internals), doc(hidden))]
-pub mod report;
-#[cfg_attr(not(internals), doc(hidden))]
-pub mod resp;
-#[cfg_attr(not(internals), doc(hidden))]
-pub mod rng;
-#[cfg_attr(not(internals), doc(hidden))]
-pub mod runner;
-#[cfg_attr(not(internals), doc(hidden))]
-pub mod scenario;
-#[cfg_attr(not(internals), doc(hidden))]
-pub mod shell;
-#[cfg_attr(not(internals), doc(hidden))]
-pub mod slot;
-#[cfg_attr(not(internals), doc(hidden))]
-pub mod stage;
-#[cfg_attr(not(internals), doc(hidden))]
-pub mod story;
-#[cfg_attr(not(internals), doc(hidden))]
-pub mod sweep;
-#[cfg_attr(not(internals), doc(hidden))]
-pub mod time;
-#[cfg_attr(not(internals), doc(hidden))]
-#[cfg(all(feature = "terminal", unix))]
-pub mod verify;
-#[cfg_attr(not(internals), doc(hidden))]
-pub mod whatif;
-#[cfg_attr(not(internals), doc(hidden))]
-pub mod workload;
-#[cfg_attr(not(internals), doc(hidden))]
-pub mod world;
+mod shipped;
 
-pub use crate::cluster::{Cluster, ClusterBuilder, ClusterError};
-pub use crate::network::NodeNo;
-pub use crate::node::config::ConfigError;
-pub use crate::rng::Seed;
-pub use crate::runner::record::{Ending, Record, Silence, Sink, Summary};
-pub use crate::runner::{Options, run};
-pub use crate::scenario::diagnostic::Rejected;
-pub use crate::scenario::load;
-pub use crate::scenario::plan::Plan;
-pub use crate::sweep::{Measure, Results, Run, Seeds, Sweep};
-pub use crate::time::{Span, Time};
-pub use crate::world::{Fault, FaultError, View};
+#[doc(hidden)]
+pub use crate::compat::*;
+
+pub use sim_engine::cluster::{Cluster, ClusterBuilder, ClusterError};
+pub use sim_engine::network::NodeNo;
+pub use sim_engine::world::{Fault, FaultError, View};
+pub use sim_node::config::ConfigError;
+pub use sim_runner::runner::record::{Ending, Record, Silence, Sink, Summary};
+pub use sim_runner::runner::{Options, run};
+pub use sim_runner::sweep::{Measure, Results, Run, Seeds, Sweep};
+pub use sim_scenario::diagnostic::Rejected;
+pub use sim_scenario::load;
+pub use sim_scenario::plan::Plan;
+pub use sim_store::rng::Seed;
+pub use sim_store::time::{Span, Time};

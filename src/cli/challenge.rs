@@ -3,15 +3,15 @@
 use std::io;
 use std::path::Path;
 
+use crate::challenge::{AttemptResult, Challenge, NoChallenge, steps};
 use crate::cli::args::ChallengeArgs;
 use crate::cli::error::{CliError, ExitStatus};
 use crate::cli::load::{name, text};
 use crate::cli::new::write_new;
 use crate::cli::terminal::width;
-use crate::lesson::challenge::{AttemptResult, Challenge, NoChallenge, steps};
-use crate::report::lesson::Sheet;
-use crate::scenario::visible::Visible;
-use crate::story::telling::duration;
+use sim_runner::report::lesson::Sheet;
+use sim_runner::story::telling::duration;
+use sim_scenario::visible::Visible;
 
 impl From<NoChallenge> for CliError {
     fn from(error: NoChallenge) -> CliError {

@@ -5,8 +5,8 @@ use std::io;
 use crate::cli::args::CheckArgs;
 use crate::cli::error::{CliError, ExitStatus};
 use crate::cli::load::{load, name};
-use crate::scenario::units::several;
-use crate::scenario::visible::Visible;
+use sim_scenario::units::several;
+use sim_scenario::visible::Visible;
 
 pub(super) fn run(
     args: &CheckArgs,

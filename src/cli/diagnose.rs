@@ -5,9 +5,9 @@ use std::io;
 use crate::cli::args::{DiagnoseArgs, DiagnoseFormat};
 use crate::cli::error::{CliError, ExitStatus};
 use crate::cli::load::{listing, name, tell};
-use crate::diagnosis::Diagnosis;
-use crate::report::diagnosis::DiagnosisReport;
-use crate::scenario::draft;
+use sim_scenario::draft;
+use sim_tools::diagnosis::Diagnosis;
+use sim_tools::report::diagnosis::DiagnosisReport;
 
 pub(super) fn run(args: &DiagnoseArgs, out: &mut dyn io::Write) -> Result<ExitStatus, CliError> {
     let mut files = Vec::new();

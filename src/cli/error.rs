@@ -5,13 +5,13 @@ use std::process::ExitCode;
 
 use anstyle::{AnsiColor, Style};
 
-use crate::invariants;
-use crate::runner::record::Ending;
-use crate::scenario::diagnostic::{Diagnostic, Rejected, render};
-use crate::scenario::plan::Plan;
-use crate::scenario::units;
-use crate::scenario::visible::cited;
-use crate::time::Time;
+use sim_engine::invariants;
+use sim_runner::runner::record::Ending;
+use sim_scenario::diagnostic::{Diagnostic, Rejected, render};
+use sim_scenario::plan::Plan;
+use sim_scenario::units;
+use sim_scenario::visible::cited;
+use sim_store::time::Time;
 
 /// How a command ended, and with which exit code. (A panic, our own bug, ends with 101.)
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

@@ -5,8 +5,8 @@ use std::path::Path;
 
 use crate::cli::args::ExamplesArgs;
 use crate::cli::error::{CliError, ExitStatus};
-use crate::scenario::shipped::Shipped;
-use crate::scenario::suggest;
+use crate::shipped::Shipped;
+use sim_scenario::suggest;
 
 pub(super) fn run(args: &ExamplesArgs, out: &mut dyn io::Write) -> Result<ExitStatus, CliError> {
     match &args.name {

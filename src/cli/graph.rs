@@ -5,11 +5,11 @@ use std::io;
 use crate::cli::args::GraphArgs;
 use crate::cli::error::{CliError, ExitStatus, show, time};
 use crate::cli::load::load_to_run;
-use crate::network::Site;
-use crate::runner::record::Silence;
-use crate::runner::{self, Options};
-use crate::scenario::plan::Plan;
-use crate::world::{ProcessStatus, World};
+use sim_engine::network::Site;
+use sim_engine::world::{ProcessStatus, World};
+use sim_runner::runner::record::Silence;
+use sim_runner::runner::{self, Options};
+use sim_scenario::plan::Plan;
 
 pub(super) fn run(
     args: &GraphArgs,

@@ -15,8 +15,8 @@ use std::sync::{Mutex, PoisonError};
 use same_file::Handle;
 
 use crate::cli::error::plain;
-use crate::scenario::FileSource;
-use crate::scenario::visible::Visible;
+use sim_scenario::FileSource;
+use sim_scenario::visible::Visible;
 
 /// The maximum size of an input. Without it, an endless file such as `/dev/zero` would exhaust memory.
 const BYTES_MAX: u64 = 16 << 20;
@@ -144,7 +144,7 @@ impl FileSource for ScenarioFiles {
     }
 }
 
-/// Lists a directory in the format of [`Files`](crate::scenario::Files).
+/// Lists a directory in the format of [`Files`](sim_scenario::Files).
 fn entries(directory: &Path) -> Vec<u8> {
     let mut names = String::new();
     for entry in fs::read_dir(directory).into_iter().flatten().flatten() {

@@ -11,18 +11,18 @@ use crate::cli::load::{load_text, name, text};
 use crate::cli::new::write_new;
 use crate::cli::progress::Progress;
 use crate::cli::terminal::width;
-use crate::lesson::{GoalResult, NoFigure, ground, judge, measured};
-use crate::report::lesson::{LearnerView, Sheet};
-use crate::report::transcript::Transcript;
-use crate::report::width::Width;
-use crate::rng::Seed;
-use crate::runner::{self, Options};
-use crate::scenario::parse;
-use crate::scenario::plan::Plan;
-use crate::scenario::plan::lesson::{Check, Goal, Lesson, QuizQuestion};
-use crate::scenario::shipped::{GLOSSARY, Shipped};
-use crate::scenario::visible::Visible;
-use crate::sweep::{Seeds, Sweep};
+use crate::shipped::{GLOSSARY, Shipped};
+use sim_runner::lesson::{GoalResult, NoFigure, ground, judge, measured};
+use sim_runner::report::lesson::{LearnerView, Sheet};
+use sim_runner::report::transcript::Transcript;
+use sim_runner::report::width::Width;
+use sim_runner::runner::{self, Options};
+use sim_runner::sweep::{Seeds, Sweep};
+use sim_scenario::parse;
+use sim_scenario::plan::Plan;
+use sim_scenario::plan::lesson::{Check, Goal, Lesson, QuizQuestion};
+use sim_scenario::visible::Visible;
+use sim_store::rng::Seed;
 
 /// A lesson that was found.
 struct OpenLesson {

@@ -6,10 +6,10 @@ use crate::cli::args::ScenarioArgs;
 use crate::cli::error::CliError;
 use crate::cli::examples;
 use crate::cli::input::{ScenarioFiles, is_stdin, note, read};
-use crate::listing::Origin;
-use crate::node::rules::Version;
-use crate::scenario::file::ScenarioFile;
-use crate::scenario::plan::Plan;
+use sim_scenario::file::ScenarioFile;
+use sim_scenario::listing::Origin;
+use sim_scenario::plan::Plan;
+use sim_store::rules::Version;
 
 /// Reads the scenario that is to be run.
 pub(super) fn load_to_run(args: &ScenarioArgs) -> Result<Plan, CliError> {
@@ -23,7 +23,7 @@ pub(super) fn load(path: &Path, overrides: &[String]) -> Result<Plan, CliError> 
 
 /// Loads the text of the scenario at `path`, and prints its notes.
 pub(super) fn load_text(path: &Path, text: &[u8], overrides: &[String]) -> Result<Plan, CliError> {
-    let plan = crate::scenario::load_from(&name(path), text, overrides, &ScenarioFiles::of(path));
+    let plan = sim_scenario::load_from(&name(path), text, overrides, &ScenarioFiles::of(path));
     let plan = plan.map_err(CliError::Rejected)?;
     tell_notes(&plan);
     Ok(plan)
@@ -57,7 +57,7 @@ pub(super) fn tell(notes: &[String]) {
 
 /// Reads the tables of a scenario, to change them.
 pub(super) fn parse(path: &Path) -> Result<ScenarioFile, CliError> {
-    crate::scenario::parse(&name(path), &text(path)?, &[]).map_err(CliError::Rejected)
+    sim_scenario::parse(&name(path), &text(path)?, &[]).map_err(CliError::Rejected)
 }
 
 /// What messages call a scenario file.

@@ -4,7 +4,7 @@ use std::io::{self, Write};
 
 use anstyle::Style;
 
-use crate::report::width::Width;
+use sim_runner::report::width::Width;
 
 const BOLD: Style = Style::new().bold();
 

@@ -50,7 +50,7 @@ use clap::error::ErrorKind;
 
 use crate::cli::args::{CliArgs, CliCommand};
 use crate::cli::error::{CliError, ExitStatus};
-use crate::scenario::visible::cited;
+use sim_scenario::visible::cited;
 
 /// Runs the program with the arguments of the process.
 #[must_use]

@@ -7,8 +7,8 @@ use crate::cli::args::NewArgs;
 use crate::cli::error::{CliError, ExitStatus};
 use crate::cli::load::{listing, name, tell, version_of};
 use crate::cli::output;
-use crate::scenario::draft;
-use crate::scenario::visible::Visible;
+use sim_scenario::draft;
+use sim_scenario::visible::Visible;
 
 /// What it writes.
 const FIRST: &str = include_str!("new.toml");
@@ -53,12 +53,12 @@ pub(super) fn write_new(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::runner::record::{Ending, Silence};
-    use crate::runner::{self, Options};
+    use sim_runner::runner::record::{Ending, Silence};
+    use sim_runner::runner::{self, Options};
 
     #[test]
     fn the_first_scenario_works() {
-        let plan = crate::scenario::load("new.toml", FIRST.as_bytes(), &[]).unwrap();
+        let plan = sim_scenario::load("new.toml", FIRST.as_bytes(), &[]).unwrap();
         let finished = runner::run(&plan, &Options::default(), &mut Silence);
         assert_eq!(finished.summary.ending, Ending::Done);
     }

@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 
 use crate::cli::error::CliError;
-use crate::network::NodeNo;
-use crate::scenario::plan::Plan;
-use crate::scenario::suggest;
+use sim_engine::network::NodeNo;
+use sim_scenario::plan::Plan;
+use sim_scenario::suggest;
 
 /// The nodes of these names.
 pub(super) fn named(option: &str, names: &[String], plan: &Plan) -> Result<Vec<NodeNo>, CliError> {

@@ -9,10 +9,10 @@ use crate::cli::load::{load, load_changed, load_to_run, name};
 use crate::cli::nodes::named;
 use crate::cli::output::{OutputFile, OutputKind};
 use crate::cli::progress::{Progress, Watched};
-use crate::network::NodeNo;
-use crate::report::page::{NODES_MAX, Played, Shown, html};
-use crate::runner::record::Silence;
-use crate::scenario::plan::Plan;
+use crate::page::{NODES_MAX, Played, Shown, html};
+use sim_engine::network::NodeNo;
+use sim_runner::runner::record::Silence;
+use sim_scenario::plan::Plan;
 
 /// Each page has this in its head.
 const PAGES: OutputKind =

@@ -12,9 +12,9 @@ use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
-use crate::runner::record::{Record, Sink};
-use crate::scenario::plan::Plan;
-use crate::time::Time;
+use sim_runner::runner::record::{Record, Sink};
+use sim_scenario::plan::Plan;
+use sim_store::time::Time;
 
 /// How long nothing is printed before the line comes.
 const QUIET: Duration = Duration::from_secs(1);

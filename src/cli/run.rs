@@ -8,13 +8,13 @@ use crate::cli::load::load_to_run;
 use crate::cli::nodes::named;
 use crate::cli::progress::{Progress, Stopwatch, Watched};
 use crate::cli::terminal::width;
-use crate::report::invariants::BreachReport;
-use crate::report::json::JsonLines;
-use crate::report::stats::StatsTable;
-use crate::report::transcript::Transcript;
-use crate::runner::record::Silence;
-use crate::runner::{self, Finished, LiveLogs, Options};
-use crate::scenario::plan::Plan;
+use sim_runner::report::invariants::BreachReport;
+use sim_runner::report::json::JsonLines;
+use sim_runner::report::stats::StatsTable;
+use sim_runner::report::transcript::Transcript;
+use sim_runner::runner::record::Silence;
+use sim_runner::runner::{self, Finished, LiveLogs, Options};
+use sim_scenario::plan::Plan;
 
 pub(super) fn run(
     args: &RunArgs,

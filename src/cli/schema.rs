@@ -3,7 +3,7 @@
 use std::io;
 
 use crate::cli::error::{CliError, ExitStatus};
-use crate::scenario::schema::schema;
+use sim_scenario::schema::schema;
 
 pub(super) fn run(out: &mut dyn io::Write) -> Result<ExitStatus, CliError> {
     writeln!(out, "{:#}", schema())?;

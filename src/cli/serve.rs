@@ -19,12 +19,12 @@ use crate::cli::serve::imported::ImportedFiles;
 use crate::cli::serve::origin::ScenarioOrigin;
 use crate::cli::serve::supervisor::Supervisor;
 use crate::live::{LiveCluster, ServerError, Speed, free_port};
-use crate::real::RealError;
-use crate::runner::session::LiveSession;
-use crate::scenario::diagnostic::Rejected;
-use crate::scenario::file::ScenarioFile;
-use crate::scenario::plan::Plan;
-use crate::verify::foreign_addresses;
+use sim_runner::runner::session::LiveSession;
+use sim_scenario::diagnostic::Rejected;
+use sim_scenario::file::ScenarioFile;
+use sim_scenario::plan::Plan;
+use sim_tools::real::RealError;
+use sim_tools::verify::foreign_addresses;
 
 /// So often free ports are looked for. Another program may take them before they are opened.
 const TRIES: usize = 10;
@@ -65,7 +65,7 @@ fn serve(
 ) -> Result<ExitStatus, Unserved> {
     let path = args.file.as_deref().unwrap_or_else(|| "session".as_ref());
     let (name, imported) = (load::name(path), ImportedFiles::new(ScenarioFiles::of(path)));
-    let reload = |text: &str| crate::scenario::load_from(&name, text.as_bytes(), &[], &imported);
+    let reload = |text: &str| sim_scenario::load_from(&name, text.as_bytes(), &[], &imported);
     let file = scenario(args, origin, &reload)?;
     let begin = || LiveSession::begin(&file, &reload);
     let session = begin().map_err(|rejected| origin.error(&rejected))?;

@@ -12,12 +12,12 @@ use crate::cli::progress::Progress;
 use crate::cli::signal::Signals;
 use crate::cli::vary::{varied, without_each};
 use crate::cli::versions::judge_by_invariants;
-use crate::report::sweep::{SweepReport, VariedCase, VariedReport};
-use crate::runner::record::Ending;
-use crate::scenario::plan::{Plan, PlannedStep};
-use crate::scenario::step::Step;
-use crate::story::telling::count;
-use crate::sweep::{BadMeasure, Measure, Results, Seeds, Sweep};
+use sim_runner::report::sweep::{SweepReport, VariedCase, VariedReport};
+use sim_runner::runner::record::Ending;
+use sim_runner::story::telling::count;
+use sim_runner::sweep::{BadMeasure, Measure, Results, Seeds, Sweep};
+use sim_scenario::plan::{Plan, PlannedStep};
+use sim_scenario::step::Step;
 
 /// What `--output` may replace: what a sweep has written, in whatever form.
 const SWEEPS: OutputKind = OutputKind { name: "the result of a sweep", matches: is_result };

@@ -5,7 +5,7 @@ use std::io::{self, IsTerminal as _};
 
 use terminal_size::{Width as Columns, terminal_size_of};
 
-use crate::report::width::Width;
+use sim_runner::report::width::Width;
 
 /// How wide lines are on standard output. A pipe or a file gets the same bytes on any machine; on a terminal,
 /// `COLUMNS` counts more than what the terminal says.

@@ -7,12 +7,12 @@ use crate::cli::error::{CliError, ExitStatus, show, time};
 use crate::cli::load::load_to_run;
 use crate::cli::progress::{Progress, Watched};
 use crate::cli::terminal::width;
-use crate::report::timeline::{SVG_NODES_MAX, TimelineReport};
-use crate::runner::Options;
-use crate::runner::record::Silence;
-use crate::scenario::plan::Plan;
-use crate::story::{Attention, Story, Timeline};
-use crate::time::{Span, Time};
+use sim_runner::report::timeline::{SVG_NODES_MAX, TimelineReport};
+use sim_runner::runner::Options;
+use sim_runner::runner::record::Silence;
+use sim_runner::story::{Attention, Story, Timeline};
+use sim_scenario::plan::Plan;
+use sim_store::time::{Span, Time};
 
 pub(super) fn run(
     args: &TimelineArgs,

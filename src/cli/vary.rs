@@ -1,7 +1,7 @@
 //! `--vary` and `--without-each`: the same with several values of a key, or without each of several rules.
 
 use crate::cli::error::CliError;
-use crate::node::rules::{Rule, Version};
+use sim_store::rules::{Rule, Version};
 
 /// The key and the values of `KEY=A,B,C`.
 pub(super) fn varied(vary: &str) -> Result<(&str, Vec<&str>), CliError> {

@@ -7,15 +7,15 @@ use crate::cli::error::{CliError, ExitStatus};
 use crate::cli::load::{load_to_run, tell};
 use crate::cli::output;
 use crate::cli::progress::Progress;
-use crate::network::NodeNo;
-use crate::real::RealError;
-use crate::real::program::ServerProgram;
-use crate::report::verify::VerifyReport;
-use crate::scenario::diagnostic::Rejected;
-use crate::scenario::plan::Plan;
-use crate::scenario::roster::HOME;
-use crate::scenario::step::Step;
-use crate::verify::{Verification, impossible, refusal_at, run_directory};
+use sim_engine::network::NodeNo;
+use sim_scenario::diagnostic::Rejected;
+use sim_scenario::plan::Plan;
+use sim_scenario::roster::HOME;
+use sim_scenario::step::Step;
+use sim_tools::real::RealError;
+use sim_tools::real::program::ServerProgram;
+use sim_tools::report::verify::VerifyReport;
+use sim_tools::verify::{Verification, impossible, refusal_at, run_directory};
 
 impl From<RealError> for CliError {
     fn from(error: RealError) -> CliError {

@@ -9,13 +9,13 @@ use crate::cli::args::{VersionsArgs, version_key};
 use crate::cli::error::{CliError, ExitStatus};
 use crate::cli::load::tell;
 use crate::cli::terminal::width;
-use crate::node::rules::{Rule, Version};
-use crate::rng::Seed;
-use crate::runner::record::{Ending, Record, Sink};
-use crate::runner::{self, Options};
-use crate::scenario::plan::Plan;
-use crate::scenario::shipped::Shipped;
-use crate::scenario::step::Step;
+use crate::shipped::Shipped;
+use sim_runner::runner::record::{Ending, Record, Sink};
+use sim_runner::runner::{self, Options};
+use sim_scenario::plan::Plan;
+use sim_scenario::step::Step;
+use sim_store::rng::Seed;
+use sim_store::rules::{Rule, Version};
 
 pub(super) fn run(args: &VersionsArgs, out: &mut dyn io::Write) -> Result<ExitStatus, CliError> {
     if args.weaknesses {
@@ -71,7 +71,7 @@ fn weaknesses(out: &mut dyn io::Write) -> Result<ExitStatus, CliError> {
 fn shows(shipped: &Shipped, version: &str) -> Result<bool, CliError> {
     const SEEDS: u64 = 5;
     let overrides = [version_key(version)];
-    let plan = crate::scenario::load(&shipped.name(), shipped.text(), &overrides);
+    let plan = sim_scenario::load(&shipped.name(), shipped.text(), &overrides);
     let mut plan = plan.map_err(CliError::Rejected)?;
     judge_by_invariants(&mut plan);
     Ok((1..=SEEDS).any(|seed| {

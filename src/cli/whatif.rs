@@ -11,14 +11,14 @@ use crate::cli::load::{listing, name, tell, tell_notes, version_of};
 use crate::cli::progress::Progress;
 use crate::cli::terminal::width;
 use crate::cli::vary::{varied, without_each};
-use crate::diagnosis::Diagnosis;
-use crate::listing::read_as_it_is;
-use crate::report::whatif::{
+use sim_scenario::listing::read_as_it_is;
+use sim_scenario::{FileSource as _, draft};
+use sim_tools::diagnosis::Diagnosis;
+use sim_tools::report::whatif::{
     Cases, NODE_TIMEOUT, RULES, Tried, Varied, WhatifReport, csv, down_already, is_down_already,
     json,
 };
-use crate::scenario::{FileSource as _, draft};
-use crate::whatif::{Answer, Bench, Each, WhatifQuestion, as_typed};
+use sim_tools::whatif::{Answer, Bench, Each, WhatifQuestion, as_typed};
 
 /// How often a fault is tried.
 const RUNS: u32 = 100;

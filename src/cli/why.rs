@@ -7,11 +7,11 @@ use crate::cli::error::{CliError, ExitStatus, time};
 use crate::cli::load::load_to_run;
 use crate::cli::terminal::width;
 use crate::cli::timeline::{listen, moment};
-use crate::report::why::{PromptsReport, WhyReport};
-use crate::runner::Options;
-use crate::scenario::plan::Plan;
-use crate::story::Attention;
-use crate::story::why::{Answer, NoAnswer, Question, answer, prompts, zero};
+use sim_runner::report::why::{PromptsReport, WhyReport};
+use sim_runner::runner::Options;
+use sim_runner::story::Attention;
+use sim_runner::story::why::{Answer, NoAnswer, Question, answer, prompts, zero};
+use sim_scenario::plan::Plan;
 
 pub(super) fn run(args: &WhyArgs, out: &mut dyn io::Write) -> Result<ExitStatus, CliError> {
     let plan = load_to_run(&args.scenario)?;

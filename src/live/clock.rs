@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::time::{Span, Time};
+use sim_store::time::{Span, Time};
 
 /// How fast virtual time passes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]

@@ -6,9 +6,9 @@ use std::sync::Arc;
 
 use mio::net::TcpStream;
 
-use crate::codec::{ProtocolError, Requests, write_typed_reply};
-use crate::resp::typed::Typist;
-use crate::resp::{Args, Reply};
+use sim_engine::codec::{ProtocolError, Requests, write_typed_reply};
+use sim_store::resp::typed::Typist;
+use sim_store::resp::{Args, Reply};
 
 /// From a client that does not read its replies, nothing more is read when it has so much to read.
 const OUTPUT_MAX: usize = 1 << 20;

@@ -1,6 +1,6 @@
 //! The control port: `SIM` and a step of a scenario, or one of a few words of its own.
 
-use crate::resp::Args;
+use sim_store::resp::Args;
 
 /// What is said on the control port.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -115,7 +115,7 @@ fn word_of(word: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::resp::args;
+    use sim_store::resp::args;
 
     #[test]
     fn a_step_comes_as_one_word_or_as_many() {

@@ -19,4 +19,4 @@ pub use clock::Speed;
 pub use ports::free_port;
 pub use server::{LiveCluster, ServeControl, ServerError};
 
-use crate::runner::session::LiveSession;
+use sim_runner::runner::session::LiveSession;

@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 
-use crate::codec::{Requests, bus};
-use crate::id::{Endpoint, Ids};
-use crate::real::allowlist::{Allowlist, NotAllowed};
+use sim_engine::codec::{Requests, bus};
+use sim_store::id::{Endpoint, Ids};
+use sim_tools::real::allowlist::{Allowlist, NotAllowed};
 
 /// Applies the [`Allowlist`] to commands and to bus packets. A real server connects to any address in the gossip.
 #[derive(Debug, Default)]
@@ -55,9 +55,9 @@ fn endpoints(packet: &[u8]) -> Vec<Endpoint> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::codec::write_command;
-    use crate::node::wire::packet::{MessageType, PacketPool};
-    use crate::resp::args;
+    use sim_engine::codec::write_command;
+    use sim_node::wire::packet::{MessageType, PacketPool};
+    use sim_store::resp::args;
 
     fn check() -> OutboundCheck {
         OutboundCheck::new([SocketAddr::from(([127, 0, 0, 1], 7000))])

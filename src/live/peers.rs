@@ -10,16 +10,16 @@ use std::net::SocketAddr;
 use mio::net::{TcpListener, TcpStream};
 use mio::{Interest, Registry, Token};
 
-use crate::codec::{Replies, bus, write_reply};
-use crate::id::{Endpoint, NodeId};
 use crate::live::LiveSession;
 use crate::live::outbound::OutboundCheck;
 use crate::live::ports::{PortState, RealPort};
 use crate::live::server::ServerError;
-use crate::network::NodeNo;
-use crate::resp::Args;
-use crate::world::ProcessStatus;
-use crate::world::remote::{RemoteAct, RemoteEvent, RemoteLink};
+use sim_engine::codec::{Replies, bus, write_reply};
+use sim_engine::network::NodeNo;
+use sim_engine::world::ProcessStatus;
+use sim_engine::world::remote::{RemoteAct, RemoteEvent, RemoteLink};
+use sim_store::id::{Endpoint, NodeId};
+use sim_store::resp::Args;
 
 /// A server that sends or leaves unread so much is cut off.
 const UNREAD_MAX: usize = 64 << 20;

@@ -4,14 +4,14 @@ use std::ops::ControlFlow;
 
 use anstream::adapter::strip_str;
 
-use crate::report::timeline::TimelineReport;
-use crate::report::why::{PromptsReport, WhyReport};
-use crate::runner::record::{Record, Silence, Sink, What};
-use crate::runner::{self, Options};
-use crate::scenario::diagnostic::Rejected;
-use crate::scenario::plan::Plan;
-use crate::story::why::{self, Question};
-use crate::story::{Attention, Story, Timeline};
+use sim_runner::report::timeline::TimelineReport;
+use sim_runner::report::why::{PromptsReport, WhyReport};
+use sim_runner::runner::record::{Record, Silence, Sink, What};
+use sim_runner::runner::{self, Options};
+use sim_runner::story::why::{self, Question};
+use sim_runner::story::{Attention, Story, Timeline};
+use sim_scenario::diagnostic::Rejected;
+use sim_scenario::plan::Plan;
 
 /// Why there is no answer.
 fn reason(rejected: &Rejected) -> String {

@@ -20,14 +20,14 @@ use crate::live::control;
 use crate::live::peers::RealPeers;
 use crate::live::ports::{PortState, RealPort};
 use crate::live::server::requests::{ControlQueue, ControlRequest};
-use crate::network::NodeNo;
-use crate::real::allowlist::NotAllowed;
-use crate::resp::{Args, Reply};
-use crate::runner::session::SessionCondition;
-use crate::scenario::diagnostic::Rejected;
-use crate::stage::external::ClientAct;
-use crate::time::{Span, Time};
-use crate::world::{ClientEvent, ProcessStatus};
+use sim_engine::network::NodeNo;
+use sim_engine::stage::external::ClientAct;
+use sim_engine::world::{ClientEvent, ProcessStatus};
+use sim_runner::runner::session::SessionCondition;
+use sim_scenario::diagnostic::Rejected;
+use sim_store::resp::{Args, Reply};
+use sim_store::time::{Span, Time};
+use sim_tools::real::allowlist::NotAllowed;
 
 /// Virtual time may be so far ahead of the wall while a client waits for a reply.
 const LEAD: Span = Span::millis(5);

@@ -6,16 +6,16 @@ use std::rc::Rc;
 
 use serde::Serialize;
 
-use crate::id::Ids;
-use crate::network::{NodeNo, Site};
-use crate::node::effect::LinkId;
-use crate::node::wire::packet::MessageType;
 use crate::playground::{Mistakes, mistake};
-use crate::runner::record::Silence;
-use crate::runner::{self, Options};
-use crate::scenario::load;
-use crate::time::{EventId, Span, Time};
-use crate::world::{Observer, Record, Wants, What};
+use sim_engine::network::{NodeNo, Site};
+use sim_engine::world::{Observer, Record, Wants, What};
+use sim_node::effect::LinkId;
+use sim_node::wire::packet::MessageType;
+use sim_runner::runner::record::Silence;
+use sim_runner::runner::{self, Options};
+use sim_scenario::load;
+use sim_store::id::Ids;
+use sim_store::time::{EventId, Span, Time};
 
 /// So much is told at once.
 const PERIOD: Span = Span::secs(10);

@@ -2,10 +2,10 @@
 
 use serde_json::{Value, json};
 
-use crate::lesson::challenge::{AttemptResult, Challenge, ChallengeLink, NoChallenge, steps};
+use crate::challenge::{AttemptResult, Challenge, ChallengeLink, NoChallenge, steps};
 use crate::playground::Mistakes;
 use crate::playground::mistake::{self, PageMistake};
-use crate::story::telling::duration;
+use sim_runner::story::telling::duration;
 
 impl From<NoChallenge> for PageMistake {
     fn from(error: NoChallenge) -> PageMistake {
@@ -22,7 +22,7 @@ pub(super) fn list() -> Result<Value, Mistakes> {
 
 /// The challenge that a link names, as `1.lost-write.3`.
 pub(super) fn open(link: &str) -> Result<Value, Mistakes> {
-    let bad = |error: crate::lesson::challenge::BadLink| {
+    let bad = |error: crate::challenge::BadLink| {
         vec![PageMistake::plain(error.to_string()).hint(error.hint())]
     };
     let link: ChallengeLink = link.parse().map_err(bad)?;
@@ -49,7 +49,8 @@ pub(super) fn judge(name: &str, text: &str) -> Result<Value, Mistakes> {
         AttemptResult::NotYet(why) => json!({ "done": false, "why": why }),
         AttemptResult::Done(feat) => {
             let link = ChallengeLink { challenge: its.name.clone(), steps: Some(feat.steps) };
-            let moment = |(at, text): &(crate::time::Span, String)| json!([at.as_micros(), text]);
+            let moment =
+                |(at, text): &(sim_store::time::Span, String)| json!([at.as_micros(), text]);
             json!({
                 "done": true,
                 "result": feat.sentence(its.best()),

@@ -4,10 +4,10 @@ use toml_edit::{Array, Decor, Document, DocumentMut, Item, Value};
 
 use crate::playground::Mistakes;
 use crate::playground::mistake::{self, PageMistake};
-use crate::scenario::source::Source;
-use crate::scenario::units::{self, human};
-use crate::scenario::{load, parse};
-use crate::time::Span;
+use sim_scenario::source::Source;
+use sim_scenario::units::{self, human};
+use sim_scenario::{load, parse};
+use sim_store::time::Span;
 
 /// What is done last can be watched for so long.
 const AFTERMATH: Span = Span::secs(60);

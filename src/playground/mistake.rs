@@ -2,8 +2,8 @@
 
 use serde::Serialize;
 
-use crate::scenario::diagnostic::{Diagnostic, Rejected};
-use crate::scenario::source::Source;
+use sim_scenario::diagnostic::{Diagnostic, Rejected};
+use sim_scenario::source::Source;
 
 /// One mistake.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]

@@ -16,16 +16,16 @@ mod whole;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use crate::lesson::{self, GoalResult, measured};
-use crate::node::rules::Version;
+use crate::page;
 use crate::playground::mistake::PageMistake;
 use crate::playground::whole::Whole;
-use crate::report::page;
-use crate::rng::Seed;
-use crate::scenario::load;
-use crate::scenario::plan::lesson::{Check, Lesson};
-use crate::scenario::shipped::{GLOSSARY, Shipped};
-use crate::sweep::{Seeds, Sweep};
+use crate::shipped::{GLOSSARY, Shipped};
+use sim_runner::lesson::{self, GoalResult, measured};
+use sim_runner::sweep::{Seeds, Sweep};
+use sim_scenario::load;
+use sim_scenario::plan::lesson::{Check, Lesson};
+use sim_store::rng::Seed;
+use sim_store::rules::Version;
 
 /// What can be asked.
 #[derive(Debug, Deserialize)]

@@ -4,13 +4,13 @@ use std::ops::ControlFlow;
 
 use serde::Serialize;
 
-use crate::node::rules::Version;
+use crate::page::{Data, NODES_MAX, Played};
 use crate::playground::mistake::{self, PageMistake};
 use crate::playground::{Mistakes, written};
-use crate::report::page::{Data, NODES_MAX, Played};
-use crate::runner::record::{Job, Record, Sink, What};
-use crate::scenario::load;
-use crate::scenario::plan::Plan;
+use sim_runner::runner::record::{Job, Record, Sink, What};
+use sim_scenario::load;
+use sim_scenario::plan::Plan;
+use sim_store::rules::Version;
 
 /// What happens in a scenario. Times are microseconds since the run began.
 #[derive(Serialize)]

@@ -164,10 +164,9 @@ fn the_allow_list_refuses_no_shipped_scenario() {
 
 #[test]
 fn only_the_checked_types_talk_to_real_processes() {
-    let inside = common::path("src/real");
-    for path in files(&common::path("src"), "rs").iter().filter(|path| !path.starts_with(&inside)) {
-        let code = fs::read_to_string(path).unwrap();
-        if !code.contains("crate::real") {
+    let inside = common::path("crates/tools/src/real");
+    for (path, code) in common::sources().iter().filter(|(path, _)| !path.starts_with(&inside)) {
+        if !code.contains("crate::real") && !code.contains("sim_tools::real") {
             continue;
         }
         for unchecked in ["RespClient", "TerminalProgram", " Server::new", "settings_mut"] {

@@ -1,7 +1,7 @@
 //! What several tests need: running scenarios in this process, and masking what differs from run to
 //! run.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use redis_cluster_sim::report::transcript::Transcript;
 use redis_cluster_sim::report::width::Width;
@@ -10,7 +10,7 @@ use redis_cluster_sim::scenario::plan::Plan;
 use redis_cluster_sim::{runner, scenario};
 
 /// A file of the project.
-pub(crate) fn path(name: &str) -> std::path::PathBuf {
+pub(crate) fn path(name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join(name)
 }
 
@@ -84,4 +84,19 @@ pub(crate) fn log_line(line: &str) -> Option<(&str, &str, &str, &str)> {
     // `27 May 2021 04:44:38.997`
     let (date, rest) = rest.split_at_checked(24)?;
     date.ends_with(|c: char| c.is_ascii_digit()).then_some((pid, role, date, rest.trim_start()))
+}
+
+/// Returns every file with this extension below `folder`, which is relative to the repository, with its text.
+pub(crate) fn files_below(folder: &str, extension: &str) -> Vec<(PathBuf, String)> {
+    let entries = walkdir::WalkDir::new(path(folder)).sort_by_file_name().into_iter();
+    let files = entries.map(|entry| entry.unwrap().into_path());
+    let files = files.filter(|file| file.extension().is_some_and(|found| found == extension));
+    files.map(|file| (file.clone(), std::fs::read_to_string(file).unwrap())).collect()
+}
+
+/// Returns every Rust file of the libraries and the program, with its text.
+pub(crate) fn sources() -> Vec<(PathBuf, String)> {
+    let sources = [files_below("src", "rs"), files_below("crates", "rs")].concat();
+    assert!(sources.len() > 500, "only {} source files", sources.len());
+    sources
 }

@@ -3,7 +3,9 @@
 
 use std::collections::BTreeSet;
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::Path;
+
+use crate::common;
 
 const TABLE: &str = "docs/rules.md";
 const RECORDINGS: &str = "tests/data/transcripts/README.md";
@@ -49,25 +51,9 @@ fn quoted(cell: &str) -> Vec<String> {
     cell.split('`').skip(1).step_by(2).map(str::to_owned).collect()
 }
 
-fn rust_files(folder: &Path) -> Vec<PathBuf> {
-    let mut files = Vec::new();
-    for entry in fs::read_dir(folder).expect("a folder of this repository") {
-        let path = entry.expect("a readable entry").path();
-        if path.is_dir() {
-            files.extend(rust_files(&path));
-        } else if path.extension().is_some_and(|extension| extension == "rs") {
-            files.push(path);
-        }
-    }
-    files
-}
-
 fn sources() -> Vec<String> {
-    ["src", "tests"]
-        .iter()
-        .flat_map(|top| rust_files(&root().join(top)))
-        .map(|f| read(&f))
-        .collect()
+    let files = common::sources().into_iter().chain(common::files_below("tests", "rs"));
+    files.map(|(_, code)| code).collect()
 }
 
 /// The number behind a `§`, without a trailing letter (`§5.9.2b` belongs to rule 5.9.2).
@@ -103,8 +89,10 @@ fn each_rule_is_listed_once_and_says_something() {
 #[test]
 fn each_recorded_session_is_replayed_or_excused() {
     let document = read(&root().join(RECORDINGS));
-    let tests: String =
-        rust_files(&root().join("tests/all/transcripts")).iter().map(|f| read(f)).collect();
+    let tests: String = common::files_below("tests/all/transcripts", "rs")
+        .into_iter()
+        .map(|(_, code)| code)
+        .collect();
     let folder = fs::read_dir(root().join("tests/data/transcripts")).expect("the recordings");
     let mut excused = 0;
     for entry in folder {

@@ -2,7 +2,7 @@
 
 use std::fs;
 use std::os::unix::fs::symlink;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::Command;
 
 use crate::common;
@@ -182,21 +182,14 @@ fn a_recording_replaces_an_earlier_one_unless_it_is_being_served() {
     project.sim("serve a.toml --save a.toml -- true").assert(2, &["is an input"]);
 }
 
-fn sources(directory: &Path) -> Vec<PathBuf> {
-    let entries = fs::read_dir(directory).unwrap().map(|entry| entry.unwrap().path());
-    entries.flat_map(|path| if path.is_dir() { sources(&path) } else { vec![path] }).collect()
-}
-
 /// A new command must not write a file past the checks of `cli::output`.
 #[test]
 fn only_the_output_module_and_the_harness_of_real_servers_write_files() {
     let calls =
         ["fs::write(", "File::create", "fs::rename(", "fs::copy(", ".write(true)", ".append(true)"];
-    let allowed = ["src/cli/output.rs", "src/real"].map(common::path);
-    let files = sources(&common::path("src"));
-    assert!(files.len() > 500);
-    for file in files.iter().filter(|file| !allowed.iter().any(|path| file.starts_with(path))) {
-        let code = fs::read_to_string(file).unwrap();
+    let allowed = ["src/cli/output.rs", "crates/tools/src/real"].map(common::path);
+    let is_allowed = |file: &PathBuf| allowed.iter().any(|path| file.starts_with(path));
+    for (file, code) in common::sources().iter().filter(|(file, _)| !is_allowed(file)) {
         let code = code.split("#[cfg(test)]\nmod tests {").next().unwrap();
         assert!(!calls.iter().any(|call| code.contains(call)), "{}", file.display());
     }

@@ -207,7 +207,6 @@ fn render(reply: &TypedReply, indent: usize, out: &mut Vec<String>) {
             let elements = fields.iter().flat_map(|(name, value)| [name, value]);
             (format!("%{}", fields.len()), elements.collect())
         }
-        other => panic!("{other:?}"),
     };
     out.push(" ".repeat(indent) + &line);
     elements.into_iter().for_each(|element| render(element, indent + 2, out));

@@ -1,48 +1,24 @@
 //! How the source and its tests speak: in the field's nouns, and with one name for each type.
 
 use std::collections::BTreeMap;
-use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
+
+use crate::common::{files_below, sources};
 
 /// Words for people. The field has nouns: the replica, the sender, the operator.
 const WORDS: [&str; 9] =
     ["who", "whom", "whoever", "somebody", "someone", "nobody", "anybody", "everybody", "everyone"];
 
-/// Every file below a folder whose name ends so, and what it says.
-fn sources(folder: &Path, extension: &str, found: &mut Vec<(PathBuf, String)>) {
-    for entry in fs::read_dir(folder).unwrap() {
-        let path = entry.unwrap().path();
-        if path.is_dir() {
-            sources(&path, extension, found);
-        } else if path.extension().is_some_and(|its| its == extension) {
-            let code = fs::read_to_string(&path).unwrap();
-            found.push((path, code));
-        }
-    }
-}
-
-fn all() -> Vec<(PathBuf, String)> {
-    let mut found = Vec::new();
-    sources(&Path::new(env!("CARGO_MANIFEST_DIR")).join("src"), "rs", &mut found);
-    assert!(found.len() > 500, "the sources are there: {}", found.len());
-    found
-}
-
-/// Every file of the tests, and what it says.
+/// Returns the files of the integration tests.
 fn tests() -> Vec<(PathBuf, String)> {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests");
-    let mut found = Vec::new();
-    sources(&folder, "rs", &mut found);
+    let found = files_below("tests", "rs");
     assert!(found.len() > 80, "the tests are there: {}", found.len());
     found
 }
 
 /// The scripts of the pages, and those that test them.
 fn scripts() -> Vec<(PathBuf, String)> {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR"));
-    let mut found = Vec::new();
-    sources(&root.join("assets"), "js", &mut found);
-    sources(&root.join("tests"), "mjs", &mut found);
+    let found = [files_below("assets", "js"), files_below("tests", "mjs")].concat();
     assert!(found.len() > 30, "the scripts are there: {}", found.len());
     found
 }
@@ -56,7 +32,7 @@ fn prose(line: &str) -> Option<String> {
 #[test]
 fn comments_name_nodes_and_clients_by_the_nouns_of_the_field() {
     let mut found = Vec::new();
-    for (path, code) in all().into_iter().chain(tests()).chain(scripts()) {
+    for (path, code) in sources().into_iter().chain(tests()).chain(scripts()) {
         for (line, number) in code.lines().zip(1..) {
             let Some(prose) = prose(line) else { continue };
             let mut words = prose.split(|c: char| !c.is_alphanumeric());
@@ -80,7 +56,7 @@ fn defined(line: &str) -> Option<&str> {
 #[test]
 fn few_types_share_their_name_with_another_one() {
     let mut names: BTreeMap<String, usize> = BTreeMap::new();
-    for (path, code) in all() {
+    for (path, code) in sources() {
         if path.iter().any(|part| part == "tests" || part == "tests.rs") {
             continue;
         }

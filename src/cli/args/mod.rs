@@ -233,7 +233,7 @@ impl Color {
 mod tests {
     use clap::CommandFactory as _;
 
-    use crate::node::rules::Version;
+    use sim_store::rules::Version;
 
     #[test]
     fn the_arguments_are_well_formed() {

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use clap::{Subcommand, ValueEnum};
 
 use crate::cli::args::JobsArgs;
-use crate::sweep::Seeds;
+use sim_runner::sweep::Seeds;
 
 /// `sim sweep`
 #[derive(Debug, clap::Args)]

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use clap::ValueEnum;
 
 use crate::cli::args::ScenarioArgs;
-use crate::sweep::Seeds;
+use sim_runner::sweep::Seeds;
 
 /// `sim verify`
 #[derive(Debug, clap::Args)]

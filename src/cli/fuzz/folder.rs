@@ -11,18 +11,17 @@ use crate::cli::error::CliError;
 use crate::cli::fuzz::part::SeedShare;
 use crate::cli::fuzz::seeds::{self, Gap, TriedSeeds};
 use crate::cli::output;
-use crate::fuzz::campaign::{Campaign, Cut, Finding, Hit};
-use crate::fuzz::cause::{BreachCause, BreachOrigin, RuleChange};
-use crate::fuzz::profile::Profile;
-use crate::fuzz::shrink::Shrunk;
-use crate::fuzz::tally::Tally;
-use crate::fuzz::{Ground, Signature};
-use crate::node::rules::Version;
-use crate::report::fuzz::folder_name;
-use crate::report::fuzz::replay::{self, Replay};
-use crate::rng::Seed;
-use crate::scenario;
-use crate::scenario::file::ScenarioFile;
+use sim_scenario::file::ScenarioFile;
+use sim_store::rng::Seed;
+use sim_store::rules::Version;
+use sim_tools::fuzz::campaign::{Campaign, Cut, Finding, Hit};
+use sim_tools::fuzz::cause::{BreachCause, BreachOrigin, RuleChange};
+use sim_tools::fuzz::profile::Profile;
+use sim_tools::fuzz::shrink::Shrunk;
+use sim_tools::fuzz::tally::Tally;
+use sim_tools::fuzz::{Ground, Signature};
+use sim_tools::report::fuzz::folder_name;
+use sim_tools::report::fuzz::replay::{self, Replay};
 
 /// The form of [`STATE`].
 const VERSION: u32 = 1;
@@ -201,7 +200,7 @@ impl From<CampaignFile> for CampaignState {
                 None => None,
                 // What cannot be read any more is cut down once more.
                 Some(text) => {
-                    let file = scenario::parse("plan.toml", text.as_bytes(), &[]).ok()?;
+                    let file = sim_scenario::parse("plan.toml", text.as_bytes(), &[]).ok()?;
                     Some(cut.shrunk(file))
                 }
             };
@@ -380,7 +379,7 @@ fn read(path: &Path) -> Result<(Campaign, CampaignState), CliError> {
     let profile = Profile::read(&profile_path.display().to_string(), &bytes);
     let ground = match fs::read(path.join(GROUND)) {
         Ok(bytes) => {
-            let file = scenario::parse(GROUND, &bytes, &[]).map_err(CliError::Rejected)?;
+            let file = sim_scenario::parse(GROUND, &bytes, &[]).map_err(CliError::Rejected)?;
             Some(Ground::of(file).map_err(|error| foreign(error.to_string()))?)
         }
         Err(_) => None,

@@ -23,15 +23,15 @@ use crate::cli::output::{OutputFile, OutputKind};
 use crate::cli::signal::Signals;
 use crate::cli::versions;
 use crate::cli::{input, jobs};
-use crate::fuzz::campaign::{Campaign, Finding};
-use crate::fuzz::cause::RuleChange;
-use crate::fuzz::kind::FaultKind;
-use crate::fuzz::profile::{Profile, VariedSetting};
-use crate::fuzz::{Ground, Signature, shrink, trial};
-use crate::node::rules::Version;
-use crate::report::fuzz::{FuzzReport, effects, page, replay};
-use crate::rng::Seed;
-use crate::scenario::units;
+use sim_scenario::units;
+use sim_store::rng::Seed;
+use sim_store::rules::Version;
+use sim_tools::fuzz::campaign::{Campaign, Finding};
+use sim_tools::fuzz::cause::RuleChange;
+use sim_tools::fuzz::kind::FaultKind;
+use sim_tools::fuzz::profile::{Profile, VariedSetting};
+use sim_tools::fuzz::{Ground, Signature, shrink, trial};
+use sim_tools::report::fuzz::{FuzzReport, effects, page, replay};
 
 /// How many plans are tried without `--seeds` and `--for`.
 const PLANS: u64 = 10_000;

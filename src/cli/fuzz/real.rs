@@ -7,13 +7,13 @@ use crate::cli::args::SearchArgs;
 use crate::cli::error::CliError;
 use crate::cli::fuzz::folder::Folder;
 use crate::cli::progress::Progress;
-use crate::fuzz::campaign::Finding;
-use crate::fuzz::trial;
-use crate::real::program::ServerProgram;
-use crate::report::fuzz::folder_name;
-use crate::scenario::step::Step;
-use crate::scenario::units::several;
-use crate::verify::{Sightings, Verification, impossible};
+use sim_scenario::step::Step;
+use sim_scenario::units::several;
+use sim_tools::fuzz::campaign::Finding;
+use sim_tools::fuzz::trial;
+use sim_tools::real::program::ServerProgram;
+use sim_tools::report::fuzz::folder_name;
+use sim_tools::verify::{Sightings, Verification, impossible};
 
 /// How many findings are tried at once: real servers mostly wait.
 const AT_ONCE: usize = 6;

@@ -10,9 +10,9 @@ use crate::cli::fuzz::INCOMPLETE;
 use crate::cli::fuzz::folder::{CampaignState, Folder};
 use crate::cli::progress::{Progress, Stopwatch};
 use crate::cli::signal::{Signal, Signals};
-use crate::fuzz::Signature;
-use crate::fuzz::campaign::{Campaign, Cutting, Finding};
-use crate::scenario::units::several;
+use sim_scenario::units::several;
+use sim_tools::fuzz::Signature;
+use sim_tools::fuzz::campaign::{Campaign, Cutting, Finding};
 
 /// How many plans are run at most between two looks at the clock.
 const BATCH_MAX: usize = 256;

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 use crate::cli::fuzz::part::SeedShare;
-use crate::scenario::units::several;
+use sim_scenario::units::several;
 
 /// The seeds that a process has tried, or is to try.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]

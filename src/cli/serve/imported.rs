@@ -7,7 +7,7 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 
 use crate::cli::input::ScenarioFiles;
-use crate::scenario::FileSource;
+use sim_scenario::FileSource;
 
 /// Reads each file once, and none after [`ImportedFiles::close`].
 pub(super) struct ImportedFiles {

@@ -8,10 +8,10 @@ use jiff::Timestamp;
 use crate::cli::args::{ServeArgs, version_key};
 use crate::cli::error::CliError;
 use crate::cli::load;
-use crate::scenario::diagnostic::Rejected;
-use crate::scenario::file::{HostTable, NetworkTable, NodeTable, ScenarioFile};
-use crate::scenario::located::Located;
-use crate::scenario::relocate::{OptionOrigin, relocate};
+use sim_scenario::diagnostic::Rejected;
+use sim_scenario::file::{HostTable, NetworkTable, NodeTable, ScenarioFile};
+use sim_scenario::located::Located;
+use sim_scenario::relocate::{OptionOrigin, relocate};
 
 /// The scenario that is served without a file.
 const USUAL: &str = r#"
@@ -54,7 +54,7 @@ impl ScenarioOrigin {
         let mut overrides: Vec<String> = args.set.clone();
         overrides.extend(args.version.iter().map(|version| version_key(version)));
         overrides.extend(args.seed.map(|seed| format!("seed={seed}")));
-        let mut file = crate::scenario::parse(&name, &bytes, &overrides).map_err(without_usual)?;
+        let mut file = sim_scenario::parse(&name, &bytes, &overrides).map_err(without_usual)?;
         let mut options = Vec::new();
         for address in &args.real {
             let key = format!("node.{}", file.node.len());

@@ -12,8 +12,8 @@ use signal_hook::flag;
 use crate::cli::progress::Stopwatch;
 use crate::cli::signal::{PATIENCE, Signal};
 use crate::live::ServeControl;
-use crate::real::RealError;
-use crate::real::child::{SupervisedCommand, is_ignored};
+use sim_tools::real::RealError;
+use sim_tools::real::child::{SupervisedCommand, is_ignored};
 
 const TICK: Duration = Duration::from_millis(10);
 /// Signals within this time count as one: `timeout` signals both its child and its process group.

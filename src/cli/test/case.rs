@@ -12,9 +12,9 @@ use crate::cli::progress::Stopwatch;
 use crate::cli::test::discover::display_name;
 use crate::cli::test::layout::SnapshotPath;
 use crate::cli::test::snap_file::{self, StoredSnapshot};
-use crate::report::snapshot::{self, SnapshotRun};
-use crate::scenario::diagnostic::{Rejected, render};
-use crate::scenario::plan::Plan;
+use sim_runner::report::snapshot::{self, SnapshotRun};
+use sim_scenario::diagnostic::{Rejected, render};
+use sim_scenario::plan::Plan;
 
 /// The options that apply to every case.
 #[derive(Debug, Clone, Copy)]

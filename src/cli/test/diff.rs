@@ -6,7 +6,7 @@ use std::time::Duration;
 use anstyle::{AnsiColor, Style};
 use similar::{ChangeTag, TextDiff};
 
-use crate::scenario::visible::Visible;
+use sim_scenario::visible::Visible;
 
 const CONTEXT_LINES: usize = 3;
 /// A longer diff is cut off: after an early change, nearly every timestamp differs.

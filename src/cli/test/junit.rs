@@ -7,7 +7,7 @@ use crate::cli::error::ExitStatus;
 use crate::cli::output::OutputKind;
 use crate::cli::test::case::{CaseOutcome, CaseResult, TestMode};
 use crate::cli::test::print::failure;
-use crate::report::xml::Escaped;
+use sim_runner::report::xml::Escaped;
 
 pub(super) const REPORTS: OutputKind =
     OutputKind { name: "a JUnit report", matches: |text| text.contains("<testsuite") };

@@ -11,8 +11,8 @@ use crate::cli::error::ExitStatus;
 use crate::cli::test::case::{CaseOutcome, CaseResult, TestMode};
 use crate::cli::test::diff;
 use crate::cli::test::discover::display_name;
-use crate::scenario::units::several;
-use crate::scenario::visible::Visible;
+use sim_scenario::units::several;
+use sim_scenario::visible::Visible;
 
 const GOOD: Style = AnsiColor::Green.on_default();
 const BAD: Style = AnsiColor::Red.on_default();

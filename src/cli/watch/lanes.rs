@@ -6,10 +6,10 @@ use anstyle::Style;
 
 use crate::cli::watch::line::{ELECTION, FAILURE, FAINT, OUTAGE, PLAIN, SUSPICION};
 use crate::cli::watch::pace::{Place, ShowingPace};
-use crate::network::NodeNo;
-use crate::story::Story;
-use crate::story::playback::{Doubt, Playback, ShardService};
-use crate::story::timeline::Shard;
+use sim_engine::network::NodeNo;
+use sim_runner::story::Story;
+use sim_runner::story::playback::{Doubt, Playback, ShardService};
+use sim_runner::story::timeline::Shard;
 
 /// How a node is, the worst of it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

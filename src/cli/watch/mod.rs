@@ -26,8 +26,8 @@ use crate::cli::watch::line::{FAINT, PictureLine, cut};
 use crate::cli::watch::picture::{COLUMNS_MIN, LINES_MIN, PictureRoom, ShownPlace, WatchedRun};
 use crate::cli::watch::player::Player;
 use crate::cli::watch::screen::Screen;
-use crate::scenario::units;
-use crate::story::playback::Playback;
+use sim_runner::story::playback::Playback;
+use sim_scenario::units;
 
 /// How often the picture changes while time passes.
 const FRAME: Duration = Duration::from_millis(50);

@@ -1,7 +1,7 @@
 //! How fast a run is shown: quickly while nothing happens, and slowly enough to read what does.
 
-use crate::story::Moment;
-use crate::time::{Span, Time};
+use sim_runner::story::Moment;
+use sim_store::time::{Span, Time};
 
 /// How many milliseconds a sentence takes to read: so many, and so many more for each character.
 const SENTENCE: u64 = 900;

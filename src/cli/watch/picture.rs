@@ -7,15 +7,15 @@ use crate::cli::watch::line::{
     ELECTION, FAILURE, FAINT, OUTAGE, PLAIN, PictureLine, STRONG, SUSPICION, cut,
 };
 use crate::cli::watch::pace::{Place, ShowingPace};
-use crate::network::NodeNo;
-use crate::node::effect::notice::NodeRole;
-use crate::report::width::Width;
-use crate::scenario::visible::Visible;
-use crate::story::playback::{Doubt, ElectionBid, Playback, ShardService};
-use crate::story::telling::{duration, the_slots};
-use crate::story::timeline::{Cell, Line, Shard, Timeline};
-use crate::story::{Moment, Story, moments};
-use crate::time::{Span, Time};
+use sim_engine::network::NodeNo;
+use sim_node::effect::notice::NodeRole;
+use sim_runner::report::width::Width;
+use sim_runner::story::playback::{Doubt, ElectionBid, Playback, ShardService};
+use sim_runner::story::telling::{duration, the_slots};
+use sim_runner::story::timeline::{Cell, Line, Shard, Timeline};
+use sim_runner::story::{Moment, Story, moments};
+use sim_scenario::visible::Visible;
+use sim_store::time::{Span, Time};
 
 /// The picture needs this much room.
 pub(super) const COLUMNS_MIN: usize = 60;
@@ -404,7 +404,7 @@ impl<'s> WatchedRun<'s> {
     /// What the clients of workloads have felt so far.
     fn clients(&self, playback: &Playback<'_>) -> Vec<PictureLine> {
         let now = playback.now();
-        let line = |its: &crate::workload::Summary| {
+        let line = |its: &sim_engine::workload::Summary| {
             let mut line = PictureLine::of(&format!("clients {}: ", Visible(&its.name)), PLAIN);
             let out = its
                 .outages
@@ -420,7 +420,7 @@ impl<'s> WatchedRun<'s> {
             let lost: u64 =
                 its.events.iter().filter(|event| event.at <= now).map(|event| event.lost).sum();
             if lost > 0 {
-                let number = crate::story::telling::count(lost);
+                let number = sim_runner::story::telling::count(lost);
                 line.push(", ", PLAIN);
                 line.push(&format!("{number} writes with an OK are lost"), FAILURE);
             }

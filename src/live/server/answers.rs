@@ -8,13 +8,13 @@ use crate::live::connection::RealConnection;
 use crate::live::control::{self, ControlCommand};
 use crate::live::questions;
 use crate::live::server::{LiveCluster, ServerError, WatchedUntil};
-use crate::network::NodeNo;
-use crate::resp::Reply;
-use crate::runner::session::{DEFAULT_WAIT, StepError, StepResult};
-use crate::scenario::plan::Plan;
-use crate::scenario::units;
-use crate::time::Span;
-use crate::world::ProcessStatus;
+use sim_engine::network::NodeNo;
+use sim_engine::world::ProcessStatus;
+use sim_runner::runner::session::{DEFAULT_WAIT, StepError, StepResult};
+use sim_scenario::plan::Plan;
+use sim_scenario::units;
+use sim_store::resp::Reply;
+use sim_store::time::Span;
 
 /// The stack of a replay, as large as that of the main thread: scripts may recurse deeply.
 const REPLAY_STACK: usize = 8 << 20;

@@ -10,7 +10,7 @@ use mio::{Events, Token};
 use crate::live::control::ControlCommand;
 use crate::live::server::answers::{jumps, step_reply};
 use crate::live::server::{LiveCluster, ServeControl, ServerError};
-use crate::resp::Reply;
+use sim_store::resp::Reply;
 
 /// A step runs undisturbed for this long. Most steps end sooner, and so appear atomic to clients.
 const FIRST_SLICE: Duration = Duration::from_millis(20);

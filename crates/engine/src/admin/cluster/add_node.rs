@@ -1,0 +1,116 @@
+//! `add-node`: a new master, or with `--cluster-slave` a new replica (cli §6).
+
+use super::join::JOIN_START;
+use super::{ClusterMember, Host, Manager, MemberIx, REFERENCE, Stop};
+use sim_store::resp::{Reply, args};
+
+impl<H: Host> Manager<'_, H> {
+    /// `add-node new_host:new_port existing_host:existing_port`
+    pub(super) async fn add_node(&mut self, arguments: &[String]) -> Result<(), Stop> {
+        let existing = self.address_argument(&arguments[1..])?;
+        let new = self.address_argument(&arguments[..1])?;
+        self.info(format_args!(">>> Adding node {new} to cluster {existing}\n"));
+        self.load(existing).await?;
+        self.check_cluster(true).await?;
+        let master = if self.options.slave { Some(self.master_of_new_replica()?) } else { None };
+
+        let node = MemberIx(self.nodes.len());
+        self.nodes.push(ClusterMember::new(new.clone()));
+        if self.connect(node).await.is_err() {
+            self.error(format_args!("[ERR] Sorry, can't connect to node {new}\n"));
+            return Err(Stop::Failed);
+        }
+        self.vet(node).await?;
+        if self.release.is_since_7() && master.is_none() {
+            self.copy_functions(node).await?;
+        }
+        self.info(format_args!(
+            ">>> Send CLUSTER MEET to node {new} to make it join the cluster.\n"
+        ));
+        let first = self[REFERENCE].address.clone();
+        let meet = args(["CLUSTER", "MEET", &first.host, &first.port.to_string()]);
+        self.demand(node, meet).await?;
+        if let Some(master) = master {
+            self.make_replica(node, master).await?;
+        }
+        self.success("[OK] New node added correctly.\n");
+        Ok(())
+    }
+
+    /// The node with the id that was given, master or not, or the master with the fewest replicas.
+    fn master_of_new_replica(&mut self) -> Result<MemberIx, Stop> {
+        if let Some(id) = &self.options.master_id {
+            return self.by_name(id).ok_or_else(|| {
+                self.error(format_args!("[ERR] No such {} ID {id}\n", self.words.master));
+                Stop::Failed
+            });
+        }
+        let master = self.master_with_least_replicas().ok_or(Stop::Failed)?;
+        let line =
+            format!("Automatically selected {} {}\n", self.words.master, self[master].address);
+        self.say(line);
+        Ok(master)
+    }
+
+    /// A new master gets the functions of the cluster. A replica gets them from its master.
+    async fn copy_functions(&mut self, node: MemberIx) -> Result<(), Stop> {
+        self.info(">>> Getting functions from cluster\n");
+        let functions = match self.ask(REFERENCE, args(["FUNCTION", "DUMP"])).await {
+            Some(Reply::Bulk(functions)) => functions,
+            other => {
+                let error = error_of(other.as_ref());
+                let server = self.words.server;
+                self.info(format_args!(
+                    ">>> Failed retrieving Functions from the cluster, skip this step as {server} \
+                     version do not support function command (error = '{error}')\n"
+                ));
+                return Ok(());
+            }
+        };
+        let address = self[node].address.clone();
+        self.info(format_args!(
+            ">>> Send FUNCTION LIST to {address} to verify there is no functions in it\n"
+        ));
+        match self.ask(node, args(["FUNCTION", "LIST"])).await {
+            Some(Reply::Array(libraries)) if libraries.is_empty() => {}
+            Some(Reply::Array(_)) => {
+                self.error(
+                    ">>> New node already contains functions and can not be added to the cluster. Use \
+                     FUNCTION FLUSH and try again.\r\n",
+                );
+                return Err(Stop::Failed);
+            }
+            other => {
+                let error = error_of(other.as_ref());
+                self.error(format_args!(">>> Failed on CLUSTER LIST (error = '{error}')\r\n"));
+                return Err(Stop::Failed);
+            }
+        }
+        self.info(format_args!(">>> Send FUNCTION RESTORE to {address}\n"));
+        let mut restore = args(["FUNCTION", "RESTORE"]);
+        restore.push(functions);
+        match self.ask(node, restore).await {
+            Some(reply) if reply.error().is_none() => Ok(()),
+            other => {
+                let error = error_of(other.as_ref());
+                self.error(format_args!(
+                    ">>> Failed loading functions to the new node (error = '{error}')\r\n"
+                ));
+                Err(Stop::Failed)
+            }
+        }
+    }
+
+    async fn make_replica(&mut self, node: MemberIx, master: MemberIx) -> Result<(), Stop> {
+        self.host.sleep(JOIN_START).await;
+        self.wait_for_join().await;
+        let (address, name) = (self[master].address.clone(), self[master].name.to_string());
+        self.info(format_args!(">>> Configure node as replica of {address}.\n"));
+        self.demand(node, args(["CLUSTER", "REPLICATE", &name])).await.map(drop)
+    }
+}
+
+/// What a node has said against a command.
+fn error_of(reply: Option<&Reply>) -> &str {
+    reply.and_then(Reply::error).unwrap_or("NULL reply")
+}

@@ -1,0 +1,134 @@
+//! How valkey-cli 9.1 carries out a plan: source by source, with a `#` for each slot; and with
+//! `--cluster-use-atomic-slot-migration` all slots of a source at once.
+
+use super::load::text_of;
+use super::move_slot::{MovedBy, SlotMove};
+use super::plan::Planned;
+use super::{Host, Manager, MemberIx, Stop};
+use sim_store::resp::{Reply, args};
+use sim_store::slot::SlotSet;
+use sim_store::time::Span;
+
+/// How often the tool asks how far a migration is.
+const BETWEEN_LOOKS: Span = Span::millis(100);
+
+/// The slots that one source gives.
+pub(super) struct Batch {
+    pub(super) source: MemberIx,
+    slots: SlotSet,
+}
+
+impl Batch {
+    /// The slots of a plan by their sources.
+    pub(super) fn all(plan: &[Planned]) -> Vec<Batch> {
+        // A source that is named twice gives its first slots twice.
+        let parts = plan.chunk_by(|one, next| one.source == next.source && one.slot < next.slot);
+        let batch = |part: &[Planned]| Batch {
+            source: part[0].source,
+            slots: part.iter().map(|planned| planned.slot).collect(),
+        };
+        parts.map(batch).collect()
+    }
+
+    /// `0-4 100-199`
+    pub(super) fn ranges(&self) -> String {
+        let ranges = self.slots.runs().map(|(first, last)| format!("{first}-{last}"));
+        ranges.collect::<Vec<_>>().join(" ")
+    }
+}
+
+impl<H: Host> Manager<'_, H> {
+    /// Moves the slots of a plan. Says whether all were moved; why not is printed.
+    pub(super) async fn apply_table(
+        &mut self,
+        plan: &[Planned],
+        target: MemberIx,
+        manner: MovedBy,
+    ) -> Result<bool, Stop> {
+        for batch in Batch::all(plan) {
+            let source = batch.source;
+            let at_once = self.options.use_atomic_slot_migration;
+            if at_once && let Err(error) = self.export(&batch, target, manner).await {
+                self.error(format_args!("Atomic slot migration failed: {error}\n"));
+                return Ok(false);
+            }
+            for slot in batch.slots.iter() {
+                let step = SlotMove { source, target, slot, manner };
+                if !at_once {
+                    match self.move_slot(step).await {
+                        Ok(()) => {}
+                        Err(Stop::Failed) => {
+                            self.say_refusal("clusterManagerMoveSlot failed");
+                            return Ok(false);
+                        }
+                        Err(stop) => return Err(stop),
+                    }
+                }
+                if manner == MovedBy::Rebalance {
+                    self.note_moved(step);
+                }
+                self.say("#");
+            }
+        }
+        Ok(true)
+    }
+
+    /// Lets the source hand its slots over with all their keys, and waits until it has. The error is why it did not.
+    async fn export(
+        &mut self,
+        batch: &Batch,
+        target: MemberIx,
+        manner: MovedBy,
+    ) -> Result<(), String> {
+        let (source, ranges) = (batch.source, batch.ranges());
+        if !manner.is_quiet() {
+            let (from, to) = (&self[source].address, &self[target].address);
+            let line =
+                format!("Moving slot range {ranges} from {from} to {to} via atomic slot migration");
+            self.say(line);
+        }
+        let mut command = args(["CLUSTER", "MIGRATESLOTS", "SLOTSRANGE"]);
+        let limits = batch.slots.runs().flat_map(|(first, last)| [first, last]);
+        command.extend(args(limits.map(|slot| slot.to_string())));
+        command.extend(args(["NODE", self[target].name.as_str()]));
+        match self.ask(source, command).await {
+            None => return Err("CLUSTER MIGRATESLOTS failed to run".to_owned()),
+            Some(Reply::Error(error)) => return Err(error),
+            Some(_) => {}
+        }
+        while self.is_exporting(source, &ranges).await? {
+            if !manner.is_quiet() {
+                self.say(".");
+            }
+            self.host.sleep(BETWEEN_LOOKS).await;
+        }
+        Ok(())
+    }
+
+    async fn is_exporting(&mut self, source: MemberIx, ranges: &str) -> Result<bool, String> {
+        let migrations = match self.ask(source, args(["CLUSTER", "GETSLOTMIGRATIONS"])).await {
+            None => return Err("CLUSTER GETSLOTMIGRATIONS failed to run".to_owned()),
+            Some(Reply::Error(error)) => return Err(error),
+            Some(Reply::Array(migrations)) => migrations,
+            Some(_) => {
+                return Err("Expected array as reply to CLUSTER GETSLOTMIGRATIONS".to_owned());
+            }
+        };
+        let Some(mine) = migrations.iter().find(|its| field(its, "slot_ranges") == ranges) else {
+            return Err("Slot migration not found in GETSLOTMIGRATIONS".to_owned());
+        };
+        match field(mine, "state") {
+            "success" => Ok(false),
+            "cancelled" => Err("Slot migration was cancelled".to_owned()),
+            "failed" => Err(field(mine, "message").to_owned()),
+            _ => Ok(true),
+        }
+    }
+}
+
+/// The text behind a name in an array of names and values; empty if there is none.
+fn field<'r>(fields: &'r Reply, name: &str) -> &'r str {
+    let Reply::Array(fields) = fields else { return "" };
+    let mut pairs = fields.chunks_exact(2);
+    pairs.find(|pair| text_of(&pair[0]) == name).map_or("", |pair| text_of(&pair[1]))
+}

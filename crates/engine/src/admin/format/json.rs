@@ -1,0 +1,89 @@
+//! `--json` and `--quoted-json`, which came with redis-cli 7.0.
+
+use sim_store::resp::Reply;
+use sim_store::resp::typed::TypedReply;
+
+/// What stands for bytes that JSON cannot have in a string.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Strings {
+    /// Only control characters are replaced: `--json`.
+    Unicode,
+    /// All but ASCII is replaced as in other formats, with another backslash: `--quoted-json`.
+    Quoted,
+}
+
+pub(super) fn push(reply: &TypedReply, strings: Strings, text: &mut Vec<u8>) {
+    match reply {
+        TypedReply::Plain(Reply::Error(error)) => {
+            text.extend(b"error:");
+            push_string(error.as_bytes(), strings, text);
+        }
+        TypedReply::Plain(Reply::Status(status)) => push_string(status.as_bytes(), strings, text),
+        TypedReply::Plain(Reply::Bulk(bytes)) | TypedReply::Verbatim(bytes) => {
+            push_string(bytes, strings, text);
+        }
+        TypedReply::Plain(Reply::Int(number)) => text.extend(number.to_string().bytes()),
+        TypedReply::Plain(_) | TypedReply::Null => text.extend(b"null"),
+        TypedReply::Double(number) | TypedReply::BigNumber(number) => text.extend(number.bytes()),
+        TypedReply::Boolean(value) => text.extend(value.to_string().bytes()),
+        TypedReply::Array(elements) | TypedReply::Set(elements) | TypedReply::Push(elements) => {
+            text.push(b'[');
+            for (index, element) in elements.iter().enumerate() {
+                if index > 0 {
+                    text.push(b',');
+                }
+                push(element, strings, text);
+            }
+            text.push(b']');
+        }
+        TypedReply::Map(fields) => {
+            text.push(b'{');
+            for (index, (name, value)) in fields.iter().enumerate() {
+                if index > 0 {
+                    text.push(b',');
+                }
+                push_name(name, strings, text);
+                text.push(b':');
+                push(value, strings, text);
+            }
+            text.push(b'}');
+        }
+    }
+}
+
+/// Names are always strings.
+fn push_name(name: &TypedReply, strings: Strings, text: &mut Vec<u8>) {
+    let mut own = Vec::new();
+    push(name, strings, &mut own);
+    let is_string = own.first() == Some(&b'"');
+    let quote: &[u8] = if is_string { b"" } else { b"\"" };
+    text.extend([quote, &own, quote].concat());
+}
+
+fn push_string(bytes: &[u8], strings: Strings, text: &mut Vec<u8>) {
+    if strings == Strings::Quoted {
+        let mut quoted = Vec::new();
+        super::push_quoted(bytes, &mut quoted);
+        for byte in quoted {
+            text.push(byte);
+            if byte == b'\\' {
+                text.push(byte);
+            }
+        }
+        return;
+    }
+    text.push(b'"');
+    for &byte in bytes {
+        match byte {
+            b'\\' | b'"' => text.extend([b'\\', byte]),
+            b'\n' => text.extend(b"\\n"),
+            b'\r' => text.extend(b"\\r"),
+            b'\t' => text.extend(b"\\t"),
+            0x08 => text.extend(b"\\b"),
+            0x0c => text.extend(b"\\f"),
+            0..0x20 => text.extend(format!("\\u{byte:04x}").bytes()),
+            _ => text.push(byte),
+        }
+    }
+    text.push(b'"');
+}

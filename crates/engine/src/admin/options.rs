@@ -1,0 +1,551 @@
+//! The command line of `redis-cli`, read as the tool itself reads it (cli §2.1-cli §2.5,
+//! cli §18.0).
+//!
+//! Its parser has habits that no library copies: words are applied from left to right, a mistake
+//! ends the program only when it is reached, positional words of `--cluster` end at the first dash,
+//! and stray words are ignored in silence.
+
+use super::Shell;
+use super::host::Address;
+use super::numbers::{atof, atoi, strtol};
+use super::release::ToolRelease;
+use sim_store::resp::{Args, args};
+use sim_store::time::Span;
+
+/// Everything the command line says.
+#[derive(Debug, Clone)]
+pub(super) struct ToolOptions {
+    pub(super) address: Address,
+    pub(super) socket: Option<String>,
+    pub(super) credentials: Credentials,
+    pub(super) ask_password: bool,
+    pub(super) no_auth_warning: bool,
+    pub(super) database: i32,
+    pub(super) follow_redirections: bool,
+    pub(super) errors_set_exit_code: bool,
+    /// How often a command is sent; negative: for ever.
+    pub(super) repeat: i64,
+    pub(super) interval: Span,
+    pub(super) format: ReplyFormat,
+    /// Between the elements of an array in raw format.
+    pub(super) element_delimiter: String,
+    /// After a reply in raw format.
+    pub(super) reply_delimiter: String,
+    pub(super) resp3: Resp3,
+    /// `-2`: whatever else is said.
+    pub(super) resp2: bool,
+    pub(super) quoted_input: bool,
+    pub(super) last_argument_from_stdin: bool,
+    pub(super) verbose: bool,
+    pub(super) cluster: Option<ClusterCommand>,
+    /// The command to send; none starts a dialogue.
+    pub(super) command: Vec<String>,
+}
+
+/// What AUTH is told after each connect.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Credentials {
+    pub(super) user: Option<String>,
+    pub(super) password: Option<String>,
+}
+
+impl Credentials {
+    /// The AUTH command, if there is a password.
+    pub(super) fn auth_command(&self) -> Option<Args> {
+        let password = self.password.as_deref()?;
+        Some(match &self.user {
+            Some(user) => args(["AUTH", user, password]),
+            None => args(["AUTH", password]),
+        })
+    }
+
+    /// The words that MIGRATE takes for the same.
+    pub(super) fn migrate_words(&self) -> Args {
+        match (&self.user, &self.password) {
+            (_, None) => Args::new(),
+            (None, Some(password)) => args(["AUTH", password]),
+            (Some(user), Some(password)) => args(["AUTH2", user, password]),
+        }
+    }
+}
+
+/// How replies are printed (cli §18.2).
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum ReplyFormat {
+    /// For people: quotes, types, numbered arrays.
+    Formatted,
+    /// The bytes as they are.
+    Raw,
+    /// Comma separated.
+    Csv,
+    /// `--json`
+    Json,
+    /// `--quoted-json`
+    QuotedJson,
+}
+
+/// Whether a connection is switched to RESP3.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Resp3 {
+    No,
+    /// If the server can: a format asks for it.
+    IfPossible,
+    /// `-3`
+    Yes,
+}
+
+/// A `--cluster` sub-command with its arguments and every `--cluster-*` option (cli §2.3).
+#[derive(Debug, Clone)]
+pub(super) struct ClusterCommand {
+    pub(super) name: String,
+    pub(super) arguments: Vec<String>,
+    pub(super) options: ClusterOptions,
+}
+
+/// The `--cluster-*` options. Any of them is accepted with any sub-command.
+#[derive(Debug, Clone)]
+pub(super) struct ClusterOptions {
+    pub(super) replicas: i32,
+    pub(super) master_id: Option<String>,
+    pub(super) slave: bool,
+    pub(super) from: Option<String>,
+    pub(super) to: Option<String>,
+    pub(super) slots: i32,
+    pub(super) yes: bool,
+    pub(super) timeout_ms: i32,
+    pub(super) pipeline: i32,
+    pub(super) replace: bool,
+    pub(super) copy: bool,
+    pub(super) weights: Vec<String>,
+    pub(super) use_empty_masters: bool,
+    pub(super) threshold: f32,
+    pub(super) simulate: bool,
+    pub(super) search_multiple_owners: bool,
+    pub(super) fix_with_unreachable_masters: bool,
+    pub(super) only_masters: bool,
+    pub(super) only_replicas: bool,
+    pub(super) use_atomic_slot_migration: bool,
+    pub(super) from_credentials: Credentials,
+    pub(super) from_ask_password: bool,
+}
+
+/// Why the command line was not taken: what is printed, and the exit code.
+#[derive(Debug)]
+pub(super) enum OptionError {
+    /// Printed on standard error; exit code 1.
+    Error(String),
+    /// `--help`: printed on standard output; exit code 0.
+    Help(String),
+    /// `-v`: printed on standard output; exit code 0.
+    Version,
+    /// A mode that is not simulated.
+    Unsupported(String),
+}
+
+impl Default for ClusterOptions {
+    fn default() -> ClusterOptions {
+        ClusterOptions {
+            replicas: 0,
+            master_id: None,
+            slave: false,
+            from: None,
+            to: None,
+            slots: 0,
+            yes: false,
+            timeout_ms: 60_000,
+            pipeline: 10,
+            replace: false,
+            copy: false,
+            weights: Vec::new(),
+            use_empty_masters: false,
+            threshold: 2.0,
+            simulate: false,
+            search_multiple_owners: false,
+            fix_with_unreachable_masters: false,
+            only_masters: false,
+            only_replicas: false,
+            use_atomic_slot_migration: false,
+            from_credentials: Credentials::default(),
+            from_ask_password: false,
+        }
+    }
+}
+
+impl ToolOptions {
+    fn new(shell: &Shell) -> ToolOptions {
+        ToolOptions {
+            address: Address::new("127.0.0.1", 6379),
+            socket: None,
+            credentials: Credentials::default(),
+            ask_password: false,
+            no_auth_warning: false,
+            database: 0,
+            follow_redirections: false,
+            errors_set_exit_code: false,
+            repeat: 1,
+            interval: Span::ZERO,
+            format: if shell.stdout_is_terminal {
+                ReplyFormat::Formatted
+            } else {
+                ReplyFormat::Raw
+            },
+            element_delimiter: "\n".to_owned(),
+            reply_delimiter: "\n".to_owned(),
+            resp3: Resp3::No,
+            resp2: false,
+            quoted_input: false,
+            last_argument_from_stdin: false,
+            verbose: false,
+            cluster: None,
+            command: Vec::new(),
+        }
+    }
+
+    /// Reads the words after `redis-cli`.
+    pub(super) fn parse(
+        words: &[String],
+        shell: &Shell,
+        release: ToolRelease,
+    ) -> Result<ToolOptions, OptionError> {
+        let mut parser = Parser {
+            release,
+            rest: words,
+            options: ToolOptions::new(shell),
+            cluster: ClusterOptions::default(),
+            name: None,
+            arguments: Vec::new(),
+            weights_given: false,
+        };
+        parser.read_all()?;
+        Ok(parser.finish(shell))
+    }
+
+    /// The warning that a password on the command line earns (cli §2.4).
+    pub(super) fn warns_of_password(&self) -> bool {
+        !self.no_auth_warning && self.credentials.password.is_some()
+    }
+}
+
+struct Parser<'a> {
+    release: ToolRelease,
+    rest: &'a [String],
+    options: ToolOptions,
+    cluster: ClusterOptions,
+    /// The sub-command, once `--cluster` was read.
+    name: Option<String>,
+    arguments: Vec<String>,
+    weights_given: bool,
+}
+
+impl<'a> Parser<'a> {
+    fn usage(&self) -> OptionError {
+        OptionError::Error(self.release.usage())
+    }
+
+    fn read_all(&mut self) -> Result<(), OptionError> {
+        while let Some((word, after)) = self.rest.split_first() {
+            if self.read_flag(word)? || self.read_cluster_flag(word) {
+                self.rest = after;
+            } else if let Some(taken) = self.read_option_with_value(word, after)? {
+                self.rest = &after[taken..];
+            } else if word.starts_with('-') {
+                return Err(unrecognized(word));
+            } else if self.name.is_some() {
+                self.read_late_arguments();
+            } else {
+                self.options.command = self.rest.to_vec();
+                return Ok(());
+            }
+        }
+        Ok(())
+    }
+
+    /// An option without a value.
+    fn read_flag(&mut self, word: &str) -> Result<bool, OptionError> {
+        let options = &mut self.options;
+        match word {
+            "--help" if self.release.is_since_7() => {
+                return Err(OptionError::Help(self.release.usage()));
+            }
+            "--help" => return Err(self.usage()),
+            "-v" | "--version" => return Err(OptionError::Version),
+            "-x" => options.last_argument_from_stdin = true,
+            "-c" => options.follow_redirections = true,
+            "-e" => options.errors_set_exit_code = true,
+            "--no-auth-warning" => options.no_auth_warning = true,
+            "--askpass" => options.ask_password = true,
+            "--raw" => options.format = ReplyFormat::Raw,
+            "--no-raw" => options.format = ReplyFormat::Formatted,
+            "--csv" => options.format = ReplyFormat::Csv,
+            "--json" | "--quoted-json" if self.release.is_since_7() => {
+                let is_quoted = word == "--quoted-json";
+                options.format =
+                    if is_quoted { ReplyFormat::QuotedJson } else { ReplyFormat::Json };
+                if options.resp3 == Resp3::No {
+                    options.resp3 = Resp3::IfPossible;
+                }
+            }
+            "-3" => options.resp3 = Resp3::Yes,
+            "-2" if self.release.is_since_7() => options.resp2 = true,
+            "--quoted-input" => options.quoted_input = true,
+            "--verbose" => options.verbose = true,
+            "--latency" | "--latency-dist" | "--mono" | "--latency-history" | "--slave"
+            | "--replica" | "--stat" | "--scan" | "--pipe" | "--bigkeys" | "--memkeys"
+            | "--memkeys-samples" | "--hotkeys" | "--ldb" | "--ldb-sync-mode" => {
+                return Err(OptionError::Unsupported(word.to_owned()));
+            }
+            _ => return Ok(false),
+        }
+        Ok(true)
+    }
+
+    /// A `--cluster-*` option without a value.
+    fn read_cluster_flag(&mut self, word: &str) -> bool {
+        let (options, release) = (&mut self.cluster, self.release);
+        // valkey-cli knows both names.
+        let word = match word {
+            "--cluster-only-primaries" if release.is_valkey() => "--cluster-only-masters",
+            "--cluster-replica" if release.is_valkey() => "--cluster-slave",
+            "--cluster-use-empty-primaries" if release.is_valkey() => "--cluster-use-empty-masters",
+            "--cluster-fix-with-unreachable-primaries" if release.is_valkey() => {
+                "--cluster-fix-with-unreachable-masters"
+            }
+            word => word,
+        };
+        let flag = match word {
+            "--cluster-use-atomic-slot-migration" if release.is_valkey_9_1() => {
+                &mut options.use_atomic_slot_migration
+            }
+            "--cluster-only-masters" => &mut options.only_masters,
+            "--cluster-only-replicas" => &mut options.only_replicas,
+            "--cluster-from-askpass" => &mut options.from_ask_password,
+            "--cluster-yes" => &mut options.yes,
+            "--cluster-simulate" => &mut options.simulate,
+            "--cluster-replace" => &mut options.replace,
+            "--cluster-copy" => &mut options.copy,
+            "--cluster-slave" => &mut options.slave,
+            "--cluster-use-empty-masters" => &mut options.use_empty_masters,
+            "--cluster-search-multiple-owners" => &mut options.search_multiple_owners,
+            "--cluster-fix-with-unreachable-masters" => &mut options.fix_with_unreachable_masters,
+            _ => return false,
+        };
+        *flag = true;
+        true
+    }
+
+    /// An option with a value: how many of the words after it were taken, or `None` if it is no
+    /// such option, or the last word (which is then no option at all).
+    fn read_option_with_value(
+        &mut self,
+        word: &str,
+        after: &'a [String],
+    ) -> Result<Option<usize>, OptionError> {
+        let Some(value) = after.first() else {
+            return match word {
+                "-h" if self.release.is_since_7() => Err(OptionError::Help(self.release.usage())),
+                "-h" | "--cluster" => Err(self.usage()),
+                _ => Ok(None),
+            };
+        };
+        match word {
+            "--cluster" => return self.read_cluster_command(value, after).map(Some),
+            "--cluster-weight" => return self.read_weights(after).map(Some),
+            _ => {}
+        }
+        let taken = self.read_client_value(word, value)? || self.read_cluster_value(word, value);
+        Ok(taken.then_some(1))
+    }
+
+    fn read_client_value(&mut self, word: &str, value: &str) -> Result<bool, OptionError> {
+        let options = &mut self.options;
+        match word {
+            "-h" => options.address.host = value.to_owned(),
+            "-p" => options.address.port = atoi(value),
+            "-s" => options.socket = Some(value.to_owned()),
+            "-r" => options.repeat = strtol(value).0,
+            "-i" => options.interval = Span::micros((atof(value) * 1_000_000.0) as u64),
+            "-n" => options.database = atoi(value),
+            "-a" | "--pass" => options.credentials.password = Some(value.to_owned()),
+            "--user" => options.credentials.user = Some(value.to_owned()),
+            "-u" => super::uri::apply(options, value).map_err(OptionError::Error)?,
+            "-d" => options.element_delimiter = value.to_owned(),
+            "-D" => options.reply_delimiter = value.to_owned(),
+            // The tool does not listen to channels here.
+            "--show-pushes" => {}
+            "--pattern" | "--quoted-pattern" | "--pipe-timeout" => {}
+            "--lru-test" | "--intrinsic-latency" | "--rdb" | "--eval" => {
+                return Err(OptionError::Unsupported(word.to_owned()));
+            }
+            _ => return Ok(false),
+        }
+        Ok(true)
+    }
+
+    fn read_cluster_value(&mut self, word: &str, value: &str) -> bool {
+        let options = &mut self.cluster;
+        match word {
+            "--cluster-replicas" => options.replicas = atoi(value),
+            "--cluster-master-id" => options.master_id = Some(value.to_owned()),
+            "--cluster-primary-id" if self.release.is_valkey() => {
+                options.master_id = Some(value.to_owned());
+            }
+            "--cluster-from" => options.from = Some(value.to_owned()),
+            "--cluster-to" => options.to = Some(value.to_owned()),
+            "--cluster-from-user" => options.from_credentials.user = Some(value.to_owned()),
+            "--cluster-from-pass" => options.from_credentials.password = Some(value.to_owned()),
+            "--cluster-slots" => options.slots = atoi(value),
+            "--cluster-timeout" => options.timeout_ms = atoi(value),
+            "--cluster-pipeline" => options.pipeline = atoi(value),
+            "--cluster-threshold" => options.threshold = atof(value) as f32,
+            _ => return false,
+        }
+        true
+    }
+
+    fn read_cluster_command(
+        &mut self,
+        name: &str,
+        after: &'a [String],
+    ) -> Result<usize, OptionError> {
+        if self.name.is_some() {
+            return Err(self.usage());
+        }
+        self.name = Some(name.to_owned());
+        // A name that begins with a dash has no arguments: the run of words ends before it.
+        let arguments = if name.starts_with('-') { &[] } else { words_before_dash(&after[1..]) };
+        self.arguments = arguments.to_vec();
+        Ok(1 + arguments.len())
+    }
+
+    /// All following words with a `=`; none is no mistake (cli §2.3).
+    fn read_weights(&mut self, after: &'a [String]) -> Result<usize, OptionError> {
+        if self.weights_given {
+            return Err(OptionError::Error(
+                "WARNING: you cannot use --cluster-weight more than once.\n\
+                 You can set more weights by adding them as a space-separated list, ie:\n\
+                 --cluster-weight n1=w n2=w\n"
+                    .to_owned(),
+            ));
+        }
+        let count =
+            after.iter().take_while(|word| !word.starts_with("--") && word.contains('=')).count();
+        self.weights_given = count > 0;
+        self.cluster.weights = after[..count].to_vec();
+        Ok(count)
+    }
+
+    /// Words that are no options after `--cluster`: the arguments, if there are none yet, else
+    /// noise (cli §2.1).
+    fn read_late_arguments(&mut self) {
+        let run = words_before_dash(self.rest);
+        if self.arguments.is_empty() {
+            self.arguments = run.to_vec();
+            self.rest = &self.rest[run.len()..];
+        } else {
+            self.rest = &self.rest[1..];
+        }
+    }
+
+    fn finish(self, shell: &Shell) -> ToolOptions {
+        let mut options = self.options;
+        let mut cluster = self.cluster;
+        cluster.yes |= shell.cluster_yes;
+        options.cluster = self.name.map(|name| ClusterCommand {
+            name,
+            arguments: self.arguments,
+            options: cluster,
+        });
+        options
+    }
+}
+
+fn words_before_dash(words: &[String]) -> &[String] {
+    let end = words.iter().position(|word| word.starts_with('-')).unwrap_or(words.len());
+    &words[..end]
+}
+
+fn unrecognized(word: &str) -> OptionError {
+    OptionError::Error(format!("Unrecognized option or bad number of args for: '{word}'\n"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use sim_store::rules::version::Release;
+
+    const FIRST: ToolRelease = ToolRelease(Release::Redis(6, 2, 3));
+
+    fn parse(line: &str) -> ToolOptions {
+        let words: Vec<String> = line.split(' ').map(str::to_owned).collect();
+        ToolOptions::parse(&words, &Shell::default(), FIRST).unwrap()
+    }
+
+    fn cluster(line: &str) -> ClusterCommand {
+        parse(line).cluster.unwrap()
+    }
+
+    fn refusal(line: &str) -> String {
+        let words: Vec<String> = line.split(' ').map(str::to_owned).collect();
+        match ToolOptions::parse(&words, &Shell::default(), FIRST) {
+            Err(OptionError::Error(text)) => text,
+            other => panic!("{line}: {other:?}"),
+        }
+    }
+
+    #[test]
+    fn options_end_at_the_command_18_0() {
+        let options = parse("-p 7000 -c set -p 1");
+        assert_eq!(options.address.port, 7000);
+        assert_eq!(options.command, ["set", "-p", "1"]);
+    }
+
+    #[test]
+    fn arguments_of_a_sub_command_end_at_the_first_dash_2_1() {
+        let command = cluster("--cluster call a:1 get key --cluster-only-masters stray");
+        assert_eq!(command.arguments, ["a:1", "get", "key"]);
+        assert!(command.options.only_masters);
+    }
+
+    #[test]
+    fn arguments_may_come_after_options_but_only_once_2_1() {
+        let command = cluster("--cluster create --cluster-replicas 1 a:1 b:2 --cluster-yes c:3");
+        assert_eq!(command.arguments, ["a:1", "b:2"]);
+        assert_eq!(command.options.replicas, 1);
+        assert!(command.options.yes);
+    }
+
+    #[test]
+    fn weights_are_all_words_with_an_equals_sign_2_3() {
+        let command = cluster("--cluster rebalance a:1 --cluster-weight x=1 -y=2 foo --verbose");
+        assert_eq!(command.options.weights, ["x=1", "-y=2"]);
+        let command = cluster("--cluster rebalance a:1 --cluster-weight foo --cluster-weight x=1");
+        assert_eq!(command.options.weights, ["x=1"]);
+    }
+
+    #[test]
+    fn the_last_of_an_option_counts_2_1() {
+        assert_eq!(
+            cluster("--cluster fix a:1 --cluster-timeout 1 --cluster-timeout 2x")
+                .options
+                .timeout_ms,
+            2
+        );
+        assert_eq!(parse("-h a -p 1 -h b ping").address.to_string(), "b:1");
+    }
+
+    #[test]
+    fn an_option_without_its_value_is_not_known_2_5() {
+        assert_eq!(refusal("-n"), "Unrecognized option or bad number of args for: '-n'\n");
+        assert!(refusal("-h").starts_with("redis-cli 6.2.3\n\nUsage: "));
+        assert!(refusal("--cluster").starts_with("redis-cli 6.2.3\n\nUsage: "));
+    }
+
+    #[test]
+    fn modes_that_are_not_simulated_are_refused() {
+        let words = ["--scan".to_owned()];
+        assert!(matches!(
+            ToolOptions::parse(&words, &Shell::default(), FIRST),
+            Err(OptionError::Unsupported(word)) if word == "--scan"
+        ));
+    }
+}

@@ -1,0 +1,210 @@
+//! The desk between a tool and the host that runs it.
+//!
+//! A tool never touches the world. It puts a request on its desk and is suspended; the host carries the request out,
+//! puts the answer there, and lets the tool go on. So a tool may die between any two of its steps, and any number of
+//! tools can be under way at once.
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::future::poll_fn;
+use std::rc::Rc;
+use std::task::Poll;
+
+use super::directories;
+use super::stdin::{InputPiece, Stdin};
+use super::{Printed, TextSource};
+use crate::admin::host::{Address, Channel, Connection, ConnectionLoss, Echo, Host, Lost};
+use sim_store::resp::{Args, Reply};
+use sim_store::rng::{Purpose, Seed, Stream};
+use sim_store::rules::version::Release;
+use sim_store::time::{Span, Time, Wall};
+
+/// What a tool waits for.
+#[derive(Debug)]
+pub(super) enum Request {
+    Connect(Address),
+    Call(Connection, Args),
+    Sleep(Span),
+    Read { limit: usize, echo: Echo },
+}
+
+/// What has become of a request.
+#[derive(Debug)]
+pub(super) enum RequestFate {
+    Connected(Result<Connection, String>),
+    Replied(Result<Reply, Lost>),
+    Woken,
+    Read(InputPiece),
+}
+
+/// What a tool and its runner share.
+#[derive(Debug)]
+pub(super) struct Desk {
+    /// The release of the tool.
+    release: Release,
+    now: Time,
+    wall: Wall,
+    request: Option<Request>,
+    answer: Option<RequestFate>,
+    pub(super) printed: Vec<Printed>,
+    pub(super) stdin: Stdin,
+    pub(super) files: BTreeMap<String, Vec<u8>>,
+    /// How connections were lost that the other side has not closed.
+    pub(super) losses: BTreeMap<Connection, ConnectionLoss>,
+    /// Connections that the tool has closed.
+    closed: Vec<Connection>,
+    seed: Seed,
+    draws: Stream,
+}
+
+impl Desk {
+    pub(super) fn new(seed: Seed, release: Release, stdin: Stdin) -> Desk {
+        Desk {
+            release,
+            now: Time::ZERO,
+            wall: Wall::default(),
+            request: None,
+            answer: None,
+            printed: Vec::new(),
+            stdin,
+            files: BTreeMap::new(),
+            losses: BTreeMap::new(),
+            closed: Vec::new(),
+            seed,
+            draws: seed.stream(Purpose::Admin, 0, 0),
+        }
+    }
+
+    /// What the tool finds when it goes on.
+    pub(super) fn admit(&mut self, now: Time, wall: Wall, answer: Option<RequestFate>) {
+        (self.now, self.wall, self.answer) = (now, wall, answer);
+    }
+
+    /// What the tool has left on its desk: connections to close, and what it waits for.
+    pub(super) fn collect(&mut self) -> (Vec<Connection>, Option<Request>) {
+        (std::mem::take(&mut self.closed), self.request.take())
+    }
+
+    fn print(&mut self, source: TextSource, text: &[u8]) {
+        let at = self.now;
+        match self.printed.last_mut() {
+            Some(last) if last.source == source && last.at == at => last.text.extend(text),
+            _ => self.printed.push(Printed { at, source, text: text.to_vec() }),
+        }
+    }
+
+    /// Whether a line was printed, and since then nothing that begins with `next`.
+    pub(super) fn is_behind(&self, line: &str, next: &str) -> bool {
+        let pieces =
+            self.printed.iter().rev().map(|printed| String::from_utf8_lossy(&printed.text));
+        for text in pieces {
+            if let Some(at) = text.rfind(line) {
+                return !text[at..].contains(next);
+            }
+            if text.contains(next) {
+                return false;
+            }
+        }
+        false
+    }
+
+    /// What stands on the line that the tool has begun: the question, if it waits for an answer.
+    pub(super) fn unfinished_line(&self) -> String {
+        let mut line = Vec::new();
+        for printed in self.printed.iter().rev() {
+            let end = printed.text.rsplit(|&byte| byte == b'\n').next().unwrap_or_default();
+            line.splice(0..0, end.iter().copied());
+            if end.len() < printed.text.len() {
+                break;
+            }
+        }
+        String::from_utf8_lossy(&line).into_owned()
+    }
+}
+
+/// The tool's side of the desk.
+#[derive(Debug)]
+pub(super) struct DeskHost(pub(super) Rc<RefCell<Desk>>);
+
+impl DeskHost {
+    async fn ask(&mut self, request: Request) -> RequestFate {
+        self.0.borrow_mut().request = Some(request);
+        poll_fn(|_| match self.0.borrow_mut().answer.take() {
+            Some(answer) => Poll::Ready(answer),
+            None => Poll::Pending,
+        })
+        .await
+    }
+}
+
+impl Host for DeskHost {
+    fn release(&self) -> Release {
+        self.0.borrow().release
+    }
+
+    async fn connect(&mut self, to: &Address) -> Result<Connection, String> {
+        match self.ask(Request::Connect(to.clone())).await {
+            RequestFate::Connected(outcome) => outcome,
+            other => unreachable!("a connection was asked for, not {other:?}"),
+        }
+    }
+
+    async fn call(&mut self, connection: Connection, command: Args) -> Result<Reply, Lost> {
+        match self.ask(Request::Call(connection, command)).await {
+            RequestFate::Replied(outcome) => outcome,
+            other => unreachable!("a reply was asked for, not {other:?}"),
+        }
+    }
+
+    fn loss(&self, connection: Connection) -> ConnectionLoss {
+        self.0.borrow().losses.get(&connection).copied().unwrap_or_default()
+    }
+
+    fn close(&mut self, connection: Connection) {
+        self.0.borrow_mut().closed.push(connection);
+    }
+
+    async fn sleep(&mut self, span: Span) {
+        self.ask(Request::Sleep(span)).await;
+    }
+
+    fn now(&self) -> Wall {
+        self.0.borrow().wall
+    }
+
+    fn print(&mut self, channel: Channel, text: &[u8]) {
+        let source = match channel {
+            Channel::Stdout => TextSource::Stdout,
+            Channel::Stderr => TextSource::Stderr,
+        };
+        self.0.borrow_mut().print(source, text);
+    }
+
+    async fn read(&mut self, limit: usize, echo: Echo) -> Vec<u8> {
+        match self.ask(Request::Read { limit, echo }).await {
+            RequestFate::Read(piece) => {
+                if !piece.shown.is_empty() {
+                    self.0.borrow_mut().print(TextSource::Typed, &piece.shown);
+                }
+                piece.bytes
+            }
+            other => unreachable!("input was asked for, not {other:?}"),
+        }
+    }
+
+    fn seed_draws(&mut self) {
+        let mut desk = self.0.borrow_mut();
+        let second = desk.wall.secs() as u64;
+        desk.draws = desk.seed.stream(Purpose::Admin, second, 0);
+    }
+
+    fn draw(&mut self, bound: u32) -> u32 {
+        self.0.borrow_mut().draws.below(bound)
+    }
+
+    fn write_file(&mut self, path: &str, contents: &[u8]) -> Result<(), String> {
+        directories::create(path)?;
+        self.0.borrow_mut().files.insert(path.to_owned(), contents.to_vec());
+        Ok(())
+    }
+}

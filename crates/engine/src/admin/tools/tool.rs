@@ -1,0 +1,360 @@
+//! One run of `redis-cli`: carries out its requests and lets it go on when they are answered.
+
+use std::cell::{RefCell, RefMut};
+use std::collections::BTreeMap;
+use std::fmt;
+use std::net::{IpAddr, Ipv4Addr};
+use std::num::NonZeroU32;
+use std::rc::Rc;
+
+use super::desk::{Desk, DeskHost, Request, RequestFate};
+use super::keepalive::Keepalive;
+use super::stdin::Stdin;
+use super::{Awaited, Invocation, SentRequest, Status};
+use crate::admin::cluster::JOINING;
+use crate::admin::executor::Task;
+use crate::admin::host::{Address, Connection, Echo, Lost};
+use crate::admin::{ExitCode, Stuck, run};
+use crate::network::Site;
+use crate::world::{ClientEvent, ClientNo, ClientOwner, News, Program, ToolNo, World};
+use sim_store::rng::Seed;
+use sim_store::rules::version::Release;
+use sim_store::time::{EventId, Span, Time};
+
+/// A connection without an answer is given up after this long: six doublings of a second.
+const CONNECT_PATIENCE: Span = Span::secs(127);
+
+const NEVER: Time = Time(u64::MAX);
+
+/// A tool and its desk.
+pub(super) struct Tool {
+    no: ToolNo,
+    /// The program, until it is over.
+    task: Option<Task<'static, Result<ExitCode, Stuck>>>,
+    desk: Rc<RefCell<Desk>>,
+    waiting: Suspension,
+    end: Option<Status>,
+    /// The open connections. The tool's numbers are the world's.
+    open: BTreeMap<Connection, OpenConnection>,
+    /// What its clients have experienced and it has not read yet.
+    unread: Vec<News>,
+    /// Before this time no kernel sends anything on them of its own accord.
+    next_probe: Time,
+    /// How many requests were sent, and the last of them.
+    requests: u32,
+    last_sent: Option<SentRequest>,
+    dies_after: Option<NonZeroU32>,
+    site: Site,
+    /// The event during which it heard what it acts on.
+    reason: EventId,
+}
+
+/// An open connection.
+#[derive(Debug)]
+struct OpenConnection {
+    client: ClientNo,
+    to: Address,
+    watch: Keepalive,
+}
+
+/// What a tool's program is suspended at.
+#[derive(Debug)]
+enum Suspension {
+    /// It is not: it was not started yet, or is running.
+    Nothing,
+    /// A connection, dialled at this time.
+    Connect(ClientNo, Address, Time),
+    Reply(Connection, ClientNo),
+    /// A reply on a connection that was given up.
+    Nobody,
+    Sleep(Time),
+    Input(usize, Echo),
+}
+
+impl fmt::Debug for Tool {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Tool").field("waiting", &self.waiting).field("end", &self.end).finish()
+    }
+}
+
+impl Tool {
+    pub(super) fn new(
+        no: ToolNo,
+        (seed, release): (Seed, Release),
+        site: Site,
+        invocation: Invocation,
+    ) -> Tool {
+        let Invocation { words, shell, typed, dies_after } = invocation;
+        let mut stdin = Stdin::new(shell.stdin_is_terminal);
+        typed.iter().for_each(|line| stdin.push_line(line));
+        let desk = Rc::new(RefCell::new(Desk::new(seed, release, stdin)));
+        let mut host = DeskHost(Rc::clone(&desk));
+        Tool {
+            no,
+            task: Some(Task::new(async move { run(&mut host, &shell, &words).await })),
+            desk,
+            waiting: Suspension::Nothing,
+            end: None,
+            open: BTreeMap::new(),
+            unread: Vec::new(),
+            next_probe: NEVER,
+            requests: 0,
+            last_sent: None,
+            dies_after,
+            site,
+            reason: EventId::OUTSIDE,
+        }
+    }
+
+    pub(super) fn desk(&self) -> RefMut<'_, Desk> {
+        self.desk.borrow_mut()
+    }
+
+    pub(super) fn status(&self) -> Status {
+        match (&self.end, &self.waiting) {
+            (Some(end), _) => end.clone(),
+            (None, Suspension::Input(..)) => {
+                Status::Asks { question: self.desk().unfinished_line() }
+            }
+            (None, _) => Status::Running,
+        }
+    }
+
+    pub(super) fn is_over(&self) -> bool {
+        self.end.is_some()
+    }
+
+    pub(super) fn requests(&self) -> u32 {
+        self.requests
+    }
+
+    pub(super) fn last_sent(&self) -> Option<&SentRequest> {
+        self.last_sent.as_ref()
+    }
+
+    pub(super) fn awaited(&self) -> Option<Awaited> {
+        if self.end.is_some() {
+            return None;
+        }
+        Some(match &self.waiting {
+            _ if self.desk().is_behind(JOINING, ">>>") => Awaited::Join,
+            Suspension::Connect(_, to, _) => Awaited::Connection(to.clone()),
+            Suspension::Reply(..) => Awaited::Reply(self.last_sent.clone()?),
+            _ => return None,
+        })
+    }
+
+    /// When it goes on, or a kernel looks after its connections, whatever else happens.
+    pub(super) fn wakes_at(&self) -> Option<Time> {
+        let sleeps_until = match self.waiting {
+            Suspension::Sleep(until) => until,
+            _ => NEVER,
+        };
+        let wakes_at = sleeps_until.min(self.next_probe);
+        (self.end.is_none() && wakes_at != NEVER).then_some(wakes_at)
+    }
+
+    /// Starts the program.
+    pub(super) fn launch<P: Program>(&mut self, world: &mut World<P>) {
+        world.react_to(self.reason);
+        let answer = self.resume(world, None);
+        self.go_on(world, answer);
+    }
+
+    /// Keeps what a client of it has experienced until the program reads that.
+    pub(super) fn hear(&mut self, news: News) {
+        if self.end.is_none() {
+            self.unread.push(news);
+        }
+    }
+
+    /// Goes on if what the program waits for is there.
+    pub(super) fn advance<P: Program>(&mut self, world: &mut World<P>) {
+        world.react_to(self.reason);
+        if self.next_probe <= world.now() {
+            self.probe(world);
+        }
+        self.go_on(world, None);
+    }
+
+    /// Lets the kernel look after the connections on which nothing was heard for long.
+    fn probe<P: Program>(&mut self, world: &mut World<P>) {
+        let now = world.now();
+        let awaited = match self.waiting {
+            Suspension::Reply(connection, _) => Some(connection),
+            _ => None,
+        };
+        let Tool { desk, waiting, next_probe, open, .. } = self;
+        *next_probe = NEVER;
+        open.retain(|&connection, open| {
+            if open.watch.next() <= now {
+                let probe = world.client_probe(open.client);
+                open.watch.probed(now, probe, awaited == Some(connection));
+            }
+            let Some(loss) = open.watch.lost() else {
+                *next_probe = (*next_probe).min(open.watch.next());
+                return true;
+            };
+            world.client_give_up(open.client);
+            desk.borrow_mut().losses.insert(connection, loss);
+            if awaited == Some(connection) {
+                *waiting = Suspension::Nobody;
+            }
+            false
+        });
+    }
+
+    fn go_on<P: Program>(&mut self, world: &mut World<P>, mut ready: Option<RequestFate>) {
+        while self.end.is_none()
+            && let Some(answer) = ready.take().or_else(|| self.take_answer(world))
+        {
+            ready = self.resume(world, Some(answer));
+        }
+        self.reason = world.reason();
+    }
+
+    /// What the program waits for, if it is there.
+    fn take_answer<P: Program>(&mut self, world: &mut World<P>) -> Option<RequestFate> {
+        Some(match self.waiting {
+            Suspension::Nothing => return None,
+            Suspension::Connect(client, ref to, since) => {
+                let outcome = match read(&mut self.unread, client, world)? {
+                    ClientEvent::Connected => {
+                        let connection = Connection(client.0);
+                        let watch = Keepalive::heard(world.now());
+                        self.next_probe = self.next_probe.min(watch.next());
+                        self.open
+                            .insert(connection, OpenConnection { client, to: to.clone(), watch });
+                        Ok(connection)
+                    }
+                    _ if world.now().since(since) >= CONNECT_PATIENCE => {
+                        Err("Connection timed out")
+                    }
+                    _ => Err("Connection refused"),
+                };
+                RequestFate::Connected(outcome.map_err(str::to_owned))
+            }
+            Suspension::Reply(connection, client) => RequestFate::Replied(
+                match (read(&mut self.unread, client, world)?, self.open.get_mut(&connection)) {
+                    (ClientEvent::Reply(reply), Some(open)) => {
+                        open.watch = Keepalive::heard(world.now());
+                        Ok(reply)
+                    }
+                    _ => {
+                        self.open.remove(&connection);
+                        Err(Lost)
+                    }
+                },
+            ),
+            Suspension::Nobody => RequestFate::Replied(Err(Lost)),
+            Suspension::Sleep(until) => {
+                if world.now() < until {
+                    return None;
+                }
+                RequestFate::Woken
+            }
+            Suspension::Input(limit, echo) => {
+                RequestFate::Read(self.desk().stdin.read(limit, echo)?)
+            }
+        })
+    }
+
+    /// Lets the program run to its next request, and begins to carry that out. The answer is there
+    /// already if it takes no time.
+    fn resume<P: Program>(
+        &mut self,
+        world: &mut World<P>,
+        answer: Option<RequestFate>,
+    ) -> Option<RequestFate> {
+        self.waiting = Suspension::Nothing;
+        self.desk().admit(world.now(), world.wall(), answer);
+        let outcome = self.task.as_mut()?.run();
+        let (closed, request) = self.desk().collect();
+        for connection in closed {
+            if let Some(open) = self.open.remove(&connection) {
+                world.client_close(open.client);
+            }
+        }
+        match (outcome, request) {
+            (Some(Ok(code)), _) => self.finish(world, Status::Ended(code)),
+            (Some(Err(stuck)), _) => self.finish(world, Status::Stuck(stuck)),
+            (None, Some(request)) => return self.begin(world, request),
+            (None, None) => unreachable!("a tool waits for nothing but its requests"),
+        }
+        None
+    }
+
+    fn begin<P: Program>(&mut self, world: &mut World<P>, request: Request) -> Option<RequestFate> {
+        self.waiting = match request {
+            Request::Connect(to) => match resolve(&to) {
+                Ok(address) => {
+                    let owner = ClientOwner::Tool(self.no);
+                    let client = world.client_connect_from(self.site, address.into(), owner);
+                    Suspension::Connect(client, to, world.now())
+                }
+                Err(error) => return Some(RequestFate::Connected(Err(error.to_owned()))),
+            },
+            Request::Call(connection, command) => {
+                let Some(open) = self.open.get_mut(&connection) else {
+                    return Some(RequestFate::Replied(Err(Lost)));
+                };
+                let client = open.client;
+                self.last_sent =
+                    Some(SentRequest { to: open.to.clone(), command: command.clone() });
+                self.requests += 1;
+                open.watch.sent(world.now(), world.client_probe(client));
+                self.next_probe = self.next_probe.min(open.watch.next());
+                world.client_send(client, command);
+                if self.dies_after.is_some_and(|last| self.requests >= last.get()) {
+                    self.interrupt(world);
+                    return None;
+                }
+                Suspension::Reply(connection, client)
+            }
+            Request::Sleep(span) => Suspension::Sleep(world.now() + span),
+            Request::Read { limit, echo } => Suspension::Input(limit, echo),
+        };
+        None
+    }
+
+    pub(super) fn interrupt<P: Program>(&mut self, world: &mut World<P>) {
+        if self.end.is_none() {
+            world.react_to(self.reason);
+            self.finish(world, Status::Interrupted);
+        }
+    }
+
+    /// The process is gone; the system closes what it had open.
+    fn finish<P: Program>(&mut self, world: &mut World<P>, end: Status) {
+        self.task = None;
+        self.end = Some(end);
+        self.unread.clear();
+        if let Suspension::Connect(client, ..) = self.waiting {
+            world.client_close(client);
+        }
+        for open in std::mem::take(&mut self.open).into_values() {
+            world.client_close(open.client);
+        }
+    }
+}
+
+/// Takes out the first thing that a client has experienced. What is done now is because of that.
+fn read<P: Program>(
+    unread: &mut Vec<News>,
+    client: ClientNo,
+    world: &mut World<P>,
+) -> Option<ClientEvent> {
+    let news = unread.remove(unread.iter().position(|news| news.client == client)?);
+    world.react_to(news.during);
+    Some(news.event)
+}
+
+/// Where an address leads, or what the resolver says. The only name that is known is localhost.
+pub fn resolve(address: &Address) -> Result<(IpAddr, u16), &'static str> {
+    let ip = match address.host.as_str() {
+        "localhost" => IpAddr::V4(Ipv4Addr::LOCALHOST),
+        host => host.parse().map_err(|_| "Name or service not known")?,
+    };
+    let port = u16::try_from(address.port).map_err(|_| "Servname not supported for ai_socktype")?;
+    Ok((ip, port))
+}

@@ -1,0 +1,98 @@
+//! What servers since Redis 7.0 say of themselves behind the gossip: names, the shard, nodes that they have forgotten.
+//!
+//! A server reads them only if its version knows them. Each says so in every packet: see [`takes_extensions`].
+
+use std::sync::Arc;
+
+use crate::codec::bus::{FieldReader, FieldWriter, NAME_BYTES, WireError};
+use sim_node::wire::section::{Extensions, GivenNames};
+use sim_store::id::{Ids, NodeId};
+
+/// The bit of the first message flag that says that the sender knows extensions.
+pub(super) const TAKES_EXTENSIONS: u8 = 4;
+/// Where that flag stands in a packet.
+const FLAG_AT: usize = 2_253;
+/// Length, type, and two bytes that are not used.
+const HEAD_BYTES: usize = 8;
+
+const HOST_NAME: u16 = 0;
+const HUMAN_NAME: u16 = 1;
+const FORGOTTEN: u16 = 2;
+const SHARD: u16 = 3;
+
+/// Whether the sender of a packet reads extensions.
+#[must_use]
+pub fn takes_extensions(packet: &[u8]) -> bool {
+    packet.get(FLAG_AT).is_some_and(|flags| flags & TAKES_EXTENSIONS != 0)
+}
+
+/// How many extensions there are, and their bytes.
+pub(super) fn write(extensions: &Extensions, ids: &Ids) -> (u16, Vec<u8>) {
+    let mut out = (0, FieldWriter(Vec::new()));
+    if let Some(names) = &extensions.names {
+        for (kind, name) in [(HOST_NAME, &names.host), (HUMAN_NAME, &names.human)] {
+            if !name.is_empty() {
+                push(&mut out, kind, &[name.as_bytes(), b"\0"].concat());
+            }
+        }
+    }
+    for &(node, seconds) in &extensions.forgotten {
+        let seconds = seconds.max(0).to_be_bytes();
+        push(&mut out, FORGOTTEN, &[ids.id(node).to_string().as_bytes(), &seconds].concat());
+    }
+    if let Some(founder) = extensions.shard {
+        push(&mut out, SHARD, ids.id(founder).of_its_shard().to_string().as_bytes());
+    }
+    (out.0, out.1.0)
+}
+
+/// Appends one. Each begins at a multiple of eight bytes.
+fn push((count, out): &mut (u16, FieldWriter), kind: u16, content: &[u8]) {
+    let length = (HEAD_BYTES + content.len()).next_multiple_of(8);
+    let end = out.0.len() + length;
+    out.u32(length as u32);
+    out.u16(kind);
+    out.u16(0);
+    out.0.extend_from_slice(content);
+    out.0.resize(end, 0);
+    *count += 1;
+}
+
+/// Reads so many extensions. Those that are not known are passed over, as a server does.
+pub(super) fn read(
+    input: &mut FieldReader<'_>,
+    count: u16,
+    ids: &mut Ids,
+) -> Result<Extensions, WireError> {
+    let mut found = Extensions::default();
+    let mut names = GivenNames { host: String::new(), human: String::new() };
+    for _ in 0..count {
+        let (length, kind, _unused) = (input.u32()? as usize, input.u16()?, input.u16()?);
+        let length = length.checked_sub(HEAD_BYTES).ok_or(WireError::Malformed)?;
+        let mut content = FieldReader(input.take(length)?);
+        match kind {
+            HOST_NAME => names.host = text(content.0),
+            HUMAN_NAME => names.human = text(content.0),
+            FORGOTTEN => {
+                let node = content.some_name(ids)?;
+                let seconds = i64::try_from(content.u64()?).unwrap_or(i64::MAX);
+                found.forgotten.push((node, seconds));
+            }
+            SHARD => {
+                let id = NodeId::from_argument(content.take(NAME_BYTES)?);
+                found.shard = Some(ids.intern(id.ok_or(WireError::Malformed)?.of_its_shard()));
+            }
+            _ => {}
+        }
+    }
+    if !(names.host.is_empty() && names.human.is_empty()) {
+        found.names = Some(Arc::new(names));
+    }
+    Ok(found)
+}
+
+/// A text that ends with a zero.
+fn text(bytes: &[u8]) -> String {
+    let end = bytes.iter().position(|&byte| byte == 0).unwrap_or(bytes.len());
+    String::from_utf8_lossy(&bytes[..end]).into_owned()
+}

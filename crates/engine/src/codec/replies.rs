@@ -1,0 +1,311 @@
+//! Replies as a server writes them, and as a client reads them.
+
+use crate::codec::incoming::{ByteQueue, LINE_END};
+use crate::codec::requests::write_string;
+use sim_store::resp::Reply;
+use sim_store::resp::typed::TypedReply;
+use sim_store::text::number;
+
+/// How deep arrays may stand in each other. No command of a cluster answers deeper than half of this.
+const DEPTH_MAX: usize = 9;
+
+/// Why bytes are no reply.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum BadReply {
+    /// No reply begins like this.
+    #[error("no reply begins with {:?}", char::from(*.0))]
+    Type(u8),
+    /// Something else stands where a number belongs.
+    #[error("{0:?} is no number, or none that can stand there")]
+    Number(String),
+    /// A string does not end where it says.
+    #[error("a string does not end where it says")]
+    End,
+    /// Arrays stand in arrays, and so on.
+    #[error("more than {DEPTH_MAX} arrays stand in each other")]
+    Depth,
+}
+
+/// Writes a reply as a server sends it.
+pub fn write_reply(reply: &Reply, out: &mut Vec<u8>) {
+    match reply {
+        Reply::Status(text) => write_line(b'+', text, out),
+        Reply::Error(text) => write_line(b'-', text, out),
+        Reply::Int(number) => write_number(b':', *number, out),
+        Reply::Bulk(bytes) => write_string(bytes, out),
+        Reply::Nil => write_number(b'$', -1, out),
+        Reply::NilArray => write_number(b'*', -1, out),
+        Reply::Array(elements) => {
+            write_number(b'*', elements.len() as i64, out);
+            for element in elements {
+                write_reply(element, out);
+            }
+        }
+    }
+}
+
+/// Writes a reply as a server sends it on a connection that may have been told `HELLO 3`.
+pub fn write_typed_reply(reply: &TypedReply, out: &mut Vec<u8>) {
+    let mut write_all = |kind: u8, elements: &[TypedReply]| {
+        write_number(kind, elements.len() as i64, out);
+        for element in elements {
+            write_typed_reply(element, out);
+        }
+    };
+    match reply {
+        TypedReply::Array(elements) => write_all(b'*', elements),
+        TypedReply::Set(elements) => write_all(b'~', elements),
+        TypedReply::Push(elements) => write_all(b'>', elements),
+        TypedReply::Map(fields) => {
+            write_number(b'%', fields.len() as i64, out);
+            for (name, value) in fields {
+                write_typed_reply(name, out);
+                write_typed_reply(value, out);
+            }
+        }
+        TypedReply::Plain(reply) => write_reply(reply, out),
+        TypedReply::Null => write_line(b'_', "", out),
+        TypedReply::Double(number) => write_line(b',', number, out),
+        TypedReply::BigNumber(number) => write_line(b'(', number, out),
+        TypedReply::Boolean(value) => write_line(b'#', if *value { "t" } else { "f" }, out),
+        TypedReply::Verbatim(text) => {
+            const FORMAT: &[u8] = b"txt:";
+            write_number(b'=', (FORMAT.len() + text.len()) as i64, out);
+            out.extend_from_slice(FORMAT);
+            out.extend_from_slice(text);
+            out.extend_from_slice(LINE_END);
+        }
+    }
+}
+
+/// A line of text. Errors repeat what clients have sent; a line end in there becomes a space, as in a
+/// real server.
+fn write_line(kind: u8, text: &str, out: &mut Vec<u8>) {
+    out.push(kind);
+    out.extend(text.bytes().map(|byte| if matches!(byte, b'\r' | b'\n') { b' ' } else { byte }));
+    out.extend_from_slice(LINE_END);
+}
+
+fn write_number(kind: u8, number: i64, out: &mut Vec<u8>) {
+    out.push(kind);
+    number::write(number, out);
+    out.extend_from_slice(LINE_END);
+}
+
+/// A client's end of a connection: bytes in, as they come, and replies out.
+///
+/// ```
+/// use sim_engine::codec::Replies;
+/// use sim_store::resp::Reply;
+///
+/// let mut replies = Replies::default();
+/// replies.push(b"+OK\r\n*2\r\n:1\r\n$3\r\nf");
+/// assert_eq!(replies.take(), Ok(Some(Reply::ok())));
+/// assert_eq!(replies.take(), Ok(None));
+/// replies.push(b"oo\r\n");
+/// let array = Reply::Array(vec![Reply::Int(1), Reply::bulk("foo")]);
+/// assert_eq!(replies.take(), Ok(Some(array)));
+/// ```
+#[derive(Debug, Clone, Default)]
+pub struct Replies {
+    incoming: ByteQueue,
+    /// Arrays that are not complete, the outermost first.
+    open: Vec<OpenArray>,
+}
+
+/// An array that is not complete.
+#[derive(Debug, Clone)]
+struct OpenArray {
+    elements: Vec<Reply>,
+    missing: usize,
+}
+
+/// What was read at once.
+enum Read {
+    Whole(Reply),
+    /// The head of an array with so many elements, at least one.
+    Head(usize),
+}
+
+impl Replies {
+    /// Takes bytes as they come from the server.
+    pub fn push(&mut self, bytes: &[u8]) {
+        self.incoming.push(bytes);
+    }
+
+    /// The next reply, if all of it has come. Text that is not UTF-8 is made so: errors repeat whatever a
+    /// client has sent.
+    ///
+    /// # Errors
+    /// If what comes next is no reply. Nothing can be read behind it, so the error stays.
+    pub fn take(&mut self) -> Result<Option<Reply>, BadReply> {
+        while let Some((read, end)) = self.read()? {
+            self.incoming.take(end);
+            match read {
+                Read::Head(missing) => self.open.push(OpenArray { elements: Vec::new(), missing }),
+                Read::Whole(reply) => {
+                    if let Some(whole) = self.close(reply) {
+                        return Ok(Some(whole));
+                    }
+                }
+            }
+        }
+        Ok(None)
+    }
+
+    /// Puts a reply where it belongs. Returns it, or the array that it completes, if that belongs nowhere.
+    fn close(&mut self, mut reply: Reply) -> Option<Reply> {
+        while let Some(array) = self.open.last_mut() {
+            array.elements.push(reply);
+            array.missing -= 1;
+            if array.missing > 0 {
+                return None;
+            }
+            reply = Reply::Array(self.open.pop()?.elements);
+        }
+        Some(reply)
+    }
+
+    /// What comes next and where it ends, if all of that is there.
+    fn read(&self) -> Result<Option<(Read, usize)>, BadReply> {
+        let rest = self.incoming.rest();
+        let Some(&kind) = rest.first() else { return Ok(None) };
+        if !b"+-:$*".contains(&kind) {
+            return Err(BadReply::Type(kind));
+        }
+        let Some((text, start)) = self.incoming.line() else { return Ok(None) };
+        let words = || String::from_utf8_lossy(text).into_owned();
+        let bad = || BadReply::Number(words());
+        // Nothing has -1 elements or bytes: it is not there.
+        let length = || match number::parse(text) {
+            Some(-1) => Ok(None),
+            Some(length) => usize::try_from(length).map(Some).map_err(|_| bad()),
+            None => Err(bad()),
+        };
+        let reply = match kind {
+            b'+' => Reply::Status(words()),
+            b'-' => Reply::Error(words()),
+            b':' => Reply::Int(number::parse(text).ok_or_else(bad)?),
+            b'$' => match length()? {
+                None => Reply::Nil,
+                Some(length) => return read_string(rest, start, length),
+            },
+            _ => match length()? {
+                None => Reply::NilArray,
+                Some(0) => Reply::Array(Vec::new()),
+                Some(_) if self.open.len() == DEPTH_MAX => return Err(BadReply::Depth),
+                Some(count) => return Ok(Some((Read::Head(count), start))),
+            },
+        };
+        Ok(Some((Read::Whole(reply), start)))
+    }
+}
+
+/// A string of this length, if all of it is there.
+fn read_string(
+    rest: &[u8],
+    start: usize,
+    length: usize,
+) -> Result<Option<(Read, usize)>, BadReply> {
+    let Some(behind) = rest[start..].get(length..).and_then(|behind| behind.get(..LINE_END.len()))
+    else {
+        return Ok(None);
+    };
+    if behind != LINE_END {
+        return Err(BadReply::End);
+    }
+    let string = Reply::Bulk(rest[start..start + length].to_vec());
+    Ok(Some((Read::Whole(string), start + length + LINE_END.len())))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use proptest::prelude::*;
+
+    fn a_reply() -> impl Strategy<Value = Reply> {
+        let leaf = prop_oneof![
+            "[^\r\n]{0,9}".prop_map(Reply::Status),
+            "[^\r\n]{0,9}".prop_map(Reply::Error),
+            any::<i64>().prop_map(Reply::Int),
+            prop::collection::vec(any::<u8>(), 0..20).prop_map(Reply::Bulk),
+            Just(Reply::Nil),
+            Just(Reply::NilArray),
+        ];
+        leaf.prop_recursive(DEPTH_MAX as u32, 30, 4, |inner| {
+            prop::collection::vec(inner, 0..4).prop_map(Reply::Array)
+        })
+    }
+
+    /// The first reply in these bytes.
+    fn read(bytes: &[u8]) -> Result<Option<Reply>, BadReply> {
+        let mut replies = Replies::default();
+        replies.push(bytes);
+        let first = replies.take();
+        if first.is_err() {
+            assert_eq!(replies.take(), first, "an error stays");
+        }
+        first
+    }
+
+    #[test]
+    fn what_is_no_reply_is_refused_and_said_to_be_so() {
+        assert_eq!(read(b"HTTP/1.1 400 Bad Request\r\n"), Err(BadReply::Type(b'H')));
+        assert_eq!(read(b":+1\r\n"), Err(BadReply::Number("+1".to_owned())));
+        assert_eq!(read(b"$-2\r\n"), Err(BadReply::Number("-2".to_owned())));
+        assert_eq!(read(b"$2\r\nabcd"), Err(BadReply::End));
+        assert_eq!(read(&b"*1\r\n".repeat(100_000)), Err(BadReply::Depth));
+        assert_eq!(read(b"*9223372036854775807\r\n$9223372036854775807\r\n"), Ok(None));
+    }
+
+    #[test]
+    fn an_error_that_repeats_a_line_end_stays_one_line() {
+        let mut bytes = Vec::new();
+        write_reply(&Reply::err("unknown command `a\r\nb`"), &mut bytes);
+        assert_eq!(bytes, b"-ERR unknown command `a  b`\r\n");
+    }
+
+    #[test]
+    fn replies_of_resp3_have_their_own_first_characters() {
+        let plain = |number| TypedReply::Plain(Reply::Int(number));
+        let map = TypedReply::Map(vec![(plain(1), TypedReply::Set(vec![TypedReply::Null]))]);
+        let rest = [
+            TypedReply::Boolean(true),
+            TypedReply::Double("1.5".to_owned()),
+            TypedReply::Verbatim(b"a\nb".to_vec()),
+        ];
+        let mut bytes = Vec::new();
+        write_typed_reply(&TypedReply::Push([vec![map], rest.to_vec()].concat()), &mut bytes);
+        assert_eq!(bytes, b">4\r\n%1\r\n:1\r\n~1\r\n_\r\n#t\r\n,1.5\r\n=7\r\ntxt:a\nb\r\n");
+    }
+
+    proptest! {
+        #[test]
+        fn replies_survive_the_wire_in_whatever_pieces_they_come(
+            replies in prop::collection::vec(a_reply(), 0..4),
+            piece in 1..40_usize,
+        ) {
+            let mut bytes = Vec::new();
+            replies.iter().for_each(|reply| write_reply(reply, &mut bytes));
+            let mut reader = Replies::default();
+            let mut back = Vec::new();
+            for piece in bytes.chunks(piece) {
+                reader.push(piece);
+                while let Some(reply) = reader.take().unwrap() {
+                    back.push(reply);
+                }
+            }
+            prop_assert_eq!(back, replies);
+        }
+
+        #[test]
+        fn reading_replies_never_panics(
+            bytes in prop::collection::vec(
+                prop_oneof![any::<u8>(), prop::sample::select(b"*$+-:\r\n0123".to_vec())],
+                0..200,
+            ),
+        ) {
+            let _ = read(&bytes);
+        }
+    }
+}

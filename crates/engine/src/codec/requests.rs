@@ -1,0 +1,263 @@
+//! Commands as clients send them, and as a server reads them: arrays of strings, or plain lines as they are typed
+//! into a bare connection.
+
+use crate::codec::incoming::{ByteQueue, LINE_END};
+use crate::codec::split_args;
+use sim_store::resp::Args;
+use sim_store::text::number;
+
+/// The longest line without an end that a server waits for.
+const LINE_BYTES_MAX: usize = 64 * 1024;
+/// The most words of a command.
+const WORDS_MAX: i64 = 1024 * 1024;
+/// The longest word, unless `proto-max-bulk-len` says otherwise.
+const WORD_BYTES_MAX: i64 = 512 * 1024 * 1024;
+
+/// Why bytes are no command. A server answers `-ERR` and this text, and closes the connection.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+pub enum ProtocolError {
+    /// A plain line does not end.
+    #[error("Protocol error: too big inline request")]
+    EndlessLine,
+    /// The quotes of a plain line do not balance.
+    #[error("Protocol error: unbalanced quotes in request")]
+    UnbalancedQuotes,
+    /// The line with the number of words does not end.
+    #[error("Protocol error: too big mbulk count string")]
+    EndlessCount,
+    /// The number of words is none, or too great.
+    #[error("Protocol error: invalid multibulk length")]
+    Count,
+    /// The line with the length of a word does not end.
+    #[error("Protocol error: too big bulk count string")]
+    EndlessLength,
+    /// Something else stands where the length of a word belongs.
+    #[error("Protocol error: expected '$', got '{}'", char::from(*.0))]
+    NoLength(u8),
+    /// The length of a word is none, or too great.
+    #[error("Protocol error: invalid bulk length")]
+    Length,
+}
+
+/// Writes a command as clients send it.
+pub fn write_command(command: &Args, out: &mut Vec<u8>) {
+    out.push(b'*');
+    number::write(command.len() as i64, out);
+    out.extend_from_slice(LINE_END);
+    for word in command {
+        write_string(word, out);
+    }
+}
+
+/// Writes a string of bytes behind its length.
+pub(super) fn write_string(bytes: &[u8], out: &mut Vec<u8>) {
+    out.push(b'$');
+    number::write(bytes.len() as i64, out);
+    out.extend_from_slice(LINE_END);
+    out.extend_from_slice(bytes);
+    out.extend_from_slice(LINE_END);
+}
+
+/// A server's end of a client's connection: bytes in, as they come, and commands out.
+///
+/// ```
+/// use sim_engine::codec::Requests;
+/// use sim_store::resp::args;
+///
+/// let mut requests = Requests::default();
+/// requests.push(b"*2\r\n$3\r\nGET\r\n$3\r\nfo");
+/// assert_eq!(requests.take(), Ok(None));
+/// requests.push(b"o\r\nPING\r\n");
+/// assert_eq!(requests.take(), Ok(Some(args(["GET", "foo"]))));
+/// assert_eq!(requests.take(), Ok(Some(args(["PING"]))));
+/// ```
+#[derive(Debug, Clone, Default)]
+pub struct Requests {
+    incoming: ByteQueue,
+    /// The words of an array that is not complete.
+    words: Args,
+    /// How many are still to come.
+    missing: usize,
+    /// How many bytes the words have that are there.
+    held: usize,
+}
+
+impl Requests {
+    /// Takes bytes as they come from the client.
+    pub fn push(&mut self, bytes: &[u8]) {
+        self.incoming.push(bytes);
+    }
+
+    /// How many bytes are kept of what was not taken yet.
+    #[must_use]
+    pub fn kept_bytes(&self) -> usize {
+        self.held + self.incoming.rest().len()
+    }
+
+    /// The next command, if all of it has come. Empty ones are passed over, as a server does.
+    ///
+    /// # Errors
+    /// If what comes next is no command. Nothing can be read behind it, so the error stays.
+    pub fn take(&mut self) -> Result<Option<Args>, ProtocolError> {
+        loop {
+            let read = match self.incoming.rest().first() {
+                _ if self.missing > 0 => self.read_word()?,
+                Some(b'*') => self.read_count()?,
+                Some(_) => self.read_line()?,
+                None => false,
+            };
+            if !read {
+                return Ok(None);
+            }
+            if self.missing == 0 && !self.words.is_empty() {
+                self.held = 0;
+                return Ok(Some(std::mem::take(&mut self.words)));
+            }
+        }
+    }
+
+    /// Reads a plain line, if all of it is there.
+    fn read_line(&mut self) -> Result<bool, ProtocolError> {
+        let rest = self.incoming.rest();
+        let Some(end) = rest.iter().position(|&byte| byte == b'\n') else {
+            return self.wait_for_line(ProtocolError::EndlessLine);
+        };
+        let line = rest[..end].strip_suffix(b"\r").unwrap_or(&rest[..end]);
+        self.words = split_args(line).ok_or(ProtocolError::UnbalancedQuotes)?;
+        self.incoming.take(end + 1);
+        Ok(true)
+    }
+
+    /// Reads how many words follow, if all of that is there.
+    fn read_count(&mut self) -> Result<bool, ProtocolError> {
+        let Some((text, end)) = self.incoming.line() else {
+            return self.wait_for_line(ProtocolError::EndlessCount);
+        };
+        let count = number::parse(text).filter(|count| *count <= WORDS_MAX);
+        let count = count.ok_or(ProtocolError::Count)?;
+        self.missing = usize::try_from(count).unwrap_or(0);
+        self.incoming.take(end);
+        Ok(true)
+    }
+
+    /// Reads a word of an array, if all of it is there.
+    fn read_word(&mut self) -> Result<bool, ProtocolError> {
+        let Some((text, start)) = self.incoming.line() else {
+            return self.wait_for_line(ProtocolError::EndlessLength);
+        };
+        let rest = self.incoming.rest();
+        if rest[0] != b'$' {
+            return Err(ProtocolError::NoLength(rest[0]));
+        }
+        let length = number::parse(text).filter(|length| (0..=WORD_BYTES_MAX).contains(length));
+        let length = length.ok_or(ProtocolError::Length)? as usize;
+        if rest.len() < start + length + LINE_END.len() {
+            return Ok(false);
+        }
+        let word = &self.incoming.take(start + length + LINE_END.len())[start..start + length];
+        self.words.push(word.to_vec());
+        self.held += length;
+        self.missing -= 1;
+        Ok(true)
+    }
+
+    /// Waits for the end of a line, but not for ever.
+    fn wait_for_line(&self, endless: ProtocolError) -> Result<bool, ProtocolError> {
+        if self.incoming.rest().len() > LINE_BYTES_MAX { Err(endless) } else { Ok(false) }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use proptest::prelude::*;
+    use sim_node::wire::replication::StreamCommand;
+    use sim_store::resp::args;
+
+    /// All commands in these bytes, and what ends them.
+    fn read(bytes: &[u8]) -> (Vec<Args>, Option<ProtocolError>) {
+        let mut requests = Requests::default();
+        requests.push(bytes);
+        let mut commands = Vec::new();
+        loop {
+            match requests.take() {
+                Ok(Some(command)) => commands.push(command),
+                Ok(None) => return (commands, None),
+                Err(error) => {
+                    assert_eq!(requests.take(), Err(error), "an error stays");
+                    return (commands, Some(error));
+                }
+            }
+        }
+    }
+
+    #[test]
+    fn a_typed_line_is_a_command_too() {
+        let (commands, error) = read(b"PING\r\n\r\n  set k \"a b\"\nget");
+        assert_eq!(commands, [args(["PING"]), args(["set", "k", "a b"])]);
+        assert_eq!(error, None);
+    }
+
+    #[test]
+    fn commands_without_words_are_passed_over() {
+        assert_eq!(read(b"*0\r\n*-1\r\n*1\r\n$0\r\n\r\n"), (vec![args([""])], None));
+    }
+
+    #[test]
+    fn a_client_that_speaks_something_else_is_told_what_a_real_server_says() {
+        let said = |bytes: &[u8]| read(bytes).1.map(|error| error.to_string());
+        for (bytes, text) in [
+            (&b"*x\r\n"[..], "invalid multibulk length"),
+            (b"*1048577\r\n", "invalid multibulk length"),
+            (b"*1\r\nPING\r\n", "expected '$', got 'P'"),
+            (b"*1\r\n$-1\r\n", "invalid bulk length"),
+            (b"*1\r\n$536870913\r\n", "invalid bulk length"),
+            (b"get \"k\r\n", "unbalanced quotes in request"),
+        ] {
+            assert_eq!(said(bytes), Some(format!("Protocol error: {text}")));
+        }
+        let endless =
+            |start: &str| said((start.to_owned() + &"1".repeat(LINE_BYTES_MAX)).as_bytes());
+        assert_eq!(endless("1").unwrap(), "Protocol error: too big inline request");
+        assert_eq!(endless("*").unwrap(), "Protocol error: too big mbulk count string");
+        assert_eq!(endless("*1\r\n$").unwrap(), "Protocol error: too big bulk count string");
+    }
+
+    proptest! {
+        #[test]
+        fn commands_survive_the_wire_in_whatever_pieces_they_come(
+            commands in prop::collection::vec(
+                prop::collection::vec(prop::collection::vec(any::<u8>(), 0..20), 1..5),
+                0..5,
+            ),
+            piece in 1..40_usize,
+        ) {
+            let mut bytes = Vec::new();
+            for command in &commands {
+                let before = bytes.len();
+                write_command(command, &mut bytes);
+                let length = StreamCommand::write(command.clone()).wire_bytes();
+                prop_assert_eq!((bytes.len() - before) as u64, length, "as offsets count it");
+            }
+            let mut requests = Requests::default();
+            let mut back = Vec::new();
+            for piece in bytes.chunks(piece) {
+                requests.push(piece);
+                while let Some(command) = requests.take().unwrap() {
+                    back.push(command);
+                }
+            }
+            prop_assert_eq!(back, commands);
+        }
+
+        #[test]
+        fn reading_commands_never_panics(
+            bytes in prop::collection::vec(
+                prop_oneof![any::<u8>(), prop::sample::select(b"*$\r\n0123-\"'\\x ".to_vec())],
+                0..200,
+            ),
+        ) {
+            read(&bytes);
+        }
+    }
+}

@@ -1,0 +1,131 @@
+//! What a judge has found.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use crate::invariants::{Invariant, InvariantKind};
+use crate::network::NodeNo;
+use crate::world::observe::Record;
+use sim_store::time::{EventId, Span, Time};
+
+/// An invariant that was broken.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Breach {
+    /// Which.
+    pub invariant: Invariant,
+    /// When.
+    pub at: Time,
+    /// The event during which it happened; [`EventId::OUTSIDE`] if it is something that has not happened.
+    pub event: EventId,
+    /// In which way, in a few words without names or numbers: two runs in which it is the same have met the
+    /// same weakness.
+    pub way: &'static str,
+    /// The nodes that it is about.
+    pub nodes: Vec<NodeNo>,
+}
+
+/// What became of the writes that clients were told are done. Redis promises little of them, so what is lost
+/// is counted and no breach by itself.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct WritesDone {
+    /// How many there were.
+    pub acknowledged: u64,
+    /// How many of them are lost, by the word for what has taken them.
+    pub lost: BTreeMap<String, u64>,
+}
+
+impl WritesDone {
+    /// There were others, too.
+    pub fn add(&mut self, other: &WritesDone) {
+        self.acknowledged += other.acknowledged;
+        for (cause, lost) in &other.lost {
+            *self.lost.entry(cause.clone()).or_default() += lost;
+        }
+    }
+}
+
+/// What a judge has found.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Report {
+    /// The first breach of each invariant in each way.
+    breaches: Vec<Breach>,
+    /// How often each invariant had something to be held against.
+    examined: [u64; Invariant::ALL.len()],
+    /// The writes of all clients, when the cluster had settled.
+    pub(crate) writes: WritesDone,
+    /// The longest time in which two masters served the same slots.
+    pub(crate) served_twice: Span,
+}
+
+impl Report {
+    /// An invariant had something to be held against.
+    pub(crate) fn examined(&mut self, invariant: Invariant) {
+        self.examined[invariant as usize] += 1;
+    }
+
+    /// An invariant was broken by what this record tells.
+    pub(crate) fn broken(
+        &mut self,
+        invariant: Invariant,
+        way: &'static str,
+        record: &Record<'_>,
+        nodes: Vec<NodeNo>,
+    ) {
+        self.add(Breach { invariant, at: record.at, event: record.event, way, nodes });
+    }
+
+    /// What had to come has not come by this time.
+    pub(crate) fn missed(
+        &mut self,
+        invariant: Invariant,
+        way: &'static str,
+        at: Time,
+        nodes: Vec<NodeNo>,
+    ) {
+        self.add(Breach { invariant, at, event: EventId::OUTSIDE, way, nodes });
+    }
+
+    fn add(&mut self, breach: Breach) {
+        let is_known =
+            |other: &Breach| (other.invariant, other.way) == (breach.invariant, breach.way);
+        if !self.breaches.iter().any(is_known) {
+            self.breaches.push(breach);
+        }
+    }
+
+    /// The first breach of each invariant in each way, in the order in which they were found.
+    pub fn breaches(&self) -> impl ExactSizeIterator<Item = &Breach> {
+        self.breaches.iter()
+    }
+
+    /// What became of what clients have written, once the cluster had settled.
+    #[must_use]
+    pub fn writes(&self) -> &WritesDone {
+        &self.writes
+    }
+
+    /// The longest time in which two masters served the same slots. The protocol does not promise that there is none.
+    #[must_use]
+    pub fn served_twice(&self) -> Span {
+        self.served_twice
+    }
+
+    /// Whether all invariants have held.
+    #[must_use]
+    pub fn is_clean(&self) -> bool {
+        self.breaches.is_empty()
+    }
+
+    /// The worst kind of promise that was broken.
+    #[must_use]
+    pub fn worst(&self) -> Option<InvariantKind> {
+        self.breaches.iter().map(|breach| breach.invariant.kind()).min()
+    }
+
+    /// How often an invariant had something to be held against.
+    #[must_use]
+    pub fn count(&self, invariant: Invariant) -> u64 {
+        self.examined[invariant as usize]
+    }
+}

@@ -1,0 +1,151 @@
+//! Messages that wait in a sender's kernel: linked lists in one slab, so that holding a message
+//! allocates nothing in the long run and an empty list costs four bytes.
+
+use crate::network::message::Message;
+use sim_store::time::{EventId, Time};
+
+const NONE: u32 = u32::MAX;
+
+/// The messages that one end of a connection holds, in order: the place of the last one. Behind it comes
+/// the first one again.
+#[derive(Debug, Clone)]
+pub(crate) struct HeldList(u32);
+
+impl Default for HeldList {
+    fn default() -> HeldList {
+        HeldList(NONE)
+    }
+}
+
+impl HeldList {
+    #[inline]
+    pub(crate) fn is_empty(&self) -> bool {
+        self.0 == NONE
+    }
+}
+
+/// All held messages of the network.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Held {
+    places: Vec<HeldPlace>,
+    free: Vec<u32>,
+}
+
+#[derive(Debug, Clone)]
+struct HeldPlace {
+    message: Option<Message>,
+    sent: Time,
+    sent_by: EventId,
+    next: u32,
+}
+
+impl Held {
+    /// Returns the messages of all lists.
+    pub(crate) fn messages(&self) -> impl Iterator<Item = &Message> {
+        self.places.iter().filter_map(|place| place.message.as_ref())
+    }
+
+    /// Appends a message that was sent at `sent`, during the event `sent_by`.
+    pub(crate) fn push(
+        &mut self,
+        list: &mut HeldList,
+        sent: Time,
+        sent_by: EventId,
+        message: Message,
+    ) {
+        let place = HeldPlace { message: Some(message), sent, sent_by, next: NONE };
+        let at = match self.free.pop() {
+            Some(at) => {
+                self.places[at as usize] = place;
+                at
+            }
+            None => {
+                self.places.push(place);
+                self.places.len() as u32 - 1
+            }
+        };
+        let first = match list.0 {
+            NONE => at,
+            last => std::mem::replace(&mut self.places[last as usize].next, at),
+        };
+        self.places[at as usize].next = first;
+        list.0 = at;
+    }
+
+    /// Takes the first message, with the event during which it was sent.
+    pub(crate) fn pop(&mut self, list: &mut HeldList) -> Option<(EventId, Message)> {
+        if list.is_empty() {
+            return None;
+        }
+        let first = self.places[list.0 as usize].next;
+        let place = &mut self.places[first as usize];
+        let (sent_by, message, second) = (place.sent_by, place.message.take(), place.next);
+        match first == list.0 {
+            true => list.0 = NONE,
+            false => self.places[list.0 as usize].next = second,
+        }
+        self.free.push(first);
+        Some((sent_by, message?))
+    }
+
+    /// Whether all that is held was sent after this time.
+    pub(crate) fn is_younger_than(&self, moment: Time) -> bool {
+        self.places.iter().all(|place| place.message.is_none() || place.sent > moment)
+    }
+
+    /// When the first message was sent.
+    pub(crate) fn oldest(&self, list: &HeldList) -> Option<Time> {
+        let last = self.places.get(list.0 as usize)?;
+        Some(self.places[last.next as usize].sent)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use sim_store::resp::args;
+
+    fn request(word: &str) -> Message {
+        Message::Request(args([word]).into())
+    }
+
+    fn word(held: Option<(EventId, Message)>) -> Option<Vec<u8>> {
+        let (sent_by, message) = held?;
+        match message {
+            Message::Request(args) => {
+                let word = args.first().cloned()?;
+                assert_eq!(sent_by, sender(&word), "it knows who sent it");
+                Some(word)
+            }
+            other => panic!("{other:?} was never put in"),
+        }
+    }
+
+    /// The event that a word of a test comes from.
+    fn sender(word: &[u8]) -> EventId {
+        EventId(u64::from(word[0]) << 8 | u64::from(word[1]))
+    }
+
+    fn hold(held: &mut Held, list: &mut HeldList, sent: u64, word: &str) {
+        held.push(list, Time(sent), sender(word.as_bytes()), request(word));
+    }
+
+    #[test]
+    fn lists_keep_their_order_and_do_not_mix() {
+        let (mut held, mut a, mut b) = (Held::default(), HeldList::default(), HeldList::default());
+        hold(&mut held, &mut a, 1, "a1");
+        hold(&mut held, &mut b, 2, "b1");
+        hold(&mut held, &mut a, 3, "a2");
+        assert_eq!((held.oldest(&a), held.oldest(&b)), (Some(Time(1)), Some(Time(2))));
+        assert_eq!(word(held.pop(&mut a)), Some(b"a1".to_vec()));
+        hold(&mut held, &mut b, 4, "b2");
+        assert_eq!(held.places.len(), 3, "the place of a1 is used again");
+        assert_eq!(word(held.pop(&mut a)), Some(b"a2".to_vec()));
+        assert_eq!(word(held.pop(&mut a)), None);
+        hold(&mut held, &mut a, 5, "a3");
+        assert_eq!(word(held.pop(&mut b)), Some(b"b1".to_vec()));
+        assert_eq!(word(held.pop(&mut b)), Some(b"b2".to_vec()));
+        assert_eq!(word(held.pop(&mut a)), Some(b"a3".to_vec()));
+        assert!(a.is_empty() && b.is_empty());
+    }
+}

@@ -1,0 +1,154 @@
+//! Nagle's algorithm on the opener's side of a connection, and the delayed acknowledgements of the
+//! other side that make it felt (§3.9.3).
+
+use crate::network::kernel::{DELAYED_ACK, TimerWheel};
+use sim_store::time::{Span, Time};
+
+/// A pass of a process's event loop. What it writes to one socket in one pass is one piece of data.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub struct Pass {
+    /// When.
+    pub at: Time,
+    /// Which of the passes at that time.
+    pub number: u8,
+}
+
+/// What the kernels at both ends remember. The opener's sends no small piece of data while another is not
+/// acknowledged. The acceptor's acknowledges at once, unless its process has lately had an answer for
+/// what came: then it waits for the next answer, and stops doing so when none comes in time.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct Nagle {
+    /// When the opener's process wrote last.
+    written: Time,
+    /// How many microseconds later the acknowledgement of that comes back, if nothing is sent back
+    /// before.
+    round_trip: u32,
+    /// Which of the passes at that time wrote.
+    pass: u8,
+    /// Whether the acceptor's kernel expects an answer.
+    expects_answer: bool,
+    /// Whether it waits for one.
+    waits: bool,
+}
+
+impl Nagle {
+    /// When something may be sent that is written now.
+    #[inline]
+    pub(crate) fn may_send_at(&self, pass: Pass) -> Time {
+        let is_same = (pass.at, pass.number) == (self.written, self.pass);
+        if is_same { pass.at } else { self.acknowledged().max(pass.at) }
+    }
+
+    fn acknowledged(&self) -> Time {
+        self.written + Span(self.round_trip.into())
+    }
+
+    fn acknowledged_at(&mut self, time: Time) {
+        self.round_trip = u32::try_from(time.since(self.written).0).unwrap_or(u32::MAX);
+    }
+
+    /// The opener sends something that arrives at this time; what comes back takes so long.
+    #[inline]
+    pub(crate) fn sent(&mut self, pass: Pass, arrival: Time, back: Span, wheel: TimerWheel) {
+        self.look_at_the_clock(pass.at);
+        (self.written, self.pass) = (pass.at, pass.number);
+        self.waits = self.expects_answer;
+        let at = if self.waits { wheel.fires(arrival, DELAYED_ACK) } else { arrival };
+        self.acknowledged_at(at + back);
+    }
+
+    /// The acceptor sends something, to which the last message of the opener has come at `received`.
+    /// That takes an acknowledgement along, which arrives at `arrival`.
+    #[inline]
+    pub(crate) fn answered(&mut self, now: Time, received: Time, arrival: Time) {
+        if now < received {
+            return;
+        }
+        self.look_at_the_clock(now);
+        self.expects_answer |= now.since(received) < DELAYED_ACK;
+        self.waits = false;
+        self.acknowledged_at(self.acknowledged().min(arrival));
+    }
+
+    /// All that was sent counts as acknowledged.
+    pub(crate) fn acknowledge(&mut self, now: Time) {
+        self.acknowledged_at(self.acknowledged().min(now));
+    }
+
+    fn look_at_the_clock(&mut self, now: Time) {
+        if self.waits && self.acknowledged() <= now {
+            self.waits = false;
+            self.expects_answer = false;
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const BACK: Span = Span::micros(500);
+
+    fn at(ms: u64) -> Time {
+        Time(ms * 1_000)
+    }
+
+    fn pass(ms: u64) -> Pass {
+        Pass { at: at(ms), number: 0 }
+    }
+
+    /// Sends at this time and says how long the acknowledgement takes.
+    fn acknowledged_after(nagle: &mut Nagle, ms: u64) -> u64 {
+        nagle.sent(pass(ms), at(ms), BACK, TimerWheel::default());
+        nagle.may_send_at(pass(ms + 1)).since(at(ms)).as_millis()
+    }
+
+    /// A connection over which an answer has come at 10 ms.
+    fn answered() -> Nagle {
+        let mut nagle = Nagle::default();
+        assert_eq!(acknowledged_after(&mut nagle, 10), 1, "at once, so at the next pass");
+        nagle.answered(at(10), at(10), at(11));
+        nagle
+    }
+
+    #[test]
+    fn an_acknowledgement_waits_40_ms_where_the_last_message_had_an_answer_3_9_3() {
+        let mut nagle = answered();
+        assert!((40..46).contains(&acknowledged_after(&mut nagle, 100)));
+    }
+
+    #[test]
+    fn who_has_waited_in_vain_acknowledges_at_once_until_it_answers_again_3_9_3() {
+        let mut nagle = answered();
+        acknowledged_after(&mut nagle, 100);
+        assert_eq!(acknowledged_after(&mut nagle, 200), 1);
+        nagle.answered(at(201), at(200), at(202));
+        assert!(acknowledged_after(&mut nagle, 300) >= 40);
+    }
+
+    #[test]
+    fn an_answer_takes_the_acknowledgement_along_3_9_3() {
+        let mut nagle = answered();
+        acknowledged_after(&mut nagle, 100);
+        nagle.answered(at(105), at(100), at(106));
+        assert_eq!(nagle.may_send_at(pass(101)), at(106));
+        assert!(acknowledged_after(&mut nagle, 200) >= 40, "it still expects answers");
+    }
+
+    #[test]
+    fn what_crosses_a_message_does_not_acknowledge_it() {
+        let mut nagle = answered();
+        nagle.sent(pass(100), at(101), BACK, TimerWheel::default());
+        nagle.answered(at(100), at(101), at(102));
+        assert!(nagle.may_send_at(pass(103)) > at(140));
+    }
+
+    #[test]
+    fn what_one_pass_writes_is_one_piece_and_the_next_pass_another() {
+        let mut nagle = answered();
+        nagle.sent(pass(100), at(100), BACK, TimerWheel::default());
+        assert_eq!(nagle.may_send_at(pass(100)), at(100));
+        let next = Pass { number: 1, ..pass(100) };
+        assert!(nagle.may_send_at(next) > at(140));
+    }
+}

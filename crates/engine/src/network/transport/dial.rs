@@ -1,0 +1,134 @@
+//! Dialling: the record of a new connection, and its SYNs.
+
+use std::net::IpAddr;
+
+use crate::network::addresses::AddressIx;
+use crate::network::connection::TcpConnection;
+use crate::network::fate;
+use crate::network::graph::Paths;
+use crate::network::kernel::{STEADY_ATTEMPTS, Segments};
+use crate::network::latencies::Latencies;
+use crate::network::message::Kind;
+use crate::network::transport::{Network, path_of};
+use crate::network::{Attempt, Dial, NetworkConfig, NodeNo, Site};
+use sim_node::effect::LinkId;
+use sim_store::time::{Span, Time};
+
+impl Network {
+    /// A node has this address from now on.
+    pub(crate) fn set_address(&mut self, node: NodeNo, ip: IpAddr) {
+        self.node_addresses[node.index()] = self.addresses.number(ip);
+    }
+
+    /// The address that connections come from at a place.
+    #[inline]
+    fn address_of(&self, site: Site) -> AddressIx {
+        match site {
+            Site::Node(node) | Site::Beside(node) => self.node_addresses[node.index()],
+            Site::Clients => self.clients_address,
+        }
+    }
+
+    /// Makes the record of a new connection. Nothing has been sent yet.
+    pub(crate) fn dial(&mut self, now: Time, dial: Dial) {
+        let dialled = self.ports.index(dial.to_ip, dial.to_port);
+        let (from, to) = (Some(dial.from), self.ports.get(dialled).owner.map(Site::Node));
+        let opener_ip = self.address_of(dial.from);
+        let addresses = (opener_ip, dialled);
+        let mut connection = TcpConnection::new(dial.kind, (from, to), addresses);
+        connection.draw_port(connection.latency(dial.link, &mut self.latencies).draws(now));
+        let is_bus = matches!(dial.kind, Kind::Bus(_));
+        let is_local = self.addresses.ip(opener_ip) == dial.to_ip;
+        connection.segments = match (is_bus, is_local) {
+            (true, false) => Segments::Several,
+            (true, true) if self.config.nagle => Segments::OneAtATime,
+            _ => Segments::One,
+        };
+        let at = dial.link.connection();
+        if self.connections.len() < at {
+            self.connections.resize_with(at, TcpConnection::none);
+        }
+        match self.connections.get_mut(at) {
+            None => self.connections.push(connection),
+            Some(place) => {
+                assert!(place.retired, "a connection's number is used again when it is over");
+                *place = connection;
+            }
+        }
+        self.look_at_paths(dial.link);
+    }
+
+    /// Sends a SYN, for the `attempt`-th time after the first.
+    pub(crate) fn attempt(&mut self, now: Time, link: LinkId, attempt: u32) -> Attempt {
+        let undisturbed = self.paths.all_intact() && self.without_power.is_empty();
+        if undisturbed || self.gets_through(now, link) {
+            return self.syn_arrives(now, link);
+        }
+        let (wait, attempts) = match self.config.syn_back_off {
+            true => {
+                (self.config.kernel.connect_retry(attempt), self.config.kernel.connect_attempts())
+            }
+            false => (Span::secs(1), STEADY_ATTEMPTS),
+        };
+        let next = self.wheel.fires(now, wait);
+        if attempt + 1 < attempts { Attempt::RetryAt(next) } else { Attempt::FailsAt(next) }
+    }
+
+    /// Whether a SYN and the answer to it are not lost.
+    fn gets_through(&mut self, now: Time, link: LinkId) -> bool {
+        let (way, back) = (self.path(link), self.path(link.other()));
+        self.note_hit(now, link, way);
+        if !way.is_closed() {
+            self.note_hit(now, link.other(), back);
+        }
+        let powerless = self.lacks_power(self.connection(link).end(link.other()).site());
+        let mut draws =
+            self.connections[link.connection()].latency(link, &mut self.latencies).draws(now);
+        !(powerless
+            || way.is_closed()
+            || back.is_closed()
+            || fate::lost(way, &mut draws)
+            || fate::lost(back, &mut draws))
+    }
+
+    /// A SYN gets to the other host.
+    #[inline]
+    fn syn_arrives(&mut self, now: Time, link: LinkId) -> Attempt {
+        let (ways, latencies) = ((&self.paths, &self.config), &mut self.latencies);
+        let connection = &mut self.connections[link.connection()];
+        let arrival = shake(ways, latencies, connection, link, now);
+        match self.ports.get(connection.dialled).listener(connection.kind) {
+            Some(_) => Attempt::Arrives(arrival),
+            None => Attempt::Unheard(shake(ways, latencies, connection, link.other(), arrival)),
+        }
+    }
+
+    /// When an answer to a SYN gets to the opener.
+    pub(crate) fn answer_arrives(&mut self, now: Time, opener: LinkId) -> Time {
+        let connection = &mut self.connections[opener.connection()];
+        shake((&self.paths, &self.config), &mut self.latencies, connection, opener.other(), now)
+    }
+
+    /// When a message that is neither held nor lost gets from an end to the other one.
+    pub(crate) fn hop(&mut self, now: Time, from: LinkId) -> Time {
+        let connection = &mut self.connections[from.connection()];
+        let path = path_of(&self.paths, connection, from);
+        let latency = connection.latency(from, &mut self.latencies);
+        let arrival = now + fate::travel(path, &self.config, latency, now);
+        connection.in_order(from, arrival)
+    }
+}
+
+/// When a segment of a handshake gets from an end to the other one.
+#[inline(always)]
+fn shake(
+    (paths, config): (&Paths, &NetworkConfig),
+    latencies: &mut Latencies,
+    connection: &mut TcpConnection,
+    from: LinkId,
+    now: Time,
+) -> Time {
+    let path = path_of(paths, connection, from);
+    let arrival = now + fate::shake(path, config, connection.latency(from, latencies), now);
+    connection.in_order(from, arrival)
+}

@@ -1,0 +1,64 @@
+//! Actors side by side.
+
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+
+use super::*;
+use crate::admin::ExitCode;
+use crate::admin::tools::{Invocation, Status};
+use crate::workload::{Settings, Workload};
+use sim_node::config::Config;
+
+const MINUTE: Span = Span::secs(60);
+
+/// A cluster at rest, and a workload that has begun.
+fn at_work() -> Stage {
+    let config = Config { port: 7000, ..Config::default() };
+    let mut stage = Stage::new(Setup::cluster(Seed(1), 3, 0, &config));
+    assert_eq!(stage.run_until_rest(stage.now() + MINUTE), Ok(true));
+    let address = |port| SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), port);
+    let addresses: Vec<SocketAddr> = (7000..7003).map(address).collect();
+    let members: Vec<NodeNo> = (0..3).map(NodeNo).collect();
+    let workload = Workload::new(Seed(1), 0, Settings::new("w"), &addresses, &members);
+    stage.crew = ClientGroups::new(vec![workload], &mut stage.world);
+    stage.crew.named("w").unwrap().start(&stage.world);
+    stage
+}
+
+fn redis_cli(stage: &mut Stage, words: &str) -> Status {
+    let words = words.split(' ').map(str::to_owned).collect();
+    let invocation = Invocation { words, ..Invocation::default() };
+    let tool = stage.tools.start(&mut stage.world, invocation);
+    let ends = |stage: &Stage| !stage.tools.status(tool).is_alive();
+    stage.run_until_so(stage.now() + MINUTE, ends).unwrap();
+    stage.tools.status(tool)
+}
+
+#[test]
+fn redis_cli_and_workloads_hear_of_their_own_clients_only() {
+    let mut stage = at_work();
+    let ended = redis_cli(&mut stage, "-p 7000 -r 100 -i 0.01 cluster myid");
+    assert_eq!(ended, Status::Ended(ExitCode(0)));
+    let summary = stage.crew.named("w").unwrap().summary(&stage.world);
+    assert!(summary.acknowledged > 0);
+    assert!(summary.writes - summary.acknowledged <= 1, "one may be under way");
+}
+
+#[test]
+fn in_a_copy_of_a_world_no_owner_hears_of_the_clients_of_the_original() {
+    let mut stage = at_work();
+    stage.run_until(stage.now() + Span::secs(1)).unwrap();
+    let mut copy = Stage::alone(stage.world.clone(), Seed(1));
+    let ended = redis_cli(&mut copy, "-p 7000 -r 10 -i 0.01 cluster myid");
+    assert_eq!(ended, Status::Ended(ExitCode(0)));
+}
+
+#[test]
+fn a_forgotten_node_comes_back_only_if_another_one_knows_it_2_9() {
+    let mut stage = at_work();
+    let id = stage.world.first_id(NodeNo(2)).expect("it was formed");
+    let may_come_back = |stage: &Stage| stage.world.keeps_members_out();
+    redis_cli(&mut stage, &format!("-p 7000 cluster forget {id}"));
+    assert!(may_come_back(&stage), "7001 tells 7000 of it");
+    redis_cli(&mut stage, &format!("-p 7001 cluster forget {id}"));
+    assert!(!may_come_back(&stage), "no other node believes what it says");
+}

@@ -1,0 +1,92 @@
+//! The holders of slots, seen from outside.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+
+use crate::network::NodeNo;
+use crate::world::World;
+use sim_node::Node;
+use sim_node::bus::Bus;
+use sim_store::id::{NodeId, NodeIx};
+use sim_store::slot::owners::Owners;
+use sim_store::slot::{Slot, SlotSet};
+
+/// The slots that a node says are its own.
+pub(super) fn own_slots(bus: &Bus) -> SlotSet {
+    let mut slots = SlotSet::default();
+    for (first, last, _) in bus.slots.runs().filter(|&(_, _, owner)| owner == bus.myself) {
+        slots.insert_run(first, last);
+    }
+    slots
+}
+
+/// The slots that masters with a greater epoch than that of a node say are their own. They keep them (§5.8.3).
+pub(super) fn claimed_later(world: &World, bus: &Bus) -> SlotSet {
+    let own = bus.table.peer(bus.myself).config_epoch.0;
+    let mut slots = SlotSet::default();
+    for (_, newer, _) in masters(world).filter(|&(_, _, (epoch, _))| epoch > own) {
+        slots.unite(&own_slots(newer));
+    }
+    slots
+}
+
+/// What a node knows of its cluster, once it has read its nodes.conf.
+pub(super) fn bus_of(node: &Node) -> Option<&Bus> {
+    node.cluster().filter(|bus| !bus.table.is_empty())
+}
+
+/// The node that has a name, if it runs.
+pub(super) fn named(world: &World, name: NodeIx) -> Option<(NodeNo, &Node)> {
+    let nodes = (0..world.node_count() as u32).map(NodeNo);
+    let mut running = nodes.filter_map(|node| Some((node, world.node(node)?)));
+    running.find(|(_, its)| bus_of(its).is_some_and(|bus| bus.table.node(bus.myself) == name))
+}
+
+/// The masters that have their data, and what each says of its slots with: of several the greatest
+/// config epoch wins, and of two with the same one the smaller id (§5.11).
+fn masters(world: &World) -> impl Iterator<Item = (NodeNo, &Bus, (u64, Reverse<NodeId>))> {
+    let nodes = (0..world.node_count() as u32).map(NodeNo);
+    let serving = nodes.filter_map(|node| Some((node, world.node(node)?)));
+    let serving = serving.filter(|(_, its)| !its.is_loading());
+    let masters = serving.filter_map(|(node, its)| Some((node, bus_of(its)?)));
+    masters.filter(|(_, bus)| bus.is_master()).map(|(node, bus)| {
+        let epoch = bus.table.peer(bus.myself).config_epoch.0;
+        (node, bus, (epoch, Reverse(bus.id_of(world.ids(), bus.myself))))
+    })
+}
+
+/// The owner of each slot.
+pub(super) fn owners(world: &World) -> Owners<NodeNo> {
+    let mut owners = Owners::new();
+    let mut masters: Vec<_> = masters(world).collect();
+    masters.sort_by_key(|&(_, _, claim)| claim);
+    for (node, bus, _) in masters {
+        for (first, last, _) in bus.slots.runs().filter(|&(_, _, owner)| owner == bus.myself) {
+            owners.assign(first, last, Some(node));
+        }
+    }
+    owners
+}
+
+/// The owner of a slot.
+pub(super) fn owner(world: &World, slot: Slot) -> Option<NodeNo> {
+    let owners = masters(world).filter(|(_, bus, _)| bus.slots.owner(slot) == Some(bus.myself));
+    owners.max_by_key(|&(_, _, claim)| claim).map(|(node, _, _)| node)
+}
+
+/// The nodes that slots are being moved to.
+pub(super) fn importers(world: &World) -> BTreeMap<Slot, Vec<NodeNo>> {
+    let mut importers: BTreeMap<Slot, Vec<NodeNo>> = BTreeMap::new();
+    for (node, bus, _) in masters(world) {
+        for &slot in bus.slots.importing.keys() {
+            importers.entry(slot).or_default().push(node);
+        }
+    }
+    importers
+}
+
+/// Whether a node is getting a slot.
+pub(super) fn imports(world: &World, node: NodeNo, slot: Slot) -> bool {
+    let bus = world.node(node).and_then(Node::cluster);
+    bus.is_some_and(|bus| bus.slots.importing.contains_key(&slot))
+}

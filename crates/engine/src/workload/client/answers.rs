@@ -1,0 +1,194 @@
+//! What a client makes of what comes in.
+
+use crate::workload::books::{AckedValue, counted};
+use crate::workload::client::{
+    ClientCommand, CommandStage, ExpectedReply, FailedCommand, Refresh, VirtualClient,
+};
+use crate::workload::outage::WriteAttempt;
+use crate::workload::places::PlaceNo;
+use crate::workload::settings::Library;
+use crate::workload::shared::Shared;
+use crate::workload::slot_map::{Redirection, redirection};
+use crate::world::{ClientEvent, ClientNo, World};
+use sim_store::resp::Reply;
+use sim_store::slot::Slot;
+use sim_store::time::Time;
+
+/// How far a reply says that a key has been counted. It is below zero if another client has set it so.
+fn counted_to(value: i64) -> u32 {
+    u32::try_from(value.max(0)).unwrap_or(u32::MAX)
+}
+
+impl VirtualClient {
+    /// Something came in on a connection to some place. It goes on at once, unless it has given that
+    /// connection up.
+    pub(crate) fn hear(
+        &mut self,
+        world: &mut World,
+        shared: &mut Shared,
+        (from, client): (PlaceNo, ClientNo),
+        event: ClientEvent,
+    ) {
+        self.reason = world.reason();
+        let connection = self.connections.get_mut(from.index()).and_then(Option::as_mut);
+        let Some(connection) = connection.filter(|its| its.client == client) else { return };
+        match event {
+            ClientEvent::Connected => {}
+            ClientEvent::Refused => {
+                self.disconnected(world, shared, from, FailedCommand::Unreachable)
+            }
+            ClientEvent::Closed => self.disconnected(world, shared, from, FailedCommand::Lost),
+            ClientEvent::Reply(reply) => {
+                if let Some(awaited) = connection.awaited.pop_front() {
+                    self.read(world, shared, from, awaited, &reply);
+                }
+            }
+        }
+        self.advance(world, shared);
+    }
+
+    fn read(
+        &mut self,
+        world: &mut World,
+        shared: &mut Shared,
+        from: PlaceNo,
+        awaited: ExpectedReply,
+        reply: &Reply,
+    ) {
+        match awaited {
+            ExpectedReply::Asking => {}
+            ExpectedReply::Slots => self.learn_slots(world, shared, from, reply),
+            ExpectedReply::Command(place, number) => {
+                self.answered(world, shared, place, number, reply)
+            }
+            ExpectedReply::Wait(place, number) => self.waited(world, shared, place, number, reply),
+            ExpectedReply::Pong(place, number) if reply.error().is_some() => {
+                self.not_found(world, place, number);
+            }
+            ExpectedReply::Pong(place, number) => self.found(world, shared, place, number),
+        }
+    }
+
+    /// The command in a place, if it is the one that was sent with this number, and where to.
+    pub(super) fn current(
+        &mut self,
+        place: usize,
+        number: u64,
+    ) -> Option<(&mut ClientCommand, PlaceNo)> {
+        let command = self.commands[place].as_mut()?;
+        match command.stage {
+            CommandStage::Sent { number: its, to, .. } if its == number => Some((command, to)),
+            _ => None,
+        }
+    }
+
+    fn answered(
+        &mut self,
+        world: &mut World,
+        shared: &mut Shared,
+        place: usize,
+        number: u64,
+        reply: &Reply,
+    ) {
+        let now = world.now();
+        let Some((command, from)) = self.current(place, number) else { return };
+        if let Some(error) = reply.error() {
+            return self.refused(world, shared, place, from, error);
+        }
+        let ClientCommand { key, is_read, number: write, floor, sent, .. } = *command;
+        if is_read {
+            let value = match reply {
+                Reply::Bulk(text) => counted(text),
+                Reply::Int(length) => counted_to(*length),
+                _ => 0,
+            };
+            shared.tally.stale_reads += u64::from(value < floor.min(shared.books.value(key)));
+            shared.checks.read(key, value);
+            return self.conclude(now, shared, place);
+        }
+        let Reply::Int(value) = reply else { return self.fail(now, shared, place) };
+        let value = counted_to(*value);
+        if shared.settings.quorum.is_some() {
+            if let CommandStage::Sent { value: its, .. } = &mut command.stage {
+                *its = Some(value);
+            }
+            return;
+        }
+        self.commands[place] = None;
+        shared.acknowledged(world, key, AckedValue { value, number: write, sent }, from);
+    }
+
+    /// WAIT has been answered.
+    fn waited(
+        &mut self,
+        world: &World,
+        shared: &mut Shared,
+        place: usize,
+        number: u64,
+        reply: &Reply,
+    ) {
+        let Some(quorum) = shared.settings.quorum else { return };
+        let Some((command, from)) = self.current(place, number) else { return };
+        let ClientCommand { key, number: write, stage, sent, .. } = *command;
+        let CommandStage::Sent { value: Some(value), .. } = stage else { return };
+        self.commands[place] = None;
+        // A master that has become a replica since the write answers with an error.
+        let count = if let Reply::Int(count) = reply { *count } else { 0 };
+        if count >= i64::from(quorum.replicas) {
+            let written = AckedValue { value, number: write, sent };
+            shared.acknowledged(world, key, written, from);
+        } else {
+            shared.tally.too_few_replicas += 1;
+        }
+    }
+
+    /// The answer to a command is an error.
+    fn refused(
+        &mut self,
+        world: &mut World,
+        shared: &mut Shared,
+        place: usize,
+        from: PlaceNo,
+        error: &str,
+    ) {
+        let now = world.now();
+        let Some(command) = &mut self.commands[place] else { return };
+        let sent_on = redirection(error, &mut shared.places, from);
+        let goes_on = match shared.settings.library {
+            Library::Usual => {
+                sent_on.is_some() && command.redirections < shared.settings.redirections
+            }
+            Library::RedisRbCluster => {
+                matches!(sent_on, Some(Redirection::Moved(..) | Redirection::Ask(_)))
+                    && command.attempts < Library::ATTEMPTS
+            }
+        };
+        if goes_on {
+            command.redirections += 1;
+            command.was_told = true;
+            shared.tally.redirections += 1;
+        } else {
+            let ClientCommand { key, sent, was_told, is_read, .. } = *command;
+            shared.refused(key, WriteAttempt { sent, to: from, was_told }, is_read, error);
+            return self.conclude(now, shared, place);
+        }
+        match sent_on {
+            Some(Redirection::Moved(slot, to)) => {
+                self.moved(now, slot, to);
+                self.send(world, shared, place, to, false);
+            }
+            Some(Redirection::Ask(to)) => self.send(world, shared, place, to, true),
+            _ => {
+                self.map.set(shared.books.slot(command.key), from);
+                command.stage = CommandStage::Resting(now + shared.settings.back_off);
+            }
+        }
+    }
+
+    fn moved(&mut self, now: Time, slot: Slot, to: PlaceNo) {
+        self.map.set(slot, to);
+        if matches!(self.refresh, Refresh::No) {
+            self.refresh = Refresh::At(now);
+        }
+    }
+}

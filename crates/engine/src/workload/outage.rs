@@ -1,0 +1,347 @@
+//! When slots could not be written although clients tried.
+//!
+//! A slot is out from when the first write was sent that failed, of those sent since one last succeeded, until one
+//! succeeds again, of whatever client. So a client that notices its failure late, or that waits for long before it
+//! tries again, changes nothing as long as others are served. Neither does one that still asks a node that has the
+//! slots no more: if the node that served them last has refused no write, and serves the next, they were not out.
+//!
+//! Clients that reach no node which could tell them where to write try all slots, though they send nothing.
+//!
+//! Clients do not try all slots at any time. What holds for one holds for all that its master has, as far as clients
+//! know.
+
+use crate::workload::places::PlaceNo;
+use sim_store::slot::{SLOTS, Slot};
+use sim_store::time::Time;
+
+/// A time in which no write to some slots succeeded although clients tried.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Outage {
+    /// The first of the slots.
+    pub first: u16,
+    /// The last of the slots.
+    pub last: u16,
+    /// When the first write was sent that failed.
+    pub from: Time,
+    /// When one succeeded again; at the end of the workload, if none did.
+    pub to: Time,
+    /// Whether one succeeded again.
+    pub recovered: bool,
+}
+
+impl Outage {
+    /// Slots times microseconds.
+    #[must_use]
+    pub fn slot_micros(&self) -> u64 {
+        u64::from(self.last - self.first + 1).saturating_mul(self.to.since(self.from).0)
+    }
+}
+
+/// How a client has tried to write.
+#[derive(Debug, Clone, Copy)]
+pub struct WriteAttempt {
+    /// When the write was sent.
+    pub sent: Time,
+    /// The address it was sent to.
+    pub to: PlaceNo,
+    /// Whether it was told that the slot is there, and has not just asked any node.
+    pub was_told: bool,
+}
+
+/// Slots that fare alike.
+#[derive(Debug, Clone, Copy)]
+struct SlotGroup {
+    first: u16,
+    last: u16,
+    /// The place that served them last.
+    by: Option<PlaceNo>,
+    /// Whether a write has failed there since.
+    has_failed: bool,
+    /// When a write last succeeded.
+    served: Time,
+    /// When the first write since then was sent that failed.
+    out: Option<Time>,
+}
+
+/// All slots, and the outages that are over.
+#[derive(Debug)]
+pub struct WriteOutages {
+    ranges: Vec<SlotGroup>,
+    /// What each master has, as clients were told last.
+    told: Vec<(u16, u16)>,
+    over: Vec<Outage>,
+}
+
+impl WriteOutages {
+    /// Starts with every slot writable.
+    pub fn new() -> WriteOutages {
+        let all = SlotGroup {
+            first: 0,
+            last: SLOTS - 1,
+            by: None,
+            has_failed: false,
+            served: Time::ZERO,
+            out: None,
+        };
+        WriteOutages { ranges: vec![all], told: Vec::new(), over: Vec::new() }
+    }
+
+    /// Learns how slots are shared out. What is out keeps its own range until it is served again.
+    pub fn divide(&mut self, told: Vec<(u16, u16)>) {
+        if told == self.told && told.len() == self.ranges.len() {
+            return;
+        }
+        let old = std::mem::take(&mut self.ranges);
+        let mut rest = old.iter().peekable();
+        for &(first, last) in &told {
+            let begin = self.ranges.len();
+            while let Some(range) = rest.peek().filter(|range| range.first <= last) {
+                let piece = SlotGroup {
+                    first: range.first.max(first),
+                    last: range.last.min(last),
+                    ..**range
+                };
+                match self.ranges[begin..].last_mut() {
+                    Some(before) if before.out == piece.out => {
+                        let (first, last) = (before.first, piece.last);
+                        let later = if piece.served > before.served { piece } else { *before };
+                        *before = SlotGroup { first, last, ..later };
+                    }
+                    _ => self.ranges.push(piece),
+                }
+                if range.last > last {
+                    break;
+                }
+                rest.next();
+            }
+        }
+        self.told = told;
+    }
+
+    #[inline]
+    fn range(&mut self, slot: Slot) -> &mut SlotGroup {
+        let at = self.ranges.partition_point(|range| range.last < slot.number());
+        &mut self.ranges[at]
+    }
+
+    /// A write has failed.
+    pub fn failed(&mut self, slot: Slot, WriteAttempt { sent, to, was_told }: WriteAttempt) {
+        let range = self.range(slot);
+        if sent >= range.served && was_told {
+            range.has_failed |= range.by.is_none_or(|by| by == to);
+            range.out = Some(range.out.map_or(sent, |first| first.min(sent)));
+        }
+    }
+
+    /// A write has succeeded.
+    #[inline]
+    pub fn succeeded(&mut self, slot: Slot, by: PlaceNo, now: Time) {
+        let range = self.range(slot);
+        range.served = now;
+        let Some(from) = range.out.take() else {
+            range.by = Some(by);
+            return;
+        };
+        let has_failed = std::mem::take(&mut range.has_failed);
+        if range.by.replace(by) != Some(by) || has_failed {
+            let outage = range.outage(from, now, true);
+            self.over.push(outage);
+        }
+    }
+
+    /// Clients want to write since then, and reach no node at all.
+    pub(crate) fn none_is_reached(&mut self, since: Time) {
+        for range in &mut self.ranges {
+            let since = since.max(range.served);
+            range.has_failed = true;
+            range.out = Some(range.out.map_or(since, |first| first.min(since)));
+        }
+    }
+
+    /// The clients do not try any more.
+    pub fn end(&mut self, now: Time) {
+        self.over = self.until(now);
+        for range in &mut self.ranges {
+            (range.served, range.out, range.has_failed) = (now, None, false);
+        }
+    }
+
+    /// All outages up to `now`, in the order in which they began.
+    pub fn until(&self, now: Time) -> Vec<Outage> {
+        let open =
+            self.ranges.iter().filter_map(|range| Some(range.outage(range.out?, now, false)));
+        let mut all: Vec<Outage> = self.over.iter().copied().chain(open).collect();
+        all.sort_by_key(|outage| (outage.from, outage.first));
+        all
+    }
+}
+
+impl SlotGroup {
+    fn outage(&self, from: Time, to: Time, recovered: bool) -> Outage {
+        Outage { first: self.first, last: self.last, from, to, recovered }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use proptest::prelude::*;
+
+    fn slot(number: u16) -> Slot {
+        Slot::new(number).unwrap()
+    }
+
+    const A: PlaceNo = PlaceNo(0);
+    const B: PlaceNo = PlaceNo(1);
+
+    /// A write to A, by a client that was told that the slot is there.
+    fn at(sent: u64) -> WriteAttempt {
+        WriteAttempt { sent: Time(sent), to: A, was_told: true }
+    }
+
+    /// Two masters.
+    fn outages() -> WriteOutages {
+        let mut outages = WriteOutages::new();
+        outages.divide(vec![(0, 99), (100, 16_383)]);
+        outages
+    }
+
+    fn spans(outages: &WriteOutages, now: u64) -> Vec<(u16, u16, u64, u64, bool)> {
+        let span = |its: Outage| (its.first, its.last, its.from.0, its.to.0, its.recovered);
+        outages.until(Time(now)).into_iter().map(span).collect()
+    }
+
+    #[test]
+    fn an_outage_lasts_from_the_first_write_that_failed_to_the_next_that_did_not() {
+        let mut outages = outages();
+        outages.failed(slot(5), at(10));
+        outages.failed(slot(6), at(20));
+        outages.succeeded(slot(200), A, Time(25));
+        outages.succeeded(slot(7), A, Time(40));
+        outages.failed(slot(200), at(50));
+        let expected = [(0, 99, 10, 40, true), (100, 16_383, 50, 60, false)];
+        assert_eq!(spans(&outages, 60), expected);
+        assert_eq!(outages.until(Time(60))[0].slot_micros(), 3_000);
+    }
+
+    #[test]
+    fn a_failure_that_is_noticed_after_somebody_was_served_is_none_of_the_slots() {
+        let mut outages = outages();
+        outages.succeeded(slot(5), A, Time(30));
+        outages.failed(slot(6), at(20));
+        assert_eq!(spans(&outages, 60), []);
+        outages.failed(slot(6), at(45));
+        outages.failed(slot(7), at(35));
+        outages.succeeded(slot(5), A, Time(50));
+        outages.failed(slot(8), at(40));
+        assert_eq!(spans(&outages, 60), [(0, 99, 35, 50, true)], "the first to try is heard last");
+    }
+
+    #[test]
+    fn who_asks_a_node_that_has_the_slots_no_more_finds_no_outage() {
+        let mut outages = outages();
+        outages.succeeded(slot(5), A, Time(10));
+        outages.failed(slot(5), at(20));
+        outages.succeeded(slot(5), B, Time(30));
+        outages.failed(slot(6), at(40));
+        outages.succeeded(slot(5), B, Time(45));
+        assert_eq!(spans(&outages, 60), [(0, 99, 20, 30, true)]);
+        outages.failed(slot(7), WriteAttempt { sent: Time(50), to: B, was_told: false });
+        outages.failed(slot(8), WriteAttempt { sent: Time(55), to: B, was_told: true });
+        outages.succeeded(slot(5), B, Time(60));
+        outages.failed(slot(8), at(70));
+        outages.succeeded(slot(5), A, Time(80));
+        let expected = [(0, 99, 20, 30, true), (0, 99, 55, 60, true), (0, 99, 70, 80, true)];
+        assert_eq!(spans(&outages, 90), expected, "at last they have moved back");
+    }
+
+    #[test]
+    fn all_slots_are_out_while_no_node_is_reached_although_nothing_is_sent() {
+        let mut outages = outages();
+        outages.succeeded(slot(5), A, Time(10));
+        outages.succeeded(slot(200), B, Time(30));
+        outages.none_is_reached(Time(20));
+        outages.none_is_reached(Time(25));
+        outages.succeeded(slot(5), A, Time(50));
+        assert_eq!(spans(&outages, 60), [(0, 99, 20, 50, true), (100, 16_383, 30, 60, false)]);
+    }
+
+    #[test]
+    fn who_has_stopped_trying_has_no_outage_any_more() {
+        let mut outages = outages();
+        outages.failed(slot(5), at(10));
+        outages.end(Time(20));
+        assert_eq!(spans(&outages, 90), [(0, 99, 10, 20, false)]);
+        outages.succeeded(slot(5), A, Time(100));
+        assert_eq!(spans(&outages, 200), [(0, 99, 10, 20, false)]);
+    }
+
+    #[test]
+    fn slots_that_have_moved_fare_as_those_of_their_new_master() {
+        let mut outages = outages();
+        outages.divide(vec![(0, 49), (50, 99), (100, 16_383)]);
+        outages.failed(slot(60), at(10));
+        // They move back while they are out.
+        outages.divide(vec![(0, 99), (100, 16_383)]);
+        outages.succeeded(slot(10), A, Time(20));
+        outages.succeeded(slot(60), A, Time(30));
+        outages.divide(vec![(0, 99), (100, 16_383)]);
+        outages.failed(slot(10), at(40));
+        outages.succeeded(slot(60), A, Time(50));
+        assert_eq!(spans(&outages, 60), [(50, 99, 10, 30, true), (0, 99, 40, 50, true)]);
+    }
+
+    #[derive(Debug, Clone)]
+    enum Step {
+        Divide(Vec<u16>),
+        Fail(u16, u64),
+        Succeed(u16),
+        End,
+    }
+
+    fn step() -> impl Strategy<Value = Step> {
+        prop_oneof![
+            1 => prop::collection::btree_set(1..SLOTS, 0..5)
+                .prop_map(|firsts| Step::Divide(firsts.into_iter().collect())),
+            6 => (0..SLOTS, 0..30_u64).prop_map(|(slot, ago)| Step::Fail(slot, ago)),
+            6 => (0..SLOTS).prop_map(Step::Succeed),
+            1 => Just(Step::End),
+        ]
+    }
+
+    proptest! {
+        #[test]
+        fn the_outages_of_a_slot_never_overlap_and_stand_in_their_order(
+            steps in prop::collection::vec((step(), 0..10_u64), 1..100)
+        ) {
+            let (mut outages, mut now) = (WriteOutages::new(), 0);
+            for (step, pause) in steps {
+                now += pause;
+                match step {
+                    Step::Divide(firsts) => {
+                        let ends = firsts.iter().map(|first| first - 1).chain([SLOTS - 1]);
+                        let firsts = [0].into_iter().chain(firsts.iter().copied());
+                        outages.divide(firsts.zip(ends).collect());
+                    }
+                    Step::Fail(number, ago) => {
+                        outages.failed(slot(number), at(now.saturating_sub(ago)));
+                    }
+                    Step::Succeed(number) => outages.succeeded(slot(number), A, Time(now)),
+                    Step::End => outages.end(Time(now)),
+                }
+                let ranges = &outages.ranges;
+                prop_assert!(ranges[0].first == 0 && ranges[ranges.len() - 1].last == SLOTS - 1);
+                prop_assert!(ranges.windows(2).all(|two| two[0].last + 1 == two[1].first));
+            }
+            let all = outages.until(Time(now));
+            prop_assert!(all.is_sorted_by_key(|outage| outage.from));
+            for (at, one) in all.iter().enumerate() {
+                prop_assert!(one.from <= one.to);
+                for other in &all[at + 1..] {
+                    let apart = one.last < other.first || other.last < one.first;
+                    prop_assert!(apart || one.to <= other.from, "{one:?} {other:?}");
+                }
+            }
+        }
+    }
+}

@@ -1,0 +1,187 @@
+//! A client's map of the slots, as CLUSTER SLOTS and MOVED tell it.
+
+use std::collections::BTreeMap;
+
+use crate::workload::places::{PlaceBook, PlaceNo};
+use sim_store::resp::Reply;
+use sim_store::slot::{SLOTS, Slot};
+
+/// At which address each slot is served, as far as a client knows.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct ClientSlotMap {
+    /// What CLUSTER SLOTS told last, ascending.
+    told: Vec<PlacedRange>,
+    /// What was learned of single slots since then.
+    since: BTreeMap<Slot, PlaceNo>,
+}
+
+/// Slots that are served at one address.
+#[derive(Debug, Clone, Copy)]
+struct PlacedRange {
+    first: Slot,
+    last: Slot,
+    master: PlaceNo,
+}
+
+impl ClientSlotMap {
+    #[inline]
+    pub(crate) fn get(&self, slot: Slot) -> Option<PlaceNo> {
+        if let Some(&place) = self.since.get(&slot) {
+            return Some(place);
+        }
+        let range = self.told.get(self.told.partition_point(|range| range.last < slot))?;
+        (range.first <= slot).then_some(range.master)
+    }
+
+    pub(crate) fn set(&mut self, slot: Slot, place: PlaceNo) {
+        self.since.insert(slot, place);
+    }
+
+    /// Reads a reply to CLUSTER SLOTS that came from some place. Slots that it does not name are unknown from
+    /// now on. Says whether it was such a reply, and named any.
+    pub(crate) fn learn(&mut self, reply: &Reply, places: &mut PlaceBook, from: PlaceNo) -> bool {
+        let Reply::Array(ranges) = reply else { return false };
+        self.since.clear();
+        self.told.clear();
+        self.told.extend(ranges.iter().filter_map(|range| read_range(range, places, from)));
+        self.told.sort_unstable_by_key(|range| range.first);
+        !self.told.is_empty()
+    }
+
+    /// The runs of slots that are served at one address, or nowhere, as the last reply told it.
+    pub(crate) fn runs(&self) -> Vec<(u16, u16)> {
+        let mut runs: Vec<(u16, u16)> = Vec::new();
+        let (mut next, mut before) = (0, None);
+        for &PlacedRange { first, last, master } in &self.told {
+            let (first, last) = (first.number(), last.number());
+            if next < first {
+                runs.push((next, first - 1));
+                before = None;
+            }
+            match runs.last_mut() {
+                Some(run) if before == Some(master) => run.1 = last,
+                _ => runs.push((first, last)),
+            }
+            (next, before) = (last + 1, Some(master));
+        }
+        if next < SLOTS {
+            runs.push((next, SLOTS - 1));
+        }
+        runs
+    }
+}
+
+fn read_range(range: &Reply, places: &mut PlaceBook, from: PlaceNo) -> Option<PlacedRange> {
+    let Reply::Array(parts) = range else { return None };
+    let [Reply::Int(first), Reply::Int(last), Reply::Array(master), ..] = parts.as_slice() else {
+        return None;
+    };
+    let [host, port, ..] = master.as_slice() else { return None };
+    let slot = |number: i64| u16::try_from(number).ok().and_then(Slot::new);
+    let (first, last) = (slot(*first)?, slot(*last)?);
+    let master = if first <= last { places.told(host, port, from)? } else { return None };
+    Some(PlacedRange { first, last, master })
+}
+
+/// Where an error sends a client.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Redirection {
+    /// From now on.
+    Moved(Slot, PlaceNo),
+    /// This once.
+    Ask(PlaceNo),
+    /// Nowhere: to come back later.
+    TryAgain,
+}
+
+/// Reads an error that came from some place as a redirection.
+pub(crate) fn redirection(
+    error: &str,
+    places: &mut PlaceBook,
+    from: PlaceNo,
+) -> Option<Redirection> {
+    let mut words = error.split(' ');
+    let code = words.next()?;
+    if code == "TRYAGAIN" {
+        return Some(Redirection::TryAgain);
+    }
+    if code != "MOVED" && code != "ASK" {
+        return None;
+    }
+    let slot = words.next()?.parse().ok().and_then(Slot::new)?;
+    let (host, port) = words.next()?.rsplit_once(':')?;
+    let to = places.named(host, port.parse().ok()?, from)?;
+    Some(if code == "MOVED" { Redirection::Moved(slot, to) } else { Redirection::Ask(to) })
+}
+
+#[cfg(test)]
+mod tests {
+    use std::net::SocketAddr;
+
+    use super::*;
+    use crate::network::NodeNo;
+
+    const FIRST: PlaceNo = PlaceNo(0);
+
+    fn places() -> PlaceBook {
+        let address = |number: u16| SocketAddr::from(([127, 0, 0, 1], 7000 + number));
+        PlaceBook::new(&[0, 1, 2].map(address), &[0, 1, 2].map(NodeNo))
+    }
+
+    fn range(first: i64, last: i64, port: i64) -> Reply {
+        let master = Reply::Array(vec![Reply::bulk("127.0.0.1"), Reply::Int(port)]);
+        Reply::Array(vec![Reply::Int(first), Reply::Int(last), master])
+    }
+
+    #[test]
+    fn the_reply_to_cluster_slots_replaces_the_map() {
+        let mut map = ClientSlotMap::default();
+        map.set(Slot::new(16_000).unwrap(), PlaceNo(2));
+        let reply = Reply::Array(vec![range(0, 99, 7000), range(100, 150, 7001)]);
+        assert!(map.learn(&reply, &mut places(), FIRST));
+        assert_eq!(map.get(Slot::new(100).unwrap()), Some(PlaceNo(1)));
+        assert_eq!(map.get(Slot::new(16_000).unwrap()), None);
+        assert_eq!(map.runs(), [(0, 99), (100, 150), (151, 16_383)]);
+        assert!(!map.learn(&Reply::err("no"), &mut places(), FIRST));
+        assert_eq!(map.get(Slot::new(100).unwrap()), Some(PlaceNo(1)));
+        assert!(!map.learn(&Reply::Array(vec![range(0, 20_000, 7000)]), &mut places(), FIRST));
+    }
+
+    #[test]
+    fn what_a_redirection_tells_holds_until_the_next_reply() {
+        let mut map = ClientSlotMap::default();
+        let reply = Reply::Array(vec![range(100, 150, 7001), range(0, 99, 7000)]);
+        assert!(map.learn(&reply, &mut places(), FIRST));
+        let slot = |number| Slot::new(number).unwrap();
+        map.set(slot(120), PlaceNo(2));
+        let nodes = [99, 100, 119, 120, 121, 151].map(|number| map.get(slot(number)));
+        let [zero, one, two] = [0, 1, 2].map(|place| Some(PlaceNo(place)));
+        assert_eq!(nodes, [zero, one, one, two, one, None]);
+        assert!(map.learn(&reply, &mut places(), FIRST));
+        assert_eq!(map.get(slot(120)), one);
+        let reply = [(5, 9, 7000), (10, 20, 7000), (21, 22, 7001), (30, 16_383, 7001)];
+        let reply = reply.map(|(first, last, port)| range(first, last, port));
+        assert!(map.learn(&Reply::Array(reply.into()), &mut places(), FIRST));
+        assert_eq!(map.runs(), [(0, 4), (5, 20), (21, 22), (23, 29), (30, 16_383)]);
+    }
+
+    #[test]
+    fn errors_that_redirect_are_recognised() {
+        let read = |error| redirection(error, &mut places(), FIRST);
+        let slot = Slot::new(5).unwrap();
+        assert_eq!(read("MOVED 5 127.0.0.1:7001"), Some(Redirection::Moved(slot, PlaceNo(1))));
+        assert_eq!(read("ASK 5 127.0.0.1:7002"), Some(Redirection::Ask(PlaceNo(2))));
+        assert_eq!(read("TRYAGAIN Multiple keys"), Some(Redirection::TryAgain));
+        assert_eq!(
+            read("MOVED 5 :7001"),
+            Some(Redirection::Moved(slot, PlaceNo(1))),
+            "on the same host"
+        );
+        assert_eq!(
+            read("MOVED 5 10.0.0.9:9999"),
+            Some(Redirection::Moved(slot, PlaceNo(3))),
+            "a new one"
+        );
+        assert_eq!(read("CLUSTERDOWN The cluster is down"), None);
+    }
+}

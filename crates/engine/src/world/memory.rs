@@ -1,0 +1,139 @@
+//! The census for the [memory budget](sim_node::effect::memory), and stopping a run that exceeds it.
+
+use crate::network::message::{Kind, Message};
+use crate::world::event::{Happening, LinkEvent};
+use crate::world::machine::ProcessInput;
+use crate::world::{Program, World};
+use sim_node::effect::LinkId;
+use sim_node::effect::memory::MemoryExceeded;
+use sim_store::keys::footprint::{Footprint, MemoryTally};
+use sim_store::resp::Reply;
+
+/// The response to an exceeded memory budget. Nodes always refuse the allocation.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum OverrunPolicy {
+    /// The run continues.
+    Continue,
+    /// The run stops as soon as the ledger has recorded more refusals than these.
+    Stop { refusals: u64 },
+    /// The run has stopped. It had this event budget before.
+    Stopped { event_budget: u64 },
+}
+
+impl<P: Program> World<P> {
+    /// Chooses whether exceeding the memory budget stops the run, or only fails the command. A stopped world processes
+    /// no more events, as if its event budget were spent.
+    pub fn stop_at_memory_overrun(&mut self, stops: bool) {
+        if let OverrunPolicy::Stopped { event_budget } = self.overrun {
+            self.event_budget = event_budget;
+        }
+        self.overrun = match stops {
+            true => OverrunPolicy::Stop { refusals: self.out.memory.refusals() },
+            false => OverrunPolicy::Continue,
+        };
+    }
+
+    /// Returns the error if the run has stopped because of its memory budget.
+    #[inline]
+    pub fn memory_overrun(&self) -> Option<MemoryExceeded> {
+        matches!(self.overrun, OverrunPolicy::Stopped { .. }).then(|| self.out.memory.exceeded())
+    }
+
+    /// Takes a census before a command if memory may have been freed since the last one.
+    #[inline]
+    pub(super) fn review_memory(&mut self) {
+        if self.out.memory.begin_command() {
+            self.take_census();
+        }
+    }
+
+    /// Takes a census if the estimates are too coarse, and stops the run if a node was refused memory.
+    #[inline]
+    pub(super) fn enforce_memory_budget(&mut self) {
+        if self.out.memory.is_census_due() {
+            self.take_census();
+        }
+        self.stop_if_refused();
+    }
+
+    /// Takes a census after whole data sets were copied or freed, unless they are too small to matter.
+    pub(super) fn review_bulk_change(&mut self) {
+        if self.out.memory.used() > self.out.memory.slack() {
+            self.take_census();
+        }
+    }
+
+    /// Charges a reply that a node sends. Replaces it with an error if its client could not print it.
+    #[inline]
+    pub(super) fn admit_reply(&mut self, link: LinkId, mut reply: Reply) -> Reply {
+        /// A byte can take four characters, and the text is copied on its way to the transcript.
+        const PRINTED_FACTOR: u64 = 12;
+        let bytes = reply.footprint();
+        if bytes > self.out.memory.slack()
+            && let Kind::Client(client) = self.network.connection(link).kind
+            && self.clients.prints_replies(client)
+            && bytes * PRINTED_FACTOR > self.out.memory.available()
+        {
+            reply = Reply::Error(self.out.memory.refuse().reply_text());
+        } else {
+            self.out.memory.charge(bytes);
+        }
+        // Commands that were blocked run outside of any request.
+        self.stop_if_refused();
+        reply
+    }
+
+    #[inline]
+    pub(super) fn stop_if_refused(&mut self) {
+        if let OverrunPolicy::Stop { refusals } = self.overrun
+            && self.out.memory.refusals() > refusals
+        {
+            let event_budget = std::mem::take(&mut self.event_budget);
+            self.overrun = OverrunPolicy::Stopped { event_budget };
+        }
+    }
+
+    #[cold]
+    fn take_census(&mut self) {
+        let mut tally = MemoryTally::default();
+        for machine in &mut self.machines {
+            tally.objects += 1;
+            let Some(running) = &mut machine.running else {
+                // A running process counts its own files.
+                tally.all(&machine.disk.files().keys);
+                continue;
+            };
+            let own = running.program.count_memory();
+            tally.bytes += own.bytes;
+            tally.objects += own.objects;
+            tally.all(&running.deferred);
+            for pending in &running.inbox {
+                if let ProcessInput::Message(_, message) = &pending.arrived {
+                    message.tally(&mut tally);
+                }
+            }
+        }
+        tally.all(self.snapshots.values().filter_map(|snapshot| snapshot.keys()));
+        for event in self.queue.items() {
+            tally.objects += 1;
+            if let Happening::At(_, LinkEvent::Arrival(message)) = &event.what {
+                message.tally(&mut tally);
+            }
+        }
+        tally.all(self.network.held_messages());
+        self.out.memory.settle(tally);
+        self.stop_if_refused();
+    }
+}
+
+impl Footprint for Message {
+    fn tally(&self, tally: &mut MemoryTally) {
+        match self {
+            Message::Packet(packet) => packet.tally(tally),
+            Message::Replication(message) => message.tally(tally),
+            Message::Request(args) => args.tally(tally),
+            Message::Reply(reply) => reply.tally(tally),
+            Message::Established | Message::Close | Message::Reset => {}
+        }
+    }
+}

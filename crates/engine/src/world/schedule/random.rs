@@ -1,0 +1,219 @@
+//! Nodes that block others at random.
+//!
+//! Each node has a stream of its own. Now and then it takes some others to its side, and all of them block all other
+//! nodes, each for a time of its own, so that a partition begins at once and falls apart slowly. Two nodes cannot
+//! reach each other as long as either blocks the other.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::network::NodeNo;
+use crate::world::Fault;
+use crate::world::schedule::{Endless, Ground, Schedule, Way};
+use sim_store::rng::SmallStream;
+use sim_store::time::{Span, Time};
+
+/// Again and again some node parts the network, at random.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct RandomPartitions {
+    /// How much time lies between two partitions on the average, whichever nodes make them.
+    pub every: Span,
+    /// How long two nodes are kept apart: at least, and at most.
+    pub lasts: (Span, Span),
+    /// When it is over and everything that was blocked is mended.
+    pub until: Time,
+}
+
+impl RandomPartitions {
+    /// All of them. Each node draws from a stream of its own.
+    ///
+    /// # Errors
+    /// If they come after no time at all.
+    pub fn schedule(
+        self,
+        ground: &Ground,
+        draws: impl Fn(NodeNo) -> SmallStream,
+    ) -> Result<Schedule, Endless> {
+        self.storm(ground, draws).map(Iterator::collect)
+    }
+
+    /// The same faults, made one after another.
+    ///
+    /// # Errors
+    /// If they come after no time at all.
+    pub fn storm(
+        self,
+        ground: &Ground,
+        draws: impl Fn(NodeNo) -> SmallStream,
+    ) -> Result<RandomCuts, Endless> {
+        if self.every == Span::ZERO {
+            return Err(Endless);
+        }
+        let node = |node: NodeNo| {
+            let mut draws = draws(node);
+            (ground.begin + self.pause(ground.nodes, &mut draws), draws)
+        };
+        let nodes = ground.all().map(node).collect();
+        let state =
+            PartitionState { weather: self, count: ground.nodes, nodes, blocked: BTreeMap::new() };
+        let (now, cut, ready) = (ground.begin, ground.cut.clone(), Schedule::new());
+        Ok(RandomCuts { state, cut, now, ready, is_over: false })
+    }
+
+    /// How long a node waits, so that all of them together part the network so often.
+    fn pause(self, nodes: u32, draws: &mut SmallStream) -> Span {
+        let mean = self.every.0.saturating_mul(u64::from(nodes));
+        draws.span(Span::ZERO, Span(mean.saturating_mul(2)))
+    }
+}
+
+/// The faults of [`RandomPartitions`], made one after another.
+#[derive(Debug, Clone)]
+pub struct RandomCuts {
+    state: PartitionState,
+    /// What was cut before. It stays so.
+    cut: BTreeSet<Way>,
+    now: Time,
+    /// The faults of this moment that are still to be handed out.
+    ready: Schedule,
+    is_over: bool,
+}
+
+impl RandomCuts {
+    fn change(&mut self, ways: Vec<Way>, cut: bool) {
+        let ours = ways.into_iter().filter(|way| !self.cut.contains(way));
+        self.ready.change(self.now, ours, cut);
+    }
+}
+
+impl Iterator for RandomCuts {
+    type Item = (Time, Fault);
+
+    fn next(&mut self) -> Option<(Time, Fault)> {
+        while self.ready.is_empty() && !self.is_over {
+            if self.now < self.state.weather.until {
+                self.now = self.state.next();
+                let mended = self.state.mended(self.now);
+                self.change(mended, false);
+                let blocked = self.state.block(self.now);
+                self.change(blocked, true);
+            } else {
+                let rest = self.state.mended(Time(u64::MAX));
+                self.change(rest, false);
+                self.is_over = true;
+            }
+        }
+        self.ready.take_due(self.now)
+    }
+}
+
+#[derive(Debug, Clone)]
+struct PartitionState {
+    weather: RandomPartitions,
+    count: u32,
+    /// When each node parts the network next, and what it draws from.
+    nodes: Vec<(Time, SmallStream)>,
+    /// Until when which node blocks which.
+    blocked: BTreeMap<Way, Time>,
+}
+
+impl PartitionState {
+    /// When something changes next.
+    fn next(&self) -> Time {
+        let blocks = self.nodes.iter().map(|(at, _)| *at);
+        let times = blocks.chain(self.blocked.values().copied());
+        times.min().unwrap_or(self.weather.until).min(self.weather.until)
+    }
+
+    /// Whether either of two nodes blocks the other.
+    fn are_apart(&self, a: NodeNo, b: NodeNo) -> bool {
+        self.blocked.contains_key(&(a, b)) || self.blocked.contains_key(&(b, a))
+    }
+
+    /// Lets those nodes part the network whose time has come. Gives the paths that are cut newly.
+    fn block(&mut self, now: Time) -> Vec<Way> {
+        let mut fresh = Vec::new();
+        for number in 0..self.nodes.len() {
+            let (at, draws) = &mut self.nodes[number];
+            if *at > now {
+                continue;
+            }
+            *at += self.weather.pause(self.count, draws);
+            let mut draws = draws.clone();
+            self.part(now, NodeNo(number as u32), &mut draws, &mut fresh);
+            self.nodes[number].1 = draws;
+        }
+        fresh
+    }
+
+    /// A node takes some of those that it does not block to its side, never all of them. Those of them that it can
+    /// reach, and itself, block all nodes that are not on that side, each for a time of its own, from now on if they
+    /// do already.
+    fn part(&mut self, now: Time, by: NodeNo, draws: &mut SmallStream, fresh: &mut Vec<Way>) {
+        let others = (0..self.count).map(NodeNo).filter(|&other| other != by);
+        let mut side: Vec<NodeNo> =
+            others.filter(|&other| !self.blocked.contains_key(&(by, other))).collect();
+        // A node that blocks many already parts the network less often.
+        if side.is_empty() || draws.below(self.count) > side.len() as u32 {
+            return;
+        }
+        let taken = draws.below((side.len() as u32 - 1).max(1));
+        while side.len() > taken as usize {
+            let at = draws.below(side.len() as u32);
+            side.remove(at as usize);
+        }
+        let mut members: Vec<NodeNo> =
+            side.iter().copied().filter(|&member| !self.are_apart(by, member)).collect();
+        side.push(by);
+        members.push(by);
+        for &member in &members {
+            for stranger in (0..self.count).map(NodeNo).filter(|node| !side.contains(node)) {
+                let until = now + draws.span(self.weather.lasts.0, self.weather.lasts.1);
+                if until == now {
+                    continue;
+                }
+                if !self.are_apart(member, stranger) {
+                    fresh.extend([(member, stranger), (stranger, member)]);
+                }
+                self.blocked.insert((member, stranger), until);
+            }
+        }
+    }
+
+    /// The paths that no node blocks any more.
+    fn mended(&mut self, now: Time) -> Vec<Way> {
+        let over = self.blocked.iter().filter(|(_, until)| **until <= now);
+        let mut over: Vec<Way> =
+            over.map(|(&(by, whom), _)| (by.min(whom), by.max(whom))).collect();
+        over.sort_unstable();
+        over.dedup();
+        self.blocked.retain(|_, until| *until > now);
+        over.retain(|&(a, b)| !self.are_apart(a, b));
+        over.into_iter().flat_map(|(a, b)| [(a, b), (b, a)]).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use sim_store::rng::{Purpose, Seed};
+
+    #[test]
+    fn at_the_end_nothing_is_cut_any_more() {
+        let ground = Ground { begin: Time(0), nodes: 6, cut: BTreeSet::new() };
+        let until = Time::ZERO + Span::secs(600);
+        let lasts = (Span::ZERO, Span::secs(20));
+        let partitions = RandomPartitions { every: Span::secs(20), lasts, until };
+        let draws = |node: NodeNo| Seed(1).small_stream(Purpose::Schedule, node.0.into(), 0);
+        let schedule = partitions.schedule(&ground, draws).unwrap();
+        let mut cut = BTreeSet::new();
+        for (at, fault) in schedule.iter() {
+            assert!(*at <= until);
+            match fault {
+                Fault::Cut(ways) => ways.iter().for_each(|way| assert!(cut.insert(*way))),
+                Fault::Mend(ways) => ways.iter().for_each(|way| assert!(cut.remove(way))),
+                other => panic!("{other:?}"),
+            }
+        }
+        assert!(schedule.len() > 20 && cut.is_empty());
+    }
+}

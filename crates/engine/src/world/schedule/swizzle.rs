@@ -1,0 +1,76 @@
+//! Nodes that are cut off one by one, and come back one by one in another order.
+
+use crate::network::NodeNo;
+use crate::world::schedule::{Ground, Schedule, Way};
+use sim_store::rng::SmallStream;
+use sim_store::time::Span;
+
+/// Cuts nodes off one by one, in random order, and mends them in another one, with a pause of `every`
+/// between two of them. Between two of the nodes it is cut with the first, and mended with the last.
+#[must_use]
+pub fn swizzle(
+    ground: &Ground,
+    nodes: &[NodeNo],
+    every: Span,
+    draws: &mut SmallStream,
+) -> Schedule {
+    let orders = [(); 2].map(|()| shuffled(nodes, draws));
+    let whole = ground.around(nodes);
+    let of_one = |node: NodeNo, off: &[NodeNo]| -> Vec<Way> {
+        let is_of = |&&(from, to): &&Way| {
+            (from == node || to == node) && !off.contains(&from) && !off.contains(&to)
+        };
+        whole.iter().filter(is_of).copied().collect()
+    };
+    let mut schedule = Schedule::new();
+    let mut at = ground.begin;
+    let mut off: Vec<NodeNo> = Vec::new();
+    for &node in &orders[0] {
+        schedule.change(at, of_one(node, &off), true);
+        off.push(node);
+        at += every;
+    }
+    for &node in &orders[1] {
+        off.retain(|other| *other != node);
+        schedule.change(at, of_one(node, &off), false);
+        at += every;
+    }
+    schedule
+}
+
+fn shuffled(nodes: &[NodeNo], draws: &mut SmallStream) -> Vec<NodeNo> {
+    let mut order = nodes.to_vec();
+    for left in (1..order.len()).rev() {
+        order.swap(left, draws.below(left as u32 + 1) as usize);
+    }
+    order
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::*;
+    use crate::world::Fault;
+    use sim_store::rng::{Purpose, Seed};
+    use sim_store::time::Time;
+
+    #[test]
+    fn everything_that_is_cut_is_mended_once() {
+        let ground = Ground { begin: Time(0), nodes: 5, cut: BTreeSet::new() };
+        let mut draws = Seed(1).small_stream(Purpose::Schedule, 0, 0);
+        let schedule = swizzle(&ground, &[NodeNo(0), NodeNo(1), NodeNo(2)], Span(10), &mut draws);
+        let (mut cut, mut mended) = (Vec::new(), Vec::new());
+        for (_, fault) in schedule {
+            match fault {
+                Fault::Cut(ways) => cut.extend(ways),
+                Fault::Mend(ways) => mended.extend(ways),
+                other => panic!("{other:?}"),
+            }
+        }
+        cut.sort_unstable();
+        mended.sort_unstable();
+        assert_eq!(cut.len(), 18, "all but those between the other two");
+        assert_eq!(cut, mended);
+    }
+}

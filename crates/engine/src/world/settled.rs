@@ -1,0 +1,128 @@
+//! Clusters that have been up for some time when the run begins.
+//!
+//! Their processes do in no time all that a start takes, and what takes a cluster some time is done, too: each has
+//! its links open and has lately heard of all others, each replica has its master's data.
+
+use crate::network::message::Kind;
+use crate::network::{Dial, NodeNo, Site};
+use crate::world::fingerprint::EventTag;
+use crate::world::formation::{Formation, FormedMaster};
+use crate::world::{Program, What, World};
+use sim_node::effect::{Ctx, Effect, Input, LinkId};
+use sim_node::table::PeerIx;
+use sim_store::time::Span;
+
+impl<P: Program> World<P> {
+    /// The run begins, and a cluster is there. If a node is missing, because its configuration keeps it from
+    /// starting, the others dial each other as after any start.
+    pub(super) fn begin_settled(&mut self, formation: &Formation) {
+        let members: Vec<NodeNo> = formation.members().collect();
+        let present = |node: &NodeNo| formation.is_present(*node);
+        for &node in members.iter().filter(|node| present(node)) {
+            self.fingerprint.absorb_event(EventTag::FormedStart, node.0);
+            if self.machines[node.index()].running.is_none() {
+                self.start_at_once(node);
+            }
+        }
+        let serves = |node: &NodeNo| {
+            self.machines[node.index()].running.as_ref().is_some_and(|running| running.listening)
+        };
+        if !members.iter().filter(|node| present(node)).all(serves) {
+            return;
+        }
+        self.network.expect_connections(members.len() * members.len());
+        for &node in members.iter().filter(|node| present(node)) {
+            self.settle(node, formation, &members);
+        }
+        for FormedMaster { node: master, replicas, .. } in &formation.masters {
+            let both = replicas.iter().filter(|replica| present(replica) && present(master));
+            both.for_each(|&replica| self.attach(replica, *master));
+        }
+    }
+
+    /// Starts a process and lets it do in no time what it does before it serves.
+    fn start_at_once(&mut self, node: NodeNo) {
+        self.boot(node);
+        while self.takes_out(|effect| matches!(effect, Effect::BootStepIn(_))) {
+            self.let_act(node, |program, ctx| program.handle(Input::BootStep, ctx));
+        }
+        let listens = self.takes_out(|effect| matches!(effect, Effect::Listen));
+        self.carry_out(node);
+        if listens {
+            self.open_ports(node);
+            let Some(running) = &mut self.machines[node.index()].running else { return };
+            // Its cron has had its own pace for long.
+            let next = running.loop_draws.span(Span::ZERO, running.program.tick_period());
+            let incarnation = running.incarnation;
+            self.next_tick(node, incarnation, next);
+        }
+    }
+
+    /// Takes such effects out of the outbox; says whether there were any.
+    fn takes_out(&mut self, such: impl Fn(&Effect) -> bool) -> bool {
+        let before = self.out.effects.len();
+        self.out.effects.retain(|effect| !such(effect));
+        self.out.effects.len() < before
+    }
+
+    /// Opens a node's links to all other members that run.
+    fn settle(&mut self, node: NodeNo, formation: &Formation, members: &[NodeNo]) {
+        let mut links = Vec::with_capacity(members.len());
+        for (at, &peer) in members.iter().enumerate() {
+            let kind = Kind::Bus(PeerIx::nth(at));
+            let has_link = peer != node && formation.is_present(peer);
+            links.push(has_link.then(|| self.open_connection(node, peer, kind)));
+        }
+        self.tell(node, |program, ctx| program.settle(&links, ctx));
+    }
+
+    /// A replica follows its master.
+    fn attach(&mut self, replica: NodeNo, master: NodeNo) {
+        let link = self.open_connection(replica, master, Kind::Replication);
+        let end = self.network.link_end(link.other());
+        let its = self.machines[replica.index()].setup.config.clone();
+        let sent = self.tell(master, |program, ctx| program.settle_replica(&end, &its, ctx));
+        if let Some(sent) = sent.flatten() {
+            self.tell(replica, |program, ctx| program.settle_upstream(link, &sent, ctx));
+        }
+    }
+
+    /// Makes a connection that is open already.
+    fn open_connection(&mut self, from: NodeNo, to: NodeNo, kind: Kind) -> LinkId {
+        let link = self.out.new_link();
+        let setup = &self.machines[to.index()].setup;
+        let to_port = match kind {
+            Kind::Bus(_) => {
+                setup.config.port.saturating_add(sim_store::id::Endpoint::BUS_PORT_OFFSET)
+            }
+            _ => setup.config.port,
+        };
+        let (from_site, to_ip) = (Site::Node(from), setup.ip);
+        self.network.dial(self.now, Dial { link, kind, from: from_site, to_ip, to_port });
+        self.network.accept(link, Site::Node(to));
+        self.network.establish(link);
+        if self.observers.wants.links && matches!(kind, Kind::Bus(_)) {
+            self.record(What::LinkUp { link, from, to: Some(Site::Node(to)) });
+        }
+        link
+    }
+
+    /// Lets a process know what has happened.
+    fn tell<T>(&mut self, node: NodeNo, what: impl FnOnce(&mut P, &mut Ctx<'_>) -> T) -> Option<T> {
+        let answer = self.let_act(node, what);
+        self.carry_out(node);
+        answer
+    }
+
+    fn let_act<T>(
+        &mut self,
+        node: NodeNo,
+        act: impl FnOnce(&mut P, &mut Ctx<'_>) -> T,
+    ) -> Option<T> {
+        let machine = &mut self.machines[node.index()];
+        let now = machine.clock(self.start, self.now);
+        let running = machine.running.as_mut()?;
+        let mut ctx = Ctx { now, ids: &mut self.ids, out: &mut self.out };
+        Some(act(&mut running.program, &mut ctx))
+    }
+}

@@ -1,0 +1,67 @@
+//! A copy of a world goes on as its original does.
+
+use std::net::{IpAddr, Ipv4Addr};
+
+use crate::network::NodeNo;
+use crate::world::{Setup, World};
+use sim_node::config::Config;
+use sim_store::resp::args;
+use sim_store::rng::{Purpose, Seed};
+use sim_store::time::{Millis, Span};
+
+const LOCALHOST: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
+
+/// Three masters with a replica each; every other one writes an append-only file.
+fn cluster(seed: u64) -> World {
+    let config = Config { port: 7000, node_timeout: Millis(2_000), ..Config::default() };
+    let mut setup = Setup::cluster(Seed(seed), 3, 1, &config);
+    setup.nodes.iter_mut().step_by(2).for_each(|node| node.config.appendonly = true);
+    World::new(setup)
+}
+
+/// Everything that is done to a world comes from the seed, so that two that are equal stay so.
+fn disturb(world: &mut World, seed: u64, round: u64) {
+    let mut draws = Seed(seed).stream(Purpose::Script, round, 0);
+    let node = NodeNo(draws.below(6));
+    // What is not possible now does nothing.
+    let _ = match draws.below(7) {
+        0 => world.kill(node),
+        1 => world.start(node),
+        2 => world.crash(node),
+        3 => world.pause(node),
+        4 => world.resume(node),
+        5 => {
+            world.partition(&[vec![node]]);
+            Ok(())
+        }
+        _ => {
+            world.heal();
+            Ok(())
+        }
+    };
+    let client = world.client_connect(LOCALHOST, 7000 + draws.below(6) as u16);
+    world.client_send(client, args(["SET", &draws.below(100).to_string(), "value"]));
+    let span = draws.span(Span::ZERO, Span::secs(4));
+    world.run_until(world.now() + span).expect("there is no budget");
+}
+
+/// What there is to see of a world.
+fn outside(world: &World) -> (u64, Vec<Option<String>>) {
+    let nodes = (0..6).map(NodeNo);
+    (world.fingerprint(), nodes.map(|node| world.nodes_conf(node)).collect())
+}
+
+#[test]
+fn a_copy_goes_on_as_its_original_does_and_neither_disturbs_the_other() {
+    for seed in 0..8 {
+        let mut world = cluster(seed);
+        (0..10).for_each(|round| disturb(&mut world, seed, round));
+        let mut copy = world.clone();
+        let before = outside(&world);
+        (10..25).for_each(|round| disturb(&mut copy, seed, round));
+        assert_eq!(outside(&world), before, "seed {seed}");
+        (10..25).for_each(|round| disturb(&mut world, seed, round));
+        assert_eq!(outside(&world), outside(&copy), "seed {seed}");
+        assert_ne!(outside(&world), before, "seed {seed}");
+    }
+}

@@ -1,0 +1,113 @@
+use crate::network::NodeNo;
+use crate::world::tests::puppet::LOCALHOST;
+use crate::world::{Formation, NodeSetup, Setup, World};
+use sim_node::Node;
+use sim_node::config::Config;
+use sim_node::table::PeerIx;
+use sim_node::wire::packet::MessageType;
+use sim_store::rng::Seed;
+use sim_store::time::Span;
+
+fn cluster(formation: Formation) -> World {
+    let nodes = (0..formation.members().count() as u16)
+        .map(|node| NodeSetup::new(LOCALHOST, Config { port: 7_000 + node, ..Config::default() }));
+    World::new(Setup { formed: Some(formation), ..Setup::new(Seed(1), nodes.collect()) })
+}
+
+fn run(world: &mut World, span: Span) {
+    world.run_until(world.now() + span).unwrap();
+}
+
+/// What a node knows of all others and of its master, apart from times.
+fn knowledge(node: &Node) -> Vec<String> {
+    let bus = node.cluster().unwrap();
+    let peer = |at: usize| {
+        let (ix, table) = (PeerIx::nth(at), &bus.table);
+        let peer = table.peer(ix);
+        format!(
+            "{:?} {} {} {:?} {:?} {}",
+            table.flags(ix),
+            peer.config_epoch,
+            peer.slot_count,
+            peer.replica_of(),
+            table.replicas(ix),
+            table.link(ix).is_some(),
+        )
+    };
+    let mut known: Vec<String> = (0..bus.table.len()).map(peer).collect();
+    let replication = &node.replication;
+    known.push(format!("{} {} {}", bus.state_ok, bus.size, bus.current_epoch));
+    known.push(format!(
+        "{:?} {} {} {}",
+        replication.master,
+        replication.upstream.is_connected(),
+        replication.online().count(),
+        replication.good_replicas,
+    ));
+    known
+}
+
+#[test]
+fn a_settled_cluster_knows_what_one_knows_that_was_started_long_ago() {
+    let mut started = cluster(Formation::even(3, 2));
+    let mut settled = cluster(Formation::even(3, 2).settled());
+    run(&mut started, Span::secs(60));
+    run(&mut settled, Span::ZERO);
+    for node in (0..9).map(NodeNo) {
+        let [long_ago, now] =
+            [&started, &settled].map(|world| knowledge(world.node(node).unwrap()));
+        assert_eq!(long_ago, now, "{node:?}");
+    }
+    run(&mut settled, Span::secs(60));
+    for node in (0..9).map(NodeNo) {
+        let [long_ago, now] =
+            [&started, &settled].map(|world| knowledge(world.node(node).unwrap()));
+        assert_eq!(long_ago, now, "{node:?}, later");
+    }
+}
+
+/// Pings that all nodes send in some seconds.
+fn pings(world: &mut World, seconds: u64) -> u64 {
+    let sent = |world: &World| world.stats().sent[MessageType::Ping as usize];
+    let before = sent(world);
+    run(world, Span::secs(seconds));
+    sent(world) - before
+}
+
+#[test]
+#[ignore = "slow: cargo test --lib settled:: -- --ignored"]
+fn a_settled_cluster_pings_from_the_beginning_as_it_does_later() {
+    for nodes in [6, 60] {
+        let mut world = cluster(Formation::even(nodes, 0).settled());
+        let first: Vec<u64> = (0..10).map(|_| pings(&mut world, 2)).collect();
+        run(&mut world, Span::secs(400));
+        let usual = pings(&mut world, 200) / 100;
+        for (at, &pings) in first.iter().enumerate() {
+            assert!(pings * 2 > usual && pings < usual * 2, "{at}: {pings} instead of {usual}");
+        }
+    }
+}
+
+#[test]
+fn a_settled_cluster_replicates_what_is_written_at_once_and_survives_its_masters() {
+    let mut world = cluster(Formation::even(3, 1).settled());
+    run(&mut world, Span::millis(10));
+    world.kill(NodeNo(0)).unwrap();
+    run(&mut world, Span::secs(30));
+    let heir = world.node(NodeNo(3)).unwrap();
+    assert!(heir.is_master() && heir.cluster().unwrap().state_ok);
+}
+
+#[test]
+fn where_a_member_cannot_start_the_others_dial_each_other() {
+    let mut setup = Setup::new(Seed(1), Vec::new());
+    setup.nodes = [7_000, 7_001, 60_000]
+        .map(|port| NodeSetup::new(LOCALHOST, Config { port, ..Config::default() }))
+        .into();
+    let formed = Some(Formation::even(3, 0).settled());
+    let mut world: World = World::new(Setup { formed, ..setup });
+    run(&mut world, Span::secs(1));
+    assert!(world.node(NodeNo(2)).is_none());
+    let table = &world.node(NodeNo(0)).unwrap().cluster().unwrap().table;
+    assert!(table.link(PeerIx::nth(1)).is_some());
+}

@@ -1,0 +1,166 @@
+//! What a view makes of the records is what the nodes' own tables say, at every moment.
+
+use std::cell::RefCell;
+use std::net::{IpAddr, Ipv4Addr};
+use std::rc::Rc;
+
+use crate::network::NodeNo;
+use crate::world::{Formation, NodeSetup, ProcessStatus, Setup, View, World};
+use sim_node::config::Config;
+use sim_node::wire::flags::Flags;
+use sim_store::id::NodeIx;
+use sim_store::resp::args;
+use sim_store::rng::{Purpose, Seed, SmallStream};
+use sim_store::slot::owners::Owners;
+use sim_store::time::{Millis, Span};
+
+const LOCALHOST: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
+const NODES: u32 = 7;
+
+fn cluster(seed: u64) -> World {
+    let node = |node: u32| {
+        let port = 7000 + node as u16;
+        let config = Config { port, node_timeout: Millis(1_000), ..Config::default() };
+        NodeSetup::new(LOCALHOST, config)
+    };
+    let formed = Some(Formation::even(3, 1));
+    let mut world =
+        World::new(Setup { formed, ..Setup::new(Seed(seed), (0..NODES).map(node).collect()) });
+    // One has never been in the cluster.
+    world.start(NodeNo(NODES - 1)).unwrap();
+    world
+}
+
+/// Does something to the cluster, or asks a node to.
+fn disturb(world: &mut World, draws: &mut SmallStream) {
+    let (node, other) = (NodeNo(draws.below(NODES)), NodeNo(draws.below(NODES)));
+    // What is impossible at the moment is refused, which is as good.
+    let _ = match draws.below(24) {
+        0 | 1 => world.kill(node),
+        2..=5 => world.start(node),
+        6 => world.pause(node),
+        7 | 8 => world.resume(node),
+        9 => {
+            world.partition(&[vec![node, other]]);
+            Ok(())
+        }
+        10 | 11 => {
+            world.heal();
+            Ok(())
+        }
+        _ => {
+            order(world, draws, node, other);
+            Ok(())
+        }
+    };
+}
+
+fn order(world: &mut World, draws: &mut SmallStream, node: NodeNo, other: NodeNo) {
+    let bus = world.node(other).map(|other| &other.bus).filter(|bus| !bus.table.is_empty());
+    let name = bus.map(|bus| world.ids().id(bus.table.node(bus.myself)).to_string());
+    let (name, slot) = (name.unwrap_or_default(), draws.below(16_384));
+    let command = match draws.below(12) {
+        0 => format!("cluster forget {name}"),
+        1 => "cluster reset soft".to_owned(),
+        2 => "cluster reset hard".to_owned(),
+        3 | 4 => format!("cluster meet 127.0.0.1 {}", 7000 + other.0),
+        5 => format!("cluster replicate {name}"),
+        6 => "cluster failover".to_owned(),
+        7 => "cluster failover takeover".to_owned(),
+        8 => "cluster bumpepoch".to_owned(),
+        9 => format!("cluster setslot {slot} node {name}"),
+        10 => format!("cluster addslots {slot}"),
+        _ => format!("cluster delslots {slot}"),
+    };
+    let client = world.client_connect(LOCALHOST, 7000 + node.0 as u16);
+    world.client_send(client, args(command.split(' ')));
+}
+
+/// Compares what a view says of a node with the node itself. Says whether there was anything to
+/// compare: a process that waits for its disk has not told everything yet, and one that crashes never
+/// will.
+fn agrees(world: &World, view: &View, no: NodeNo) -> bool {
+    let its = view.node(no);
+    let Some(running) = &world.machines[no.index()].running else {
+        assert!(!its.runs());
+        return false;
+    };
+    let bus = &running.program.bus;
+    let table = &bus.table;
+    if table.is_empty()
+        || !running.deferred.is_empty()
+        || world.status(no) == ProcessStatus::Crashing
+    {
+        return false;
+    }
+    assert_eq!(its.answers(), world.status(no) != ProcessStatus::Paused);
+    assert_eq!(its.name(), Some(table.node(bus.myself)));
+    assert_eq!((its.state_ok(), its.current_epoch()), (bus.state_ok, bus.current_epoch));
+    assert_eq!(its.master_link(), running.program.replication.upstream.is_connected());
+    let mut known = 0;
+    for &ix in table.order() {
+        let (name, flags) = (table.node(ix), table.flags(ix));
+        let is_known = ix != bus.myself && !flags.any(Flags::HANDSHAKE);
+        known += usize::from(is_known);
+        assert_eq!(its.knows(name), is_known);
+        assert_eq!(its.suspects(name), flags.any(Flags::PFAIL), "{no:?} of {name:?}: {flags}");
+        assert_eq!(its.holds_failed(name), flags.any(Flags::FAIL), "{no:?} of {name:?}: {flags}");
+        assert_eq!(its.role_of(name), bus.role(ix));
+        assert_eq!(its.config_epoch_of(name), table.peer(ix).config_epoch);
+        let mut reporters: Vec<NodeIx> =
+            table.fail_reports(ix).iter().map(|report| table.node(report.reporter)).collect();
+        reporters.sort_unstable();
+        assert_eq!(its.reporters(name).collect::<Vec<_>>(), reporters, "{no:?} of {name:?}");
+    }
+    assert_eq!(its.known().len(), known, "nobody is left over");
+    let mut slots = Owners::default();
+    for (first, last, owner) in bus.slots.runs() {
+        slots.assign(first, last, Some(table.node(owner)));
+    }
+    assert_eq!(*its.slots(), slots);
+    true
+}
+
+fn watch(world: &mut World) -> Rc<RefCell<View>> {
+    let view = Rc::default();
+    world.observe(Box::new(Rc::clone(&view)));
+    view
+}
+
+#[test]
+fn a_view_knows_what_the_nodes_believe_after_every_event() {
+    for seed in 0..4 {
+        let mut world = cluster(seed);
+        let view = watch(&mut world);
+        let mut draws = Seed(seed).small_stream(Purpose::Schedule, 0, 0);
+        let (mut compared, mut events) = (0, 0);
+        for _ in 0..60 {
+            let until = world.now() + draws.span(Span::ZERO, Span::secs(3));
+            while world.step_until(until).unwrap() {
+                // One after the other: what is wrong with one stays wrong for some time.
+                events += 1;
+                compared += u32::from(agrees(&world, &view.borrow(), NodeNo(events % NODES)));
+            }
+            world.run_until(until).unwrap();
+            disturb(&mut world, &mut draws);
+        }
+        assert!(compared > 5_000, "{compared} of {events}");
+    }
+}
+
+#[test]
+fn who_begins_to_watch_amid_a_run_soon_knows_as_much() {
+    let mut world = cluster(1);
+    let first = watch(&mut world);
+    world.run_until(world.now() + Span::secs(5)).unwrap();
+    world.kill(NodeNo(0)).unwrap();
+    world.run_until(world.now() + Span::secs(5)).unwrap();
+    let mut copy = world.clone();
+    for world in [&mut world, &mut copy] {
+        let late = watch(world);
+        world.run_until(world.now() + Span::secs(1)).unwrap();
+        let agreeing = (1..NODES).filter(|&no| agrees(world, &late.borrow(), NodeNo(no)));
+        assert_eq!(agreeing.count(), NODES as usize - 1);
+    }
+    assert!(agrees(&world, &first.borrow(), NodeNo(1)), "hearing it twice changes nothing");
+}

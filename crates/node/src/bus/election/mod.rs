@@ -1,0 +1,478 @@
+//! A replica's election: when to ask for votes, and why not (§8.1-§8.3).
+//!
+//! The record of an election outlives a change of role, and is never cleared (15.11, 15.12). So a node that must fail
+//! over again soon after it won finds the votes of last time and believes them. That is how the real one behaves,
+//! too.
+
+use crate::Node;
+use crate::bus::{BusLine, PongTo, Todo};
+use crate::effect::notice::Mandate;
+use crate::effect::{Ctx, Notice};
+use crate::table::PeerIx;
+use crate::wire::flags::Flags;
+use crate::wire::packet::{Body, Epoch, MessageType};
+use sim_store::id::{Ids, NodeIx};
+use sim_store::rng::Stream;
+use sim_store::rules::version::Release::{self, Redis, Valkey};
+use sim_store::rules::{Defect, Rule};
+use sim_store::time::Millis;
+
+/// The record of my last election (§8.1).
+#[derive(Debug, Clone)]
+pub struct Election {
+    /// When it starts or started.
+    pub time: Millis,
+    /// How long that was or is to be waited for.
+    pub delay: Millis,
+    /// Whose votes were counted.
+    pub votes: Vec<NodeIx>,
+    /// Whether votes were asked for.
+    pub asked: bool,
+    /// When masters were asked last (`requests-are-repeated`).
+    asked_at: Millis,
+    /// How many other replicas know more, as far as I know (§8.3).
+    pub rank: u32,
+    /// How many failed shards go before mine, in versions in which shards take turns.
+    pub shard_rank: u32,
+    /// Whether votes were demanded although my master may be up for a voter.
+    pub forces: bool,
+    /// The epoch in which I asked.
+    pub epoch: Epoch,
+    /// Why I did not fail over when I last looked.
+    pub obstacle: Option<Obstacle>,
+    /// When that was last logged, in Unix seconds.
+    pub obstacle_logged: i64,
+    /// Draws for the random part of the delay.
+    pub draws: Stream,
+}
+
+/// Why a replica does not fail over (§8.3b).
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Obstacle {
+    /// Its data is too old.
+    DataAge,
+    /// The delay is not over.
+    WaitingDelay,
+    /// It asked for votes too long ago.
+    Expired,
+    /// Not enough votes yet.
+    WaitingVotes,
+}
+
+/// Obstacles are not logged in the first node timeout and this long after the master's failure, but for those of Valkey.
+const OBSTACLE_QUIET: Millis = Millis(5_000);
+
+/// After this time masters are asked for their votes again (`requests-are-repeated`,
+/// `ordered-elections-are-repeated`).
+const ASKED_AGAIN: Millis = Millis(500);
+
+impl Obstacle {
+    /// How often it is logged while nothing changes, in seconds.
+    const fn period(self, release: Release) -> i64 {
+        match (release, self) {
+            (Valkey(..), Obstacle::DataAge) | (Redis(7, 2.., _) | Redis(8.., ..), _) => 10,
+            (Valkey(..), _) => 1,
+            (Redis(..), _) => 300,
+        }
+    }
+}
+
+impl Election {
+    /// No election yet (§2.6).
+    #[must_use]
+    pub fn new(draws: Stream) -> Election {
+        Election {
+            time: Millis::NEVER,
+            delay: Millis(0),
+            votes: Vec::new(),
+            asked: false,
+            asked_at: Millis::NEVER,
+            rank: 0,
+            shard_rank: 0,
+            forces: false,
+            epoch: Epoch(0),
+            obstacle: None,
+            obstacle_logged: 0,
+            draws,
+        }
+    }
+
+    /// How many votes were counted.
+    #[must_use]
+    pub fn vote_count(&self) -> u32 {
+        self.votes.len() as u32
+    }
+}
+
+impl Node {
+    /// Decides whether to take my master's place, and takes the next step (§8.2).
+    pub(crate) fn failover_step(&mut self, ctx: &mut Ctx<'_>) {
+        let now = ctx.now.millis();
+        // Before anything is rescheduled.
+        let mut age = now - self.bus.election.time;
+        self.bus.todo.clear(Todo::FAILOVER);
+        let Some(master) = self.master_to_replace() else {
+            self.bus.election.obstacle = None;
+            return;
+        };
+        if self.data_is_too_old() || self.lacks_data() {
+            return self.cannot_fail_over(ctx, master, Obstacle::DataAge);
+        }
+        let timing = self.config.timing();
+        if age > timing.election_retry() {
+            self.schedule_election(ctx, master);
+            let goes_on = self.bus.rules.version.has(Rule::ElectionsRestart);
+            if !goes_on || now < self.bus.election.time {
+                return;
+            }
+            age = Millis(0);
+        }
+        if !self.bus.election.asked && !self.bus.manual_failover.runs() {
+            self.update_rank(ctx, master);
+        }
+        if now < self.bus.election.time {
+            return self.cannot_fail_over(ctx, master, Obstacle::WaitingDelay);
+        }
+        if age > timing.election_timeout() {
+            return self.cannot_fail_over(ctx, master, Obstacle::Expired);
+        }
+        if !self.bus.election.asked {
+            return self.ask_for_votes(ctx);
+        }
+        if self.bus.election.vote_count() < self.bus.quorum() {
+            if self.bus.rules.version.has(Rule::OrderedElectionsAreRepeated)
+                && self.bus.manual_failover.runs()
+                && now - self.bus.election.asked_at >= ASKED_AGAIN
+            {
+                return self.repeat_election(ctx, master);
+            }
+            self.ask_again(ctx);
+            return self.cannot_fail_over(ctx, master, Obstacle::WaitingVotes);
+        }
+        self.election_won(ctx);
+    }
+
+    /// My master, if it should be replaced and I may do so (§8.2.1).
+    pub(crate) fn master_to_replace(&self) -> Option<PeerIx> {
+        let manual = self.bus.manual_failover.may_go_on();
+        if self.bus.is_master() || (self.config.replica_no_failover && !manual) {
+            return None;
+        }
+        let master = self.bus.my_master()?;
+        let failed = self.bus.table.flags(master).any(Flags::FAIL);
+        let serves = self.bus.table.peer(master).slot_count > 0
+            || self.bus.rules.version.has(Rule::EmptyMastersAreReplaced);
+        ((failed || manual) && serves).then_some(master)
+    }
+
+    /// Whether I have not heard from my master for so long that I should not take its place
+    /// (§8.2.2, §8.2.3).
+    fn data_is_too_old(&self) -> bool {
+        let matters = self.config.replica_validity_factor != 0;
+        let (age, allowed) = self.data_age();
+        matters && !self.bus.manual_failover.may_go_on() && age > allowed
+    }
+
+    /// Whether I have nothing of my master yet, in versions in which that matters (`empty-replicas-wait`).
+    pub(super) fn lacks_data(&self) -> bool {
+        let replication = &self.replication;
+        self.bus.rules.version.has(Rule::EmptyReplicasWait)
+            && !replication.upstream.is_connected()
+            && !replication.has_synced
+    }
+
+    /// How old my data is, less a node timeout, and how old it may be.
+    fn data_age(&self) -> (Millis, Millis) {
+        let node_timeout = self.config.node_timeout.0;
+        let mut age = self.replication.silence(self.unix_now()).saturating_mul(1_000);
+        if age > node_timeout {
+            age -= node_timeout;
+        }
+        let allowed = (self.config.repl_ping_replica_period.saturating_mul(1_000))
+            .saturating_add(node_timeout.saturating_mul(self.config.replica_validity_factor));
+        (Millis(age), Millis(allowed))
+    }
+
+    /// Sets the time of a new election (§8.2.4).
+    pub(super) fn schedule_election(&mut self, ctx: &mut Ctx<'_>, master: PeerIx) {
+        let (now, timing) = (ctx.now.millis(), self.config.timing());
+        let (rank, shard_rank) = (self.rank(ctx.ids, master), self.shard_rank(ctx));
+        let manual = self.bus.manual_failover.runs();
+        let is_empty = self.replication.offset_for_rank() == 0;
+        let election = &mut self.bus.election;
+        let jitter = election.draws.below(timing.election_jitter().0 as u32);
+        election.votes.clear();
+        election.asked = false;
+        (election.rank, election.shard_rank) = (rank, shard_rank);
+        election.time = now
+            + timing.election_delay()
+            + Millis(jitter.into())
+            + timing.rank_delay().times(rank.into())
+            + timing.shard_delay().times(shard_rank.into());
+        if is_empty {
+            election.time = election.time + timing.empty_replica_delay();
+        }
+        if manual {
+            election.time = now;
+            (election.rank, election.shard_rank) = (0, 0);
+            self.bus.todo.add(Todo::FAILOVER);
+        }
+        self.ask_at_once_if_best(ctx, master, BusLine::BestReplica);
+        let (delay, rank) = (self.bus.election.time - now, self.bus.election.rank);
+        let shard_rank = self.bus.election.shard_rank;
+        self.bus.election.delay = delay;
+        let offset = self.replication.offset_for_rank();
+        ctx.out.notice(Notice::Candidate { delay, rank, offset });
+        self.log_cluster(ctx, BusLine::ElectionDelayed { delay, rank, shard_rank, offset });
+        self.broadcast_pong(ctx, PongTo::LocalReplicas);
+    }
+
+    /// The best replica does not wait, if all know that their master has failed.
+    fn ask_at_once_if_best(&mut self, ctx: &mut Ctx<'_>, master: PeerIx, line: BusLine<'_>) {
+        let now = ctx.now.millis();
+        if self.bus.rules.version.has(Rule::BestReplicaAsksAtOnce)
+            && self.bus.election.time != now
+            && self.is_best_replica(master)
+        {
+            (self.bus.election.time, self.bus.election.delay) = (now, Millis(0));
+            self.log_cluster(ctx, line);
+        }
+    }
+
+    /// How many failed shards go before mine: those whose id is smaller.
+    fn shard_rank(&self, ctx: &Ctx<'_>) -> u32 {
+        let bus = &self.bus;
+        if !bus.rules.version.has(Rule::ShardsTakeTurns) {
+            return 0;
+        }
+        let valid = self.config.node_timeout.times(self.config.replica_validity_factor);
+        let id = |ix| bus.shard(ix).map(|shard| ctx.ids.id(shard));
+        let mine = id(bus.myself);
+        let goes_first = |&&ix: &&PeerIx| {
+            let age = ctx.now.millis() - bus.table.history(ix).fail_time;
+            bus.table.flags(ix).any(Flags::FAIL)
+                && bus.owns_slots(ix)
+                && !bus.table.replicas(ix).is_empty()
+                && (valid == Millis(0) || age <= valid)
+                && id(ix) < mine
+        };
+        bus.table.order().iter().filter(goes_first).count() as u32
+    }
+
+    /// How many of my master's other replicas are ahead of me, dead ones included (§8.3, 15.23).
+    pub(super) fn rank(&self, ids: &Ids, master: PeerIx) -> u32 {
+        if self.bus.rules.defects.has(Defect::NoRanks) {
+            return 0;
+        }
+        let mine = self.replication.offset_for_rank();
+        let table = &self.bus.table;
+        let others = table.replicas(master).iter().filter(|&&ix| ix != self.bus.myself);
+        let ahead = others.filter(|&&ix| {
+            let theirs = table.peer(ix).repl_offset;
+            let wins_tie = theirs == mine
+                && self.bus.rules.version.has(Rule::TiesGoById)
+                && self.bus.id_of(ids, ix) < self.bus.id_of(ids, self.bus.myself);
+            !table.flags(ix).any(Flags::NOFAILOVER) && (theirs > mine || wins_tie)
+        });
+        ahead.count() as u32
+    }
+
+    /// Waits longer if others turn out to be ahead (§8.2.5). Where shards take turns, waits shorter, too, if they are
+    /// not any more.
+    fn update_rank(&mut self, ctx: &mut Ctx<'_>, master: PeerIx) {
+        match self.bus.rules.version.has(Rule::ShardsTakeTurns) {
+            true if self.bus.election.time != ctx.now.millis() => self.change_rank(ctx, master),
+            true => {}
+            false => self.raise_rank(ctx, master),
+        }
+    }
+
+    fn change_rank(&mut self, ctx: &mut Ctx<'_>, master: PeerIx) {
+        let timing = self.config.timing();
+        let (rank, shard_rank) = (self.rank(ctx.ids, master), self.shard_rank(ctx));
+        let election = &mut self.bus.election;
+        let more = |new: u32, old: u32| i64::from(new) - i64::from(old);
+        let added = timing.rank_delay().times(more(rank, election.rank));
+        let waits = timing.shard_delay().times(more(shard_rank, election.shard_rank));
+        election.time = election.time + added + waits;
+        election.delay = election.delay + added + waits;
+        (election.rank, election.shard_rank) = (rank, shard_rank);
+        if added != Millis(0) {
+            self.log_cluster(ctx, BusLine::RankRaised { rank, added });
+        }
+        if waits != Millis(0) {
+            self.log_cluster(ctx, BusLine::ShardRankChanged { rank: shard_rank, added: waits });
+        }
+        self.ask_at_once_if_best(ctx, master, BusLine::NowBestReplica);
+    }
+
+    fn raise_rank(&mut self, ctx: &mut Ctx<'_>, master: PeerIx) {
+        let rank = self.rank(ctx.ids, master);
+        let election = &mut self.bus.election;
+        if rank <= election.rank {
+            return;
+        }
+        let added = self.config.timing().rank_delay().times((rank - election.rank).into());
+        election.time = election.time + added;
+        election.delay = election.delay + added;
+        election.rank = rank;
+        let delay = election.time - ctx.now.millis();
+        let offset = self.replication.offset_for_rank();
+        ctx.out.notice(Notice::Candidate { delay, rank, offset });
+        self.log_cluster(ctx, BusLine::RankRaised { rank, added });
+    }
+
+    /// Begins an epoch and asks all masters for their votes (§8.2.8, §4.6).
+    pub(super) fn ask_for_votes(&mut self, ctx: &mut Ctx<'_>) {
+        self.leap(ctx, &[Rule::SuccessorsLeap, Rule::ElectionsComeFirst]);
+        let bus = &mut self.bus;
+        if !bus.rules.defects.has(Defect::ElectionsKeepTheEpoch) {
+            bus.set_current_epoch(ctx, bus.current_epoch.next());
+        }
+        bus.election.epoch = bus.current_epoch;
+        (bus.election.asked, bus.election.asked_at) = (true, ctx.now.millis());
+        if bus.rules.version.has(Rule::CandidatesHaveVoted) {
+            bus.last_vote_epoch = bus.current_epoch;
+        }
+        bus.todo.add(Todo::UPDATE);
+        if !bus.rules.defects.has(Defect::ElectionsAreNotSaved) {
+            bus.todo.add(Todo::SAVE | Todo::FSYNC);
+        }
+        let epoch = bus.current_epoch;
+        let own = self.bus.my_master().map_or(Epoch(0), |ix| self.bus.table.peer(ix).config_epoch);
+        self.log_cluster(ctx, BusLine::ElectionStarts { epoch, own });
+        let Election { rank, delay, .. } = self.bus.election;
+        let offset = self.replication.offset_for_rank();
+        ctx.out.notice(Notice::Election { epoch, rank, delay, offset });
+        self.bus.election.forces = self.bus.rules.version.has(Rule::BestReplicaForcesVotes)
+            && self.bus.my_master().is_some_and(|master| self.is_best_replica(master));
+        self.broadcast(ctx, MessageType::AuthRequest, &Body::Empty);
+    }
+
+    /// Begins an ordered election anew. The replica of another shard that has taken votes may do the same, so that each waits for
+    /// some time.
+    fn repeat_election(&mut self, ctx: &mut Ctx<'_>, master: PeerIx) {
+        self.schedule_election(ctx, master);
+        let election = &mut self.bus.election;
+        let jitter = election.draws.below(ASKED_AGAIN.0 as u32);
+        election.time = ctx.now.millis() + Millis(jitter.into());
+    }
+
+    /// Asks the masters again that have not voted for me, in versions in which that is done (`requests-are-repeated`). In
+    /// a later epoch they would vote in another election.
+    pub(super) fn ask_again(&mut self, ctx: &mut Ctx<'_>) {
+        let (now, election) = (ctx.now.millis(), &self.bus.election);
+        if !self.bus.rules.version.has(Rule::RequestsAreRepeated)
+            || election.epoch != self.bus.current_epoch
+            || now - election.asked_at < ASKED_AGAIN
+        {
+            return;
+        }
+        self.bus.election.asked_at = now;
+        for place in 0..self.bus.table.len() {
+            let ix = self.bus.table.at(place);
+            let has_voted = self.bus.election.votes.contains(&self.bus.table.node(ix));
+            if let Some(link) = self.broadcast_link(ix).filter(|_| !has_voted) {
+                let request = self.message(ctx, MessageType::AuthRequest);
+                self.queue(ctx, link, request);
+            }
+        }
+    }
+
+    fn election_won(&mut self, ctx: &mut Ctx<'_>) {
+        self.log_cluster(ctx, BusLine::ElectionWon);
+        let epoch = self.bus.election.epoch;
+        if self.bus.table.peer(self.bus.myself).config_epoch < epoch {
+            self.bus.set_config_epoch(ctx, self.bus.myself, epoch);
+            self.log_cluster(ctx, BusLine::EpochWon { epoch });
+        }
+        self.replace_my_master(ctx, true);
+    }
+
+    /// Remembers why I do not fail over, and says so now and then (§8.3b).
+    fn cannot_fail_over(&mut self, ctx: &mut Ctx<'_>, master: PeerIx, obstacle: Obstacle) {
+        let seconds = ctx.now.secs();
+        let election = &mut self.bus.election;
+        let release = self.config.version.release();
+        let recent = seconds - election.obstacle_logged < obstacle.period(release);
+        let before = election.obstacle.replace(obstacle);
+        if before != Some(obstacle) {
+            self.report_obstacle(ctx, obstacle);
+        } else if recent {
+            return;
+        }
+        let failed = self.bus.table.flags(master).any(Flags::FAIL);
+        let since = ctx.now.millis() - self.bus.table.history(master).fail_time;
+        let is_quiet = !self.config.version.is_valkey();
+        if is_quiet && failed && since < self.config.node_timeout + OBSTACLE_QUIET {
+            return;
+        }
+        self.bus.election.obstacle_logged = seconds;
+        self.log_cluster(ctx, BusLine::NoFailover { why: obstacle });
+        let is_about_votes = matches!(obstacle, Obstacle::Expired | Obstacle::WaitingVotes);
+        if is_about_votes && self.config.version.release().names_nodes() {
+            let (needed, votes) = (self.bus.quorum(), self.bus.election.vote_count());
+            self.log_cluster(ctx, BusLine::VotesSoFar { needed, votes });
+        }
+    }
+
+    /// Says what the obstacle is in numbers, where nothing else has told it.
+    fn report_obstacle(&self, ctx: &mut Ctx<'_>, obstacle: Obstacle) {
+        let election = &self.bus.election;
+        match obstacle {
+            Obstacle::DataAge => {
+                let (age, allowed) = self.data_age();
+                ctx.out.notice(Notice::DataTooOld { age, allowed });
+            }
+            Obstacle::Expired if election.asked => {
+                let (epoch, votes, needed) =
+                    (election.epoch, election.vote_count(), self.bus.quorum());
+                ctx.out.notice(Notice::ElectionExpired { epoch, votes, needed });
+            }
+            Obstacle::Expired | Obstacle::WaitingDelay | Obstacle::WaitingVotes => {}
+        }
+    }
+
+    /// Takes over all that my master has, and tells all nodes (§8.6). I was elected, or told to do so without asking.
+    pub(crate) fn replace_my_master(&mut self, ctx: &mut Ctx<'_>, elected: bool) {
+        let Some(old) = self.bus.my_master().filter(|_| !self.bus.is_master()) else { return };
+        let me = self.bus.myself;
+        let (shard, id) = (self.bus.shard_id(ctx.ids, me), self.bus.id_of(ctx.ids, old));
+        self.log_cluster(ctx, BusLine::NewMaster { shard, old: id });
+        self.make_master(ctx, me);
+        if ctx.out.notices {
+            self.report_promotion(ctx, old, elected);
+        }
+        self.unfollow(ctx);
+        let slots = std::sync::Arc::clone(&self.bus.table.peer(old).slots);
+        self.bus.take_slots(&slots, me);
+        let is_ordered = !elected || self.bus.manual_failover.runs();
+        self.bus.taken_from = is_ordered.then_some(old);
+        self.update_state(ctx);
+        self.end_master_task(ctx);
+        self.save_config(ctx, true);
+        // Later versions tell the others in the next pass, when the order to take over is done: what they say does not look
+        // like the word of a master that holds back writes.
+        match self.bus.rules.version.has(Rule::WinnersTellLater) {
+            true => self.bus.todo.add(Todo::TELL_ALL),
+            false => self.broadcast_pong(ctx, PongTo::All),
+        }
+        self.reset_manual_failover();
+        self.forget_election();
+    }
+
+    fn report_promotion(&self, ctx: &mut Ctx<'_>, old: PeerIx, elected: bool) {
+        let table = &self.bus.table;
+        let by = if elected {
+            let from = ctx.ids.intern_group(&self.bus.election.votes);
+            Mandate::Votes { from, needed: self.bus.quorum() }
+        } else {
+            Mandate::Nobody
+        };
+        let (over, epoch) = (table.node(old), table.peer(self.bus.myself).config_epoch);
+        ctx.out.notice(Notice::Promoted { over, epoch, by });
+    }
+}
+
+#[cfg(test)]
+mod tests;

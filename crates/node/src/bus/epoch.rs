@@ -1,0 +1,260 @@
+//! Epochs: the cluster's logical clock (§2.8, §5.11).
+
+use crate::Node;
+use crate::bus::{Bus, BusLine, Todo};
+use crate::effect::{Ctx, Notice};
+use crate::table::PeerIx;
+use crate::wire::packet::Epoch;
+use sim_store::id::NodeIx;
+use sim_store::rules::{Defect, Rule};
+use sim_store::time::Millis;
+
+impl Bus {
+    /// The greatest epoch known, mine or that of any node (§2.8.1).
+    #[must_use]
+    pub fn max_epoch(&self) -> Epoch {
+        let table = &self.table;
+        let greatest = table.order().iter().map(|&ix| table.peer(ix).config_epoch).max();
+        greatest.unwrap_or_default().max(self.current_epoch)
+    }
+
+    /// The epoch that the cluster is in when this one has been assigned to a node (§9.16).
+    pub(crate) fn epoch_after(&self, assigned: Epoch) -> Epoch {
+        if self.rules.defects.has(Defect::AssignedEpochsAreForgotten) {
+            return self.current_epoch;
+        }
+        self.current_epoch.max(assigned)
+    }
+
+    /// A node has this configEpoch now.
+    pub(crate) fn set_config_epoch(&mut self, ctx: &mut Ctx<'_>, ix: PeerIx, epoch: Epoch) {
+        self.table.peer_mut(ix).config_epoch = epoch;
+        ctx.out.belief(|| Notice::ConfigEpoch { of: self.table.node(ix), epoch });
+    }
+
+    /// The cluster is in this epoch now.
+    pub(crate) fn set_current_epoch(&mut self, ctx: &mut Ctx<'_>, epoch: Epoch) {
+        self.current_epoch = epoch;
+        ctx.out.belief(|| Notice::CurrentEpoch(epoch));
+    }
+
+    /// Takes the next epoch for myself.
+    fn take_next_epoch(&mut self, ctx: &mut Ctx<'_>) -> Epoch {
+        self.set_current_epoch(ctx, self.current_epoch.next());
+        self.set_config_epoch(ctx, self.myself, self.current_epoch);
+        self.current_epoch
+    }
+}
+
+impl Node {
+    /// Takes a new configEpoch without asking other nodes, unless mine is already the greatest. Returns whether it
+    /// did (§2.8.2).
+    pub(crate) fn bump_epoch_without_consensus(&mut self, ctx: &mut Ctx<'_>) -> bool {
+        let mine = self.bus.table.peer(self.bus.myself).config_epoch;
+        if mine != Epoch(0) && mine == self.bus.max_epoch() || self.election_comes_first(ctx) {
+            return false;
+        }
+        let epoch = self.bus.take_next_epoch(ctx);
+        if !self.bus.rules.defects.has(Defect::BumpsAreNotSaved) {
+            self.bus.todo.add(Todo::SAVE | Todo::FSYNC);
+        }
+        self.log_cluster(ctx, BusLine::EpochTaken { epoch });
+        self.tell_epoch();
+        true
+    }
+
+    /// Whether a replica of mine, which has asked for votes, may be about to win, or have won without my knowledge
+    /// (`elections-come-first`).
+    fn election_comes_first(&self, ctx: &Ctx<'_>) -> bool {
+        let bus = &self.bus;
+        let Some((heir, asked)) = bus.heir_asked.filter(|_| bus.is_master()) else { return false };
+        let over = asked + self.config.timing().election_timeout();
+        bus.rules.version.has(Rule::ElectionsComeFirst)
+            && (ctx.now.millis() < over || !self.has_said_since(heir, over))
+    }
+
+    /// Whether a node has said something since then, or is not known any more.
+    fn has_said_since(&self, node: NodeIx, then: Millis) -> bool {
+        let table = &self.bus.table;
+        table.find(node).is_none_or(|ix| table.peer(ix).data_received >= then)
+    }
+
+    /// Makes room for epochs that others have taken and I have not heard of, in versions that have one of these rules.
+    pub(crate) fn leap(&mut self, ctx: &mut Ctx<'_>, rules: &[Rule]) {
+        const MISSED: u64 = 100;
+        if rules.iter().any(|&rule| self.bus.rules.version.has(rule)) {
+            let greatest = self.bus.max_epoch();
+            self.bus.set_current_epoch(ctx, Epoch(greatest.0 + MISSED));
+        }
+    }
+
+    /// Two masters have the same configEpoch: the one with the smaller id moves (§5.11).
+    pub(crate) fn resolve_epoch_collision(&mut self, ctx: &mut Ctx<'_>, other: PeerIx) {
+        let theirs = self.bus.id_of(ctx.ids, other);
+        let they_move = theirs <= self.bus.id_of(ctx.ids, self.bus.myself);
+        if !they_move {
+            self.leave_epoch(ctx, other);
+        }
+    }
+
+    /// Takes another epoch, because this node has mine (§5.11).
+    pub(crate) fn leave_epoch(&mut self, ctx: &mut Ctx<'_>, other: PeerIx) {
+        if self.bus.rules.defects.has(Defect::CollisionsStay) {
+            return;
+        }
+        let theirs = self.bus.id_of(ctx.ids, other);
+        let epoch = self.bus.take_next_epoch(ctx);
+        self.save_config(ctx, true);
+        self.log_cluster(ctx, BusLine::EpochCollision { with: theirs, epoch });
+        self.tell_epoch();
+    }
+
+    /// Tells all others of my new epoch when it is saved, in versions that do.
+    fn tell_epoch(&mut self) {
+        if self.bus.rules.version.has(Rule::EpochsAreTold) {
+            self.bus.todo.add(Todo::TELL_ALL);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::lab::{Lab, id};
+    use crate::wire::packet::MessageType;
+    use sim_store::rules::Version;
+
+    #[test]
+    fn the_greatest_epoch_counts_everybodys_2_8_1() {
+        let mut lab = Lab::formed(3, 0, 3_000);
+        let other = lab.peer(0, 2);
+        assert_eq!(lab.node(0).bus.max_epoch(), Epoch(3));
+        lab.node(0).bus.table.peer_mut(other).config_epoch = Epoch(9);
+        assert_eq!(lab.node(0).bus.max_epoch(), Epoch(9));
+        lab.node(0).bus.current_epoch = Epoch(12);
+        assert_eq!(lab.node(0).bus.max_epoch(), Epoch(12));
+    }
+
+    #[test]
+    fn an_epoch_is_bumped_unless_it_is_the_greatest_2_8_2() {
+        let mut lab = Lab::formed(3, 0, 3_000);
+        lab.run(300);
+        lab.forget_records();
+        assert!(lab.act(0, |node, ctx| node.bump_epoch_without_consensus(ctx)));
+        assert!(lab.logged(0, "New configEpoch set to 4"));
+        assert_eq!(lab.saves, [(0, true)]);
+        assert!(!lab.act(0, |node, ctx| node.bump_epoch_without_consensus(ctx)));
+        assert_eq!(lab.node(0).bus.current_epoch, Epoch(4));
+    }
+
+    #[test]
+    fn a_bump_that_is_not_saved_is_forgotten_2_8_2() {
+        let mut lab = Lab::formed(3, 0, 3_000);
+        lab.run(300);
+        lab.forget_records();
+        lab.mislead([Defect::BumpsAreNotSaved]);
+        assert!(lab.act(0, |node, ctx| node.bump_epoch_without_consensus(ctx)));
+        assert!(lab.saves.is_empty());
+        lab.kill(0);
+        lab.boot(0);
+        assert_eq!(lab.node(0).bus.current_epoch, Epoch(3));
+    }
+
+    #[test]
+    fn no_epoch_is_taken_amid_an_election_of_my_own_replica_if_the_rule_says_so() {
+        for (rules, is_taken) in
+            [(Version::default(), true), (Version::default().with(Rule::ElectionsComeFirst), false)]
+        {
+            let mut lab = Lab::formed(3, 1, 3_000);
+            lab.follow_version(rules);
+            lab.run(300);
+            let request = lab.message(3, MessageType::AuthRequest);
+            lab.hear(0, 3, &request);
+            assert_eq!(lab.act(0, |node, ctx| node.bump_epoch_without_consensus(ctx)), is_taken);
+        }
+    }
+
+    #[test]
+    fn no_epoch_is_taken_before_my_replica_says_that_it_is_still_one_if_the_rule_says_so() {
+        for is_cut_off in [true, false] {
+            let mut lab = Lab::formed(3, 1, 3_000);
+            lab.follow_version(Version::default().with(Rule::ElectionsComeFirst));
+            lab.run(300);
+            let request = lab.message(3, MessageType::AuthRequest);
+            lab.hear(0, 3, &request);
+            if is_cut_off {
+                lab.isolate(3);
+            }
+            lab.run(10_000);
+            let is_taken = lab.act(0, |node, ctx| node.bump_epoch_without_consensus(ctx));
+            assert_eq!(is_taken, !is_cut_off);
+        }
+    }
+
+    #[test]
+    fn an_epoch_of_zero_is_always_bumped_2_8_2() {
+        let mut lab = Lab::alone(1);
+        assert!(lab.act(0, |node, ctx| node.bump_epoch_without_consensus(ctx)));
+        assert_eq!(lab.node(0).bus.current_epoch, Epoch(1));
+    }
+
+    #[test]
+    fn of_two_masters_with_one_epoch_the_smaller_id_moves_5_11() {
+        let mut lab = Lab::formed(2, 0, 3_000);
+        lab.run(300);
+        for node in [0, 1] {
+            let me = lab.node(node).bus.myself;
+            lab.node(node).bus.table.peer_mut(me).config_epoch = Epoch(2);
+        }
+        lab.isolate(0);
+        let ping = lab.message(0, MessageType::Ping);
+        lab.hear(1, 0, &ping);
+        assert_eq!(lab.node(1).bus.current_epoch, Epoch(2), "the greater id stays");
+        lab.forget_records();
+        let ping = lab.message(1, MessageType::Ping);
+        lab.hear(0, 1, &ping);
+        assert_eq!(lab.node(0).bus.current_epoch, Epoch(3));
+        assert_eq!(lab.saves.first(), Some(&(0, true)));
+        let text =
+            format!("WARNING: configEpoch collision with node {}. configEpoch set to 3", id(1));
+        assert!(lab.logged(0, &text));
+    }
+
+    #[test]
+    fn two_masters_that_do_not_move_keep_one_epoch_5_11() {
+        let mut lab = Lab::formed(2, 0, 3_000);
+        lab.run(300);
+        lab.mislead([Defect::CollisionsStay]);
+        for node in [0, 1] {
+            let me = lab.node(node).bus.myself;
+            lab.node(node).bus.table.peer_mut(me).config_epoch = Epoch(2);
+        }
+        lab.run(10_000);
+        for node in [0, 1] {
+            let me = lab.node(node).bus.myself;
+            assert_eq!(lab.node(node).bus.table.peer(me).config_epoch, Epoch(2));
+        }
+    }
+
+    #[test]
+    fn a_replica_never_moves_its_epoch_5_11() {
+        let mut lab = Lab::formed(1, 1, 3_000);
+        lab.run(300);
+        let me = lab.node(1).bus.myself;
+        lab.node(1).bus.table.peer_mut(me).config_epoch = Epoch(1);
+        let ping = lab.message(0, MessageType::Ping);
+        lab.hear(1, 0, &ping);
+        assert_eq!(lab.node(1).bus.current_epoch, Epoch(1));
+    }
+
+    #[test]
+    fn a_replica_has_an_epoch_of_its_own_that_it_does_not_show_2_8_3() {
+        let mut lab = Lab::formed(3, 1, 3_000);
+        lab.run(300);
+        let me = lab.node(3).bus.myself;
+        lab.node(3).bus.table.peer_mut(me).config_epoch = Epoch(9);
+        assert!(lab.node(3).bus.info_text().contains("cluster_my_epoch:1\r\n"));
+        assert_eq!(lab.message(3, MessageType::Ping).config_epoch, Epoch(1));
+        assert_eq!(lab.node(3).bus.max_epoch(), Epoch(9), "but it counts");
+    }
+}

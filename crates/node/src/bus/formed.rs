@@ -1,0 +1,240 @@
+//! A cluster that starts formed: every node begins as if it had loaded a nodes.conf that lists
+//! them all (§12.3).
+//!
+//! What all of them begin with is worked out once and shared: a thousand nodes with a thousand
+//! entries each are not to look anything up a million times.
+
+use std::sync::Arc;
+
+use crate::Node;
+use crate::bus::nodes_conf::{NodesConfEntry, NodesConfError};
+use crate::bus::{Bus, SlotMap};
+use crate::effect::{Ctx, LinkId};
+use crate::table::{Names, PeerIx};
+use crate::wire::flags::Flags;
+use crate::wire::packet::Epoch;
+use crate::wire::section::GivenNames;
+use sim_store::id::{Ids, NodeId};
+use sim_store::time::{Millis, Span};
+
+/// What every node of a cluster that starts formed has on its disk.
+#[derive(Debug)]
+pub struct FormedCluster {
+    members: Vec<FormedMember>,
+    names: Arc<Names>,
+    slots: SlotMap,
+    current_epoch: Epoch,
+    given_names: Vec<(NodeId, Arc<GivenNames>)>,
+}
+
+#[derive(Debug)]
+struct FormedMember {
+    entry: NodesConfEntry,
+    master: Option<PeerIx>,
+    slot_count: u16,
+}
+
+impl FormedCluster {
+    /// A cluster of these members. `ids` must be those of the run.
+    ///
+    /// # Panics
+    /// If a member is listed twice, replicates a node that is not listed, or claims a slot that
+    /// another one claims.
+    #[must_use]
+    pub fn new(ids: &mut Ids, members: Vec<NodesConfEntry>) -> FormedCluster {
+        let index = |id: NodeId| {
+            let at = members.iter().position(|member| member.id == id);
+            // Formations name masters by their place in them.
+            PeerIx::nth(at.expect("a master is a member"))
+        };
+        let masters: Vec<Option<PeerIx>> =
+            members.iter().map(|member| member.master.map(index)).collect();
+        let names = Names::of(members.iter().enumerate().map(|(at, member)| {
+            let replicated = masters.contains(&Some(PeerIx::nth(at)));
+            let more = if replicated { Flags::MIGRATE_TO } else { Flags::NONE };
+            let endpoint = ids.intern_endpoint(member.endpoint);
+            (ids.intern(member.id), endpoint, member.flags | more)
+        }));
+        let mut slots = SlotMap::default();
+        for (at, member) in members.iter().enumerate() {
+            for run in member.slots.runs() {
+                let taken = slots.parts(run).find(|(_, owner)| owner.is_some());
+                assert!(taken.is_none(), "two members claim slots {taken:?}");
+                slots.assign_run(run, Some(PeerIx::nth(at)));
+            }
+        }
+        let greatest = members.iter().map(|member| member.config_epoch).max();
+        let members = members.into_iter().zip(masters).map(|(entry, master)| {
+            let slot_count = entry.slots.len();
+            FormedMember { entry, master, slot_count }
+        });
+        FormedCluster {
+            members: members.collect(),
+            names,
+            slots,
+            current_epoch: greatest.unwrap_or_default(),
+            given_names: Vec::new(),
+        }
+    }
+
+    /// The same cluster, in which these members have names.
+    pub fn with_names(self, given_names: Vec<(NodeId, Arc<GivenNames>)>) -> FormedCluster {
+        FormedCluster { given_names, ..self }
+    }
+
+    /// The names of members that have some.
+    pub fn given_names(&self) -> &[(NodeId, Arc<GivenNames>)] {
+        &self.given_names
+    }
+
+    /// The same cluster with this currentEpoch, unless a member has a greater config epoch.
+    #[must_use]
+    pub fn at_least_in(mut self, epoch: Epoch) -> FormedCluster {
+        self.current_epoch = self.current_epoch.max(epoch);
+        self
+    }
+
+    /// The text of the nodes.conf that a member begins with, written at this time (§12.1).
+    #[must_use]
+    pub fn config_text(&self, me: NodeId, written: Millis) -> Option<String> {
+        self.entries().find(|entry| entry.id == me)?;
+        let line = |entry: &NodesConfEntry| entry.line(entry.id == me, written);
+        let lines: String = self.entries().map(line).collect();
+        Some(format!("{lines}vars currentEpoch {} lastVoteEpoch 0\n", self.current_epoch))
+    }
+
+    /// The members, in the order of their indices.
+    pub fn entries(&self) -> impl Iterator<Item = &NodesConfEntry> {
+        self.members.iter().map(|member| &member.entry)
+    }
+}
+
+impl Bus {
+    /// Begins as a member of a formed cluster.
+    ///
+    /// # Errors
+    /// If I am not one of them.
+    pub(crate) fn join_formed(
+        &mut self,
+        ids: &Ids,
+        cluster: &FormedCluster,
+        me: Option<NodeId>,
+        now: Millis,
+    ) -> Result<(), NodesConfError> {
+        self.table.fill(ids, &cluster.names, now);
+        self.slots = cluster.slots.clone();
+        self.current_epoch = self.epoch_after(cluster.current_epoch);
+        for (at, member) in cluster.members.iter().enumerate() {
+            self.take_over(PeerIx::nth(at), member, now);
+        }
+        let mine = cluster.entries().position(|entry| Some(entry.id) == me);
+        self.myself = PeerIx::nth(mine.ok_or(NodesConfError::Corrupted)?);
+        self.table.set_flags(self.myself, Flags::MYSELF);
+        self.found_shards();
+        Ok(())
+    }
+
+    fn take_over(&mut self, ix: PeerIx, member: &FormedMember, now: Millis) {
+        self.table.set_flags(ix, member.entry.flags);
+        if member.entry.answered {
+            self.table.set_pong_received(ix, now);
+        }
+        self.table.peer_mut(ix).config_epoch = self.loaded_epoch(&member.entry);
+        if let Some(master) = member.master {
+            self.table.peer_mut(ix).set_replica_of(Some(master));
+            self.add_replica(master, ix);
+        }
+        if member.slot_count > 0 {
+            self.table.set_slots(ix, Arc::clone(&member.entry.slots), member.slot_count);
+            if self.table.masters_have_replicas() {
+                self.table.set_flags(ix, Flags::MIGRATE_TO);
+            }
+        }
+    }
+}
+
+impl Node {
+    /// I have been in a formed cluster for some time: these are my links to its members, and each has answered me or
+    /// another node lately.
+    pub fn settle(&mut self, ctx: &mut Ctx<'_>, links: &[Option<LinkId>]) {
+        let now = ctx.now.millis();
+        let mut draws = self.bus.gossip_draws.burst();
+        let longest = longest_silence(self.config.node_timeout, links.len());
+        for (at, &link) in links.iter().enumerate() {
+            let silence = draws.span(Span::ZERO, longest) + draws.span(Span::ZERO, longest);
+            let answered = now - Millis(silence.as_millis() as i64 / 2);
+            self.bus.table.meet_again(PeerIx::nth(at), link, answered);
+        }
+        // Crons of processes that were started at different times are not in step.
+        let loops = self.process.loop_draws.below(LOOPS_IN_STEP);
+        self.process.cron_loops = loops.into();
+        self.bus.cron_iteration = loops.into();
+        // The cron of replication comes once a second, and pings replicas each tenth time (A.4).
+        self.replication.cron_loops = (loops / LOOPS_IN_SECOND).into();
+        self.bus.first_state_check = now - self.config.timing().writable_delay();
+        self.update_state(ctx);
+    }
+}
+
+/// After how many crons everything that is done every so often has been done.
+const LOOPS_IN_STEP: u32 = 100;
+
+/// How many crons there are in a second, with the usual `hz`.
+const LOOPS_IN_SECOND: u32 = 10;
+
+/// For how long at most nothing was heard of a peer in a cluster that has settled. A peer that is silent for half of
+/// the timeout is pinged, and one of so many is each second (§7.3, §7.4). In between, most hear of a pong from
+/// others: silences are the more frequent the nearer they are to half of this.
+fn longest_silence(node_timeout: Millis, nodes: usize) -> Span {
+    let due = u64::try_from(node_timeout.half().0).unwrap_or(0);
+    Span::millis(due).min(Span::secs(nodes.saturating_sub(1) as u64))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::config::Config;
+    use crate::lab::{Lab, endpoint, id, share};
+    use crate::process::Disk;
+
+    #[test]
+    fn a_formed_cluster_is_as_if_loaded_from_a_file_12_3() {
+        let mut formed = Lab::formed(3, 4, 15_000);
+        formed.act(1, |node, ctx| node.save_config(ctx, false));
+        let text = formed.saved[1].clone().unwrap();
+        let disk = |_| Disk { nodes_conf: Some(text.clone()), ..Disk::default() };
+        let mut loaded = Lab::start(1, disk, Config::default());
+        for node in 0..7 {
+            let (a, b) = (formed.peer(1, node), loaded.peer(0, node));
+            let (here, there) = (&formed.nodes[1], &loaded.nodes[0]);
+            let here = &here.as_ref().unwrap().bus.table;
+            let there = &there.as_ref().unwrap().bus.table;
+            assert_eq!(here.peer(a).slots, there.peer(b).slots);
+            assert_eq!(here.peer(a).slot_count, there.peer(b).slot_count);
+            assert_eq!(here.replicas(a).len(), there.replicas(b).len());
+            assert_eq!(here.flags(a), there.flags(b));
+        }
+        assert_eq!(formed.node(1).bus.slots.assigned(), loaded.node(0).bus.slots.assigned());
+        assert_eq!(formed.node(1).bus.current_epoch, loaded.node(0).bus.current_epoch);
+    }
+
+    #[test]
+    fn members_share_names_and_slots() {
+        let mut lab = Lab::formed(3, 0, 15_000);
+        let sets = [0, 1].map(|at| {
+            let peer = lab.peer(at, 2);
+            Arc::clone(&lab.node(at).bus.table.peer(peer).slots)
+        });
+        assert!(Arc::ptr_eq(&sets[0], &sets[1]));
+        assert_eq!(sets[0], share(2, 3));
+        assert_eq!(lab.node(0).bus.slots.assigned(), 16_384);
+    }
+
+    #[test]
+    #[should_panic(expected = "two members claim slots")]
+    fn no_slot_is_claimed_twice() {
+        let member =
+            |node| NodesConfEntry::member(id(node), endpoint(node), None, Epoch(1), share(0, 2));
+        let _ = FormedCluster::new(&mut Ids::new(), vec![member(0), member(1)]);
+    }
+}

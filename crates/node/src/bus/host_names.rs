@@ -1,0 +1,166 @@
+//! Names that operators give to nodes, and that nodes tell each other: a host name for clients (since Redis 7.0), and a
+//! name for people, which stands in logs (since Redis 7.2).
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use crate::Node;
+use crate::bus::{Bus, Todo};
+use crate::config::Config;
+use crate::table::PeerIx;
+use crate::wire::packet::Packet;
+use crate::wire::section::GivenNames;
+use sim_store::id::{Ids, NodeId, NodeIx};
+
+/// The names of nodes that have some.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct HostNames(BTreeMap<NodeIx, Arc<GivenNames>>);
+
+impl Bus {
+    /// The names that a node was given, if it was given any.
+    pub(crate) fn names_of(&self, ix: PeerIx) -> Option<&Arc<GivenNames>> {
+        self.host_names.0.get(&self.table.node(ix))
+    }
+
+    /// The host name of a node, if it has one.
+    pub(crate) fn host_name(&self, ix: PeerIx) -> Option<&str> {
+        self.names_of(ix).map(|names| names.host.as_str()).filter(|name| !name.is_empty())
+    }
+
+    /// Whether any node has a name.
+    pub(crate) fn has_names(&self) -> bool {
+        !self.host_names.0.is_empty()
+    }
+
+    fn set_names(&mut self, ix: PeerIx, names: Option<&Arc<GivenNames>>) {
+        if self.names_of(ix) == names {
+            return;
+        }
+        let node = self.table.node(ix);
+        match names {
+            Some(names) => self.host_names.0.insert(node, Arc::clone(names)),
+            None => self.host_names.0.remove(&node),
+        };
+        self.todo.add(Todo::SAVE);
+    }
+
+    /// Takes over the names that the configuration gives me.
+    pub(crate) fn sync_names(&mut self, config: &Config) {
+        let (host, human) = configured(config);
+        let is_same = match self.names_of(self.myself) {
+            Some(names) => names.host == host && names.human == human,
+            // Each cron gets here, and `==` on empty strings takes a hundred nanoseconds where memcmp uses AVX-512.
+            None => host.is_empty() && human.is_empty(),
+        };
+        if !is_same {
+            let names = GivenNames::configured(config).map(Arc::new);
+            self.set_names(self.myself, names.as_ref());
+        }
+    }
+
+    /// Takes over the names of the nodes of a cluster that I know.
+    pub(crate) fn know_names(&mut self, ids: &mut Ids, names: Vec<(NodeId, Arc<GivenNames>)>) {
+        if !self.rules.version.release().is_before_7() {
+            let names = names.into_iter().map(|(id, names)| (ids.intern(id), names));
+            self.host_names.0.extend(names);
+        }
+    }
+}
+
+/// The host name and the name for people that a configuration gives. Either may be empty.
+fn configured(config: &Config) -> (&str, &str) {
+    let given = |name| config.kept.get(name).map_or("", String::as_str);
+    (given("cluster-announce-hostname"), given("cluster-announce-human-nodename"))
+}
+
+impl GivenNames {
+    /// The names that a configuration gives to its node, if it gives any.
+    pub fn configured(config: &Config) -> Option<GivenNames> {
+        GivenNames::some(configured(config))
+    }
+
+    fn some((host, human): (&str, &str)) -> Option<GivenNames> {
+        let is_named = !(host.is_empty() && human.is_empty());
+        is_named.then(|| GivenNames { host: host.to_owned(), human: human.to_owned() })
+    }
+
+    /// The names that stand in a nodes.conf, behind the addresses of their nodes.
+    pub(crate) fn in_nodes_conf(text: &str) -> Vec<(NodeId, Arc<GivenNames>)> {
+        let names = text.lines().filter_map(|line| {
+            let (id, rest) = line.split_once(' ')?;
+            let mut fields = rest.split(' ').next()?.split(',').skip(1);
+            let host = fields.next()?;
+            let human = fields.find_map(|field| field.strip_prefix("nodename="));
+            let names = GivenNames::some((host, human.unwrap_or_default()))?;
+            Some((id.parse().ok()?, Arc::new(names)))
+        });
+        names.collect()
+    }
+}
+
+impl Node {
+    /// A sender tells its names, or that it has none.
+    pub(crate) fn learn_names(&mut self, sender: PeerIx, packet: &Packet) {
+        let names = packet.gossip.extensions.names.as_ref();
+        let is_old = self.config.version.release().is_before_7();
+        if (names.is_some() || self.bus.has_names()) && !is_old {
+            self.bus.set_names(sender, names);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::lab::{CLIENT, Lab};
+    use sim_store::resp::{Reply, args};
+    use sim_store::rules::Version;
+
+    /// Three masters of a version; the second one has names.
+    fn named(version: &str) -> Lab {
+        let mut lab = Lab::formed(3, 0, 3_000);
+        lab.follow_version(Version::named(version).unwrap());
+        lab.ask(1, "CONFIG SET cluster-announce-hostname b.example");
+        lab.ask(1, "CONFIG SET cluster-announce-human-nodename bert");
+        lab.run(4_000);
+        lab
+    }
+
+    #[test]
+    fn a_host_name_reaches_all_nodes_and_stands_behind_the_address() {
+        let mut lab = named("redis-8.2");
+        for node in 0..3 {
+            let line = lab.line(node, 1);
+            assert!(line.contains(" 10.0.0.2:7000@17000,b.example "), "{line}");
+            assert!(!lab.line(node, 2).contains("17000,"), "it has none");
+        }
+        let taken_back = args(["CONFIG", "SET", "cluster-announce-hostname", ""]);
+        assert_eq!(lab.ask_as(1, CLIENT, taken_back), Reply::ok());
+        lab.run(4_000);
+        assert!(!lab.line(0, 1).contains("17000,"), "it was taken back");
+    }
+
+    #[test]
+    fn names_are_read_again_from_nodes_conf() {
+        for version in ["redis-7.0", "redis-8.2", "valkey-9.1"] {
+            let mut lab = named(version);
+            lab.act(0, |node, ctx| node.save_config(ctx, false));
+            let names = GivenNames::in_nodes_conf(lab.saved[0].as_ref().unwrap());
+            let names: Vec<&str> = names.iter().map(|(_, names)| names.host.as_str()).collect();
+            assert_eq!(names, ["b.example"], "{version}");
+        }
+    }
+
+    #[test]
+    fn clients_are_sent_to_the_preferred_kind_of_endpoint() {
+        let mut lab = named("redis-7.0");
+        let mut said = |kind: &str, key: &str| {
+            lab.ask(0, &format!("CONFIG SET cluster-preferred-endpoint-type {kind}"));
+            lab.ask(0, &format!("GET {key}")).error().unwrap().to_owned()
+        };
+        assert_eq!(said("ip", "x"), "MOVED 16287 10.0.0.3:7000");
+        assert_eq!(said("hostname", "x"), "MOVED 16287 ?:7000");
+        assert_eq!(said("unknown-endpoint", "x"), "MOVED 16287 :7000");
+        assert_eq!(said("hostname", "c"), "MOVED 7365 b.example:7000");
+    }
+}

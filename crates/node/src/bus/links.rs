@@ -1,0 +1,197 @@
+//! My outbound links, and those that others open to me (§3).
+
+use crate::Node;
+use crate::bus::{Bus, BusLine};
+use crate::effect::{Ctx, Effect, LinkEnd, LinkLoss};
+use crate::table::PeerIx;
+use crate::wire::flags::Flags;
+use crate::wire::packet::MessageType;
+use sim_store::id::{Endpoint, NodeId};
+use sim_store::rules::Rule;
+use sim_store::time::Millis;
+
+impl Bus {
+    /// Closes my link to a node, if there is one (§3.6).
+    pub(crate) fn close_link(&mut self, ctx: &mut Ctx<'_>, ix: PeerIx) {
+        if let Some(link) = self.table.link(ix) {
+            self.table.set_link(ix, None);
+            ctx.out.effects.push(match self.rules.version.has(Rule::UnsentMessagesAreLost) {
+                true => Effect::Abandon(link),
+                false => Effect::Close(link),
+            });
+        }
+    }
+}
+
+impl Node {
+    /// Begins to connect to every node that I have no link to (§3.1).
+    pub(crate) fn connect_missing(&mut self, ctx: &mut Ctx<'_>) {
+        let mut from = 0;
+        for _ in 0..self.bus.table.census().unlinked {
+            let Some(place) = self.bus.table.next_unlinked(from) else { return };
+            self.connect(ctx, self.bus.table.at(place));
+            from = place + 1;
+        }
+    }
+
+    /// Begins to connect. The link exists from now on, although the peer has not answered yet (§3.1.3).
+    fn connect(&mut self, ctx: &mut Ctx<'_>, ix: PeerIx) {
+        let now = ctx.now.millis();
+        let to = ctx.ids.endpoint(self.bus.table.endpoint(ix));
+        if to.ip.is_none() {
+            if self.bus.table.ping_sent(ix).is_never() {
+                self.bus.table.set_ping_sent(ix, now);
+            }
+            return self.log_cluster(ctx, BusLine::NoAddress { cport: to.cport });
+        }
+        let link = ctx.out.new_link();
+        self.bus.table.set_link(ix, Some(link));
+        self.bus.table.peer_mut(ix).link_ctime = now;
+        ctx.out.effects.push(Effect::Connect { link, peer: ix, to });
+    }
+
+    /// My connection to a peer is established: the first packet leaves at once (§3.2).
+    ///
+    /// # Panics
+    /// If it is not my link to the peer that it was opened for.
+    pub(crate) fn link_up(&mut self, ctx: &mut Ctx<'_>, end: &LinkEnd) {
+        // The node that accepts a connection is told so by another input.
+        let peer = end.peer.expect("only the opener is told that a link is up");
+        assert_eq!(self.bus.table.link(peer), Some(end.id), "a closed link never comes up");
+        let before = self.bus.table.ping_sent(peer);
+        let meet = self.bus.table.flags(peer).any(Flags::MEET);
+        let kind = if meet { MessageType::Meet } else { MessageType::Ping };
+        self.send_heartbeat(ctx, end.id, Some(peer), kind);
+        if before != Millis::NEVER {
+            self.bus.table.set_ping_sent(peer, before);
+        }
+        self.bus.table.clear_flags(peer, Flags::MEET);
+        let (node, to) = self.name_and_address(ctx, peer);
+        self.log_cluster(ctx, BusLine::Connecting { node, to });
+    }
+
+    /// A connection failed, or the other side closed it (§3.2, §3.6).
+    pub(crate) fn link_lost(&mut self, ctx: &mut Ctx<'_>, end: &LinkEnd, loss: LinkLoss) {
+        match (loss, end.peer) {
+            (LinkLoss::Refused, Some(peer)) => {
+                let (node, to) = self.name_and_address(ctx, peer);
+                self.log_cluster(ctx, BusLine::Refused { node, to });
+            }
+            (LinkLoss::Reset, _) => self.log_cluster(ctx, BusLine::LinkReset),
+            _ => self.log_cluster(ctx, BusLine::LinkClosed),
+        }
+        match end.peer {
+            Some(peer) => self.bus.table.set_link(peer, None),
+            None => self.bus.introductions.lost(end.id, ctx.now.millis()),
+        }
+    }
+
+    /// A peer has opened a link to me. The link is not assigned to any node (§3.3).
+    pub(crate) fn link_accepted(&mut self, ctx: &mut Ctx<'_>, end: &LinkEnd) {
+        let (ip, port) = (end.remote_ip, end.remote_port);
+        self.log_cluster(ctx, BusLine::Accepting { ip, port });
+    }
+
+    fn name_and_address(&self, ctx: &Ctx<'_>, peer: PeerIx) -> (NodeId, Endpoint) {
+        (self.bus.id_of(ctx.ids, peer), ctx.ids.endpoint(self.bus.table.endpoint(peer)))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::effect::Input;
+    use crate::lab::{Lab, endpoint, id};
+    use sim_store::id::{Endpoint, Ids};
+
+    #[test]
+    fn a_link_counts_as_soon_as_it_is_dialled_3_1_3() {
+        let mut lab = Lab::formed(2, 0, 3_000);
+        lab.isolate(0);
+        assert!(lab.line(0, 1).contains(" disconnected "));
+        lab.run(100);
+        assert!(lab.line(0, 1).contains(" connected "));
+        lab.run(1_600);
+        let peer = lab.peer(0, 1);
+        assert!(!lab.node(0).bus.table.ping_sent(peer).is_never(), "and it is pinged (15.2)");
+    }
+
+    #[test]
+    fn who_has_no_address_counts_as_pinged_3_1_2() {
+        let mut lab = Lab::formed(2, 0, 3_000);
+        let peer = lab.peer(0, 1);
+        lab.node(0).bus.table.set_endpoint(peer, Ids::NOWHERE);
+        lab.run(100);
+        assert!(!lab.node(0).bus.table.ping_sent(peer).is_never());
+        assert!(lab.node(0).bus.table.link(peer).is_none());
+        assert!(lab.lines.iter().any(|line| line.text.starts_with("Unable to connect to Cluster")));
+    }
+
+    #[test]
+    fn a_refused_connection_frees_the_link_3_2() {
+        let mut lab = Lab::formed(2, 0, 3_000);
+        lab.kill(1);
+        lab.run(100);
+        let text =
+            format!("Connection with Node {} at 10.0.0.2:17000 failed: Connection refused", id(1));
+        assert!(lab.logged(0, &text));
+        assert!(lab.line(0, 1).contains(" disconnected "));
+    }
+
+    #[test]
+    fn a_lost_link_is_opened_again_by_the_next_cron_3_6() {
+        let mut lab = Lab::formed(2, 0, 3_000);
+        lab.run(300);
+        let peer = lab.peer(0, 1);
+        let end = lab.outbound(0, peer, 1);
+        lab.input(0, Input::LinkLost(end, LinkLoss::Closed));
+        assert!(lab.line(0, 1).contains(" disconnected "));
+        assert!(lab.logged(0, "I/O error reading from node link: connection closed"));
+        lab.run(101);
+        assert!(lab.line(0, 1).contains(" connected "));
+    }
+
+    #[test]
+    fn a_fresh_link_carries_a_ping_at_once_3_2() {
+        let mut lab = Lab::formed(2, 0, 3_000);
+        lab.run(101);
+        assert!(lab.count(0, 1, MessageType::Ping) >= 1);
+        assert!(lab.logged(0, &format!("Connecting with Node {} at 10.0.0.2:17000", id(1))));
+        assert!(lab.logged(1, "Accepting cluster node connection from 10.0.0.1:40000"));
+    }
+
+    #[test]
+    fn an_old_ping_stays_the_pending_one_3_2() {
+        let mut lab = Lab::formed(2, 0, 3_000);
+        lab.isolate(0);
+        lab.run(101);
+        let peer = lab.peer(0, 1);
+        lab.node(0).bus.table.set_ping_sent(peer, Millis(77));
+        let end = lab.outbound(0, peer, 1);
+        lab.input(0, Input::LinkUp(end));
+        assert_eq!(lab.node(0).bus.table.ping_sent(peer), Millis(77));
+    }
+
+    #[test]
+    fn a_meet_is_not_a_pending_ping_3_2() {
+        let mut lab = Lab::alone(2);
+        lab.isolate(0);
+        lab.act(0, |node, ctx| node.bus.start_handshake(ctx, endpoint(1)));
+        lab.run(101);
+        let peer = lab.handshakes(0)[0];
+        let end = lab.outbound(0, peer, 1);
+        lab.input(0, Input::LinkUp(end));
+        assert!(lab.node(0).bus.table.ping_sent(peer).is_never());
+        assert!(!lab.node(0).bus.table.flags(peer).any(Flags::MEET));
+    }
+
+    #[test]
+    fn a_node_without_a_link_is_dialled_at_its_bus_port_3_1_1() {
+        let mut lab = Lab::formed(2, 0, 3_000);
+        let peer = lab.peer(0, 1);
+        let elsewhere = lab.ids.intern_endpoint(Endpoint { cport: 4, ..endpoint(1) });
+        lab.node(0).bus.table.set_endpoint(peer, elsewhere);
+        lab.run(101);
+        assert!(lab.lines.iter().any(|line| line.text.contains("at 10.0.0.2:4 failed")));
+    }
+}

@@ -1,0 +1,240 @@
+//! What CLUSTER NODES and nodes.conf say of all nodes (§10.2), kept until it is read.
+//!
+//! A node saves its nodes.conf much more often than the file is read. So a save only takes down what the text is made
+//! of: the names of nodes and the owners of slots are shared with the node until either of them changes, and the rest
+//! is a few words for each node.
+
+use std::collections::BTreeSet;
+use std::fmt::{self, Write};
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use crate::bus::Bus;
+use crate::bus::slots::SlotMap;
+use crate::table::{Listed, PeerIx};
+use crate::wire::flags::Flags;
+use crate::wire::packet::Epoch;
+use crate::wire::section::GivenNames;
+use sim_store::id::{Ids, NodeId};
+use sim_store::slot::Slot;
+use sim_store::text::push_number;
+use sim_store::time::Millis;
+
+/// Few lines of CLUSTER NODES are longer.
+const LINE_BYTES: usize = 160;
+
+/// What a process knew of all nodes at one moment, as far as CLUSTER NODES tells it.
+#[derive(Debug)]
+pub(crate) struct Listing {
+    /// In table order.
+    nodes: Arc<[Listed]>,
+    /// By index.
+    states: Vec<LineState>,
+    slots: SlotMap,
+    myself: PeerIx,
+    /// By index: the ids of shards, if the text shows them.
+    shards: Vec<NodeId>,
+    /// By index: what operators call the nodes. Empty if none has a name.
+    names: Vec<Option<Arc<GivenNames>>>,
+}
+
+/// What changes all the time.
+#[derive(Debug, Clone, Copy)]
+struct LineState {
+    ping_sent: Millis,
+    pong_received: Millis,
+    epoch: Epoch,
+    flags: Flags,
+    master: Option<PeerIx>,
+    connected: bool,
+}
+
+/// What is looked up while lines are written.
+struct Index {
+    /// By index.
+    ids: Vec<Option<NodeId>>,
+    /// Runs of slots, node by node.
+    runs: Vec<(PeerIx, Slot, Slot)>,
+}
+
+impl Index {
+    fn write_id(&self, out: &mut String, ix: PeerIx) -> fmt::Result {
+        self.ids[ix.index()].map_or(Ok(()), |id| id.write_to(out))
+    }
+
+    fn runs_of(&self, ix: PeerIx) -> impl Iterator<Item = (Slot, Slot)> {
+        let first = self.runs.partition_point(|&(owner, ..)| owner < ix);
+        let its = self.runs[first..].iter().take_while(move |&&(owner, ..)| owner == ix);
+        its.map(|&(_, first, last)| (first, last))
+    }
+}
+
+impl Bus {
+    /// Takes down what CLUSTER NODES says now.
+    pub(crate) fn listing(&self, ids: &Ids) -> Listing {
+        let table = &self.table;
+        let state = |at| {
+            let ix = PeerIx::nth(at);
+            let peer = table.peer(ix);
+            LineState {
+                ping_sent: table.ping_sent(ix),
+                pong_received: table.pong_received(ix),
+                epoch: peer.config_epoch,
+                flags: table.flags(ix),
+                master: peer.replica_of(),
+                connected: table.link(ix).is_some() || ix == self.myself,
+            }
+        };
+        Listing {
+            nodes: table.listed(ids),
+            states: (0..table.capacity()).map(state).collect(),
+            slots: self.slots.clone(),
+            myself: self.myself,
+            shards: Vec::new(),
+            names: match self.has_names() {
+                true => (0..table.capacity())
+                    .map(|at| self.names_of(PeerIx::nth(at)).cloned())
+                    .collect(),
+                false => Vec::new(),
+            },
+        }
+    }
+}
+
+impl Listing {
+    /// Lets each line name the shard of its node.
+    pub(crate) fn with_shards(mut self, bus: &Bus, ids: &Ids) -> Listing {
+        let shard = |at| bus.shard_id(ids, PeerIx::nth(at)).id();
+        self.shards = (0..self.states.len()).map(shard).collect();
+        self
+    }
+
+    /// Writes a line for each node, with its newline.
+    pub(crate) fn write_to(&self, out: &mut String, skip_handshake: bool) -> fmt::Result {
+        out.reserve(LINE_BYTES * (self.nodes.len() + 1));
+        let index = self.index();
+        for node in &*self.nodes {
+            if !skip_handshake || !self.state(node.ix).flags.any(Flags::HANDSHAKE) {
+                self.write_line(out, node, &index)?;
+                out.write_char('\n')?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Writes the line of one node, without the newline.
+    pub(crate) fn write_line_of(&self, out: &mut String, ix: PeerIx) -> fmt::Result {
+        let node = self.nodes.iter().find(|node| node.ix == ix);
+        node.map_or(Ok(()), |node| self.write_line(out, node, &self.index()))
+    }
+
+    fn index(&self) -> Index {
+        let mut ids = vec![None; self.states.len()];
+        for node in &*self.nodes {
+            ids[node.ix.index()] = Some(node.id);
+        }
+        let runs = self.slots.runs().map(|(first, last, owner)| (owner, first, last));
+        let mut runs: Vec<_> = runs.collect();
+        runs.sort_unstable();
+        Index { ids, runs }
+    }
+
+    fn state(&self, ix: PeerIx) -> &LineState {
+        &self.states[ix.index()]
+    }
+
+    fn write_line(&self, out: &mut String, node: &Listed, index: &Index) -> fmt::Result {
+        let state = self.state(node.ix);
+        node.id.write_to(out)?;
+        out.push(' ');
+        if let Some(ip) = node.at.ip {
+            write_ip(out, ip)?;
+        }
+        out.push(':');
+        push_number(out, node.at.port);
+        out.push('@');
+        push_number(out, node.at.cport);
+        let names = self.names.get(node.ix.index()).and_then(Option::as_ref);
+        let (host, human) = names.map_or(("", ""), |names| (&*names.host, &*names.human));
+        if let Some(shard) = self.shards.get(node.ix.index()) {
+            write!(out, ",{host},tls-port=0")?;
+            if !human.is_empty() {
+                write!(out, ",nodename={human}")?;
+            }
+            out.push_str(",shard-id=");
+            shard.write_to(out)?;
+        } else if !host.is_empty() {
+            write!(out, ",{host}")?;
+        }
+        out.push(' ');
+        state.flags.write_to(out)?;
+        out.push(' ');
+        match state.master {
+            Some(master) => index.write_id(out, master)?,
+            None => out.push('-'),
+        }
+        for time in [state.ping_sent, state.pong_received] {
+            out.push(' ');
+            push_number(out, time.0);
+        }
+        out.push(' ');
+        push_number(out, self.shown_epoch(state).0);
+        out.push_str(if state.connected { " connected" } else { " disconnected" });
+        for (first, last) in index.runs_of(node.ix) {
+            out.push(' ');
+            push_number(out, first.number());
+            if last != first {
+                out.push('-');
+                push_number(out, last.number());
+            }
+        }
+        if node.ix == self.myself { self.write_open_slots(out, index) } else { Ok(()) }
+    }
+
+    /// A replica shows its master's epoch (§10.2).
+    fn shown_epoch(&self, state: &LineState) -> Epoch {
+        let master = state.master.filter(|_| !state.flags.is_master());
+        master.map_or(state.epoch, |master| self.state(master).epoch)
+    }
+
+    fn write_open_slots(&self, out: &mut String, index: &Index) -> fmt::Result {
+        let (migrating, importing) = (&self.slots.migrating, &self.slots.importing);
+        let open: BTreeSet<Slot> = migrating.keys().chain(importing.keys()).copied().collect();
+        for slot in open {
+            let (arrow, other) = match (migrating.get(&slot), importing.get(&slot)) {
+                (Some(&to), _) => ("->-", to),
+                (None, Some(&from)) => ("-<-", from),
+                (None, None) => continue,
+            };
+            write!(out, " [{slot}{arrow}")?;
+            index.write_id(out, other)?;
+            out.push(']');
+        }
+        Ok(())
+    }
+}
+
+fn write_ip(out: &mut String, ip: IpAddr) -> fmt::Result {
+    // What every line has is not left to the formatter.
+    let IpAddr::V4(ip) = ip else { return write!(out, "{ip}") };
+    let [first, rest @ ..] = ip.octets();
+    push_number(out, first);
+    for octet in rest {
+        out.push('.');
+        push_number(out, octet);
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use sim_store::text::written;
+
+    #[test]
+    fn addresses_are_spelled_as_everywhere_else_10_2() {
+        for text in ["0.0.0.0", "127.0.0.1", "10.20.255.9", "::1", "2001:db8::7"] {
+            assert_eq!(written(|out| write_ip(out, text.parse().unwrap())), text);
+        }
+    }
+}

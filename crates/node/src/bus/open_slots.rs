@@ -1,0 +1,50 @@
+//! Slots that are being moved (§9.9), as Valkey carries them through failovers and full syncs.
+
+use std::collections::BTreeMap;
+
+use crate::bus::Bus;
+use crate::table::PeerIx;
+use sim_store::id::NodeIx;
+use sim_store::keys::dump::OpenSlots;
+use sim_store::rules::Rule;
+use sim_store::slot::Slot;
+
+impl Bus {
+    /// The open slots that my replicas get with a full sync.
+    pub(crate) fn open_slots_to_send(&self) -> OpenSlots {
+        if !self.rules.version.has(Rule::ReplicasKnowOpenSlots) {
+            return OpenSlots::default();
+        }
+        let named = |open: &BTreeMap<Slot, PeerIx>| {
+            open.iter().map(|(&slot, &other)| (slot, self.table.node(other))).collect()
+        };
+        OpenSlots {
+            migrating: named(&self.slots.migrating),
+            importing: named(&self.slots.importing),
+        }
+    }
+
+    /// Opens the slots that have come with a full sync, as far as I know the nodes at the other side.
+    pub(crate) fn open_slots_of_master(&mut self, open: &OpenSlots) {
+        if !self.rules.version.has(Rule::ReplicasKnowOpenSlots) {
+            return;
+        }
+        let Bus { slots, table, .. } = self;
+        let known = |&(slot, other): &(Slot, NodeIx)| Some((slot, table.find(other)?));
+        slots.migrating.extend(open.migrating.iter().filter_map(known));
+        slots.importing.extend(open.importing.iter().filter_map(known));
+    }
+
+    /// Follows the failover of a node that gives me a slot, or gets one from me.
+    pub(crate) fn follow_open_slots(&mut self) {
+        if !self.rules.version.has(Rule::ImportsFollowFailovers) {
+            return;
+        }
+        let Bus { slots, table, .. } = self;
+        for other in slots.importing.values_mut().chain(slots.migrating.values_mut()) {
+            if let Some(master) = table.peer(*other).replica_of() {
+                *other = master;
+            }
+        }
+    }
+}

@@ -1,0 +1,364 @@
+//! Writing nodes.conf, and taking over the identity that it states (§12).
+
+use std::fmt::Write as _;
+
+use crate::Node;
+use crate::bus::address::announced_endpoint;
+use crate::bus::nodes_conf::{FileText, NodesConf, NodesConfEntry, NodesConfError};
+use crate::bus::{Bus, BusLine, Todo};
+use crate::effect::{Ctx, Effect};
+use crate::table::PeerIx;
+use crate::wire::flags::Flags;
+use crate::wire::packet::Epoch;
+use sim_store::id::{Endpoint, Ids, NodeId};
+use sim_store::rules::Rule;
+use sim_store::slot::Slot;
+use sim_store::text::written;
+use sim_store::time::Millis;
+
+/// For how long a forgotten node is not added again (§2.9).
+const FORGOTTEN_FOR: Millis = Millis(60_000);
+
+impl Bus {
+    /// The text of nodes.conf as it is now (§12.1).
+    #[must_use]
+    pub fn config_text(&self, ids: &Ids) -> FileText {
+        let (current, vote) = (self.current_epoch, self.last_vote_epoch);
+        let mut listing = self.listing(ids);
+        if self.rules.version.has(Rule::NodesHaveShards) {
+            listing = listing.with_shards(self, ids);
+        }
+        FileText::later(move || {
+            written(|out| {
+                listing.write_to(out, true)?;
+                writeln!(out, "vars currentEpoch {current} lastVoteEpoch {vote}")
+            })
+        })
+    }
+
+    /// A new member of an unknown cluster: myself (§12.3.1).
+    pub(crate) fn begin_alone(&mut self, ids: &mut Ids, id: NodeId, now: Millis) {
+        let node = ids.intern(id);
+        let flags = Flags::MYSELF | Flags::MASTER;
+        self.myself = self.table.insert(ids, node, flags, Ids::NOWHERE, now);
+        self.found_shards();
+    }
+
+    /// Takes over what a nodes.conf says (§12.3).
+    ///
+    /// # Errors
+    /// If no entry is mine.
+    pub(crate) fn load(
+        &mut self,
+        ids: &mut Ids,
+        conf: &NodesConf,
+        now: Millis,
+    ) -> Result<(), NodesConfError> {
+        self.current_epoch = conf.current_epoch;
+        self.last_vote_epoch = conf.last_vote_epoch;
+        let mut myself = None;
+        for entry in &conf.entries {
+            let ix = self.load_entry(ids, entry, now);
+            if entry.flags.any(Flags::MYSELF) {
+                myself = Some(ix);
+            }
+        }
+        self.myself = myself.ok_or(NodesConfError::Corrupted)?;
+        self.current_epoch = self.max_epoch();
+        self.found_shards();
+        Ok(())
+    }
+
+    /// I have been started again and know my cluster (`restarted-nodes-add-none`).
+    pub(crate) fn is_back(&mut self, now: Millis) {
+        if self.rules.version.has(Rule::RestartedNodesAddNone) {
+            self.hearsay_ignored_until = now + FORGOTTEN_FOR;
+        }
+    }
+
+    fn load_entry(&mut self, ids: &mut Ids, entry: &NodesConfEntry, now: Millis) -> PeerIx {
+        let ix = self.known_or_new(ids, entry.id, now);
+        self.table.set_flags(ix, entry.flags);
+        if entry.flags.any(Flags::FAIL) {
+            self.table.history_mut(ix).fail_time = now;
+        }
+        let endpoint = ids.intern_endpoint(entry.endpoint);
+        self.table.set_endpoint(ix, endpoint);
+        if entry.ping_pending {
+            self.table.set_ping_sent(ix, now);
+        }
+        if entry.answered {
+            self.table.set_pong_received(ix, now);
+        }
+        self.table.peer_mut(ix).config_epoch = self.loaded_epoch(entry);
+        if let Some(master) = entry.master {
+            let master = self.known_or_new(ids, master, now);
+            self.table.peer_mut(ix).set_replica_of(Some(master));
+            self.add_replica(master, ix);
+        }
+        for &(slot, to) in &entry.migrating {
+            let to = self.known_or_new(ids, to, now);
+            self.slots.migrating.insert(slot, to);
+        }
+        for &(slot, from) in &entry.importing {
+            let from = self.known_or_new(ids, from, now);
+            self.slots.importing.insert(slot, from);
+        }
+        self.take_free_slots(&entry.slots, ix);
+        ix
+    }
+
+    /// The epoch of a node whose line is read. In 6.2.3 a replica gets that of its master, which its line shows.
+    pub(crate) fn loaded_epoch(&self, entry: &NodesConfEntry) -> Epoch {
+        match entry.flags.is_replica() && self.rules.version.has(Rule::ReplicasLoadNoEpoch) {
+            true => Epoch(0),
+            false => entry.config_epoch,
+        }
+    }
+
+    /// A node that is named before its own line is known without flags until then (§12.3.3).
+    fn known_or_new(&mut self, ids: &mut Ids, id: NodeId, now: Millis) -> PeerIx {
+        let node = ids.intern(id);
+        match self.table.find(node) {
+            Some(ix) => ix,
+            None => self.table.insert(ids, node, Flags::NONE, Ids::NOWHERE, now),
+        }
+    }
+}
+
+impl Node {
+    /// Writes nodes.conf now (§12.2).
+    pub(crate) fn save_config(&mut self, ctx: &mut Ctx<'_>, fsync: bool) {
+        self.bus.todo.clear(if fsync { Todo::SAVE | Todo::FSYNC } else { Todo::SAVE });
+        let text = self.bus.config_text(ctx.ids);
+        ctx.out.effects.push(Effect::SaveConfig { text, fsync });
+    }
+
+    /// After loading, my own ports are those of the running configuration; the address is kept
+    /// (§12.3.11).
+    pub(crate) fn take_configured_ports(&mut self, ctx: &mut Ctx<'_>) {
+        let me = self.bus.myself;
+        let ip = ctx.ids.endpoint(self.bus.table.endpoint(me)).ip;
+        let endpoint = Endpoint { ip, ..announced_endpoint(&self.config) };
+        let endpoint = ctx.ids.intern_endpoint(endpoint);
+        self.bus.table.set_endpoint(me, endpoint);
+        self.sync_nofailover();
+    }
+
+    /// Makes the table agree with the keys that were found on disk (§12.4).
+    pub(crate) fn verify_keys(&mut self, ctx: &mut Ctx<'_>) {
+        if !self.bus.is_master() || self.keys.is_empty() {
+            return;
+        }
+        let me = self.bus.myself;
+        let claims_none =
+            self.bus.table.len() == 1 && self.bus.rules.version.has(Rule::LoneNodesClaimNoSlots);
+        let mut changed = false;
+        for slot in self.keys.slots().collect::<Vec<Slot>>() {
+            let owner = self.bus.slots.owner(slot);
+            let fine = owner == Some(me)
+                || owner.is_none() && claims_none
+                || self.bus.slots.importing.contains_key(&slot);
+            if fine || self.keys.count_in_slot(slot) == 0 {
+                continue;
+            }
+            changed = true;
+            if owner.is_some() && self.bus.rules.version.has(Rule::ForeignKeysAreDeleted) {
+                self.log_cluster(ctx, BusLine::KeysOfOtherNodeDeleted { slot });
+                self.keys.delete_slot(slot);
+            } else if let Some(owner) = owner {
+                self.log_cluster(ctx, BusLine::KeysOfOtherNode { slot });
+                self.bus.slots.importing.insert(slot, owner);
+            } else {
+                self.log_cluster(ctx, BusLine::KeysOfNoNode { slot });
+                self.bus.add_slot(slot, me);
+            }
+        }
+        if changed {
+            self.save_config(ctx, true);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::config::Config;
+    use crate::lab::{Lab, id, slot};
+    use crate::process::Disk;
+    use crate::wire::packet::Epoch;
+    use sim_store::rules::Version;
+
+    fn restarted(text: &str) -> Lab {
+        let disk = |_| Disk { nodes_conf: Some(text.into()), ..Disk::default() };
+        Lab::start(1, disk, Config::default())
+    }
+
+    #[test]
+    fn a_later_version_names_shards_and_an_older_one_reads_over_them_12_3_3() {
+        let version = Version::named("redis-8.2").unwrap();
+        let lab = Lab::start(1, |_| Disk::default(), Config::of(version));
+        let text = lab.saved[0].as_deref().unwrap();
+        let (begin, rest) = text.split_once(",,tls-port=0,shard-id=").unwrap();
+        assert!(rest.get(40..).is_some_and(|rest| rest.starts_with(" myself,master - ")), "{text}");
+        let mut old = restarted(text);
+        assert_eq!(old.line(0, 0).split(' ').next(), begin.split(' ').next());
+    }
+
+    #[test]
+    fn what_is_saved_is_what_was_known_12_1() {
+        let mut lab = Lab::formed(3, 2, 15_000);
+        lab.run(3_000);
+        let failing = lab.peer(0, 2);
+        lab.act(0, |node, ctx| {
+            node.bus.table.set_flags(failing, Flags::FAIL);
+            node.bus.slots.migrating.insert(slot(3), failing);
+            node.bus.last_vote_epoch = crate::wire::packet::Epoch(2);
+            node.save_config(ctx, false);
+        });
+        let text = lab.saved[0].clone().unwrap();
+        assert!(text.ends_with("vars currentEpoch 3 lastVoteEpoch 2\n"));
+        let mut again = restarted(&text);
+        let saved: Vec<String> = (0..5).map(|node| lab.line(0, node)).collect();
+        for (node, line) in saved.iter().enumerate() {
+            let loaded = again.line(0, node);
+            let stable = |line: &str| {
+                let mut words: Vec<String> = line.split(' ').map(str::to_owned).collect();
+                words.drain(4..6);
+                words.retain(|word| !word.ends_with("connected"));
+                words
+            };
+            assert_eq!(stable(&loaded), stable(line));
+        }
+        assert_eq!(again.node(0).bus.last_vote_epoch.0, 2);
+    }
+
+    #[test]
+    fn pending_pings_and_old_pongs_are_as_of_now_12_3_6() {
+        let text = format!(
+            "{} :0@0 myself,master - 0 0 0 connected\n\
+             {} 10.0.0.2:7000@17000 master - 1622092214001 0 1 connected\n\
+             {} 10.0.0.3:7000@17000 master,fail - 0 1622092214001 2 connected\n",
+            id(0),
+            id(1),
+            id(2)
+        );
+        let mut lab = restarted(&text);
+        let [pinged, answered] = [1, 2].map(|node| lab.peer(0, node));
+        let now = lab.now.millis();
+        let table = &lab.node(0).bus.table;
+        let recent = |time: Millis| !time.is_never() && now - time < Millis(10);
+        assert!(recent(table.ping_sent(pinged)) && table.pong_received(pinged).is_never());
+        assert!(recent(table.pong_received(answered)) && table.ping_sent(answered).is_never());
+        assert!(recent(table.history(answered).fail_time), "FAIL begins anew (§12.3.4)");
+        assert_eq!(lab.node(0).bus.current_epoch.0, 2, "the greatest epoch counts (§12.3.10)");
+    }
+
+    #[test]
+    fn a_node_named_before_its_line_is_one_node_12_3_3() {
+        let text = format!(
+            "{} 10.0.0.2:7000@17000 slave {} 0 0 7 connected\n\
+             {} :0@0 myself,master - 0 0 7 connected 0-5 [6->-{}]\n",
+            id(1),
+            id(0),
+            id(0),
+            id(3)
+        );
+        let mut lab = restarted(&text);
+        let [me, replica, mentioned] = [0, 1, 3].map(|node| lab.peer(0, node));
+        let bus = &lab.node(0).bus;
+        assert_eq!(bus.table.len(), 3);
+        assert_eq!(bus.table.replicas(me), [replica]);
+        assert_eq!(bus.table.peer(replica).replica_of(), Some(me));
+        assert_eq!(bus.table.flags(mentioned), Flags::NONE);
+        assert_eq!(bus.slots.migrating.get(&slot(6)), Some(&mentioned));
+        assert!(lab.line(0, 3).contains(" :0@0 noflags - 0 0 0 disconnected"));
+    }
+
+    #[test]
+    fn a_file_says_what_was_known_when_it_was_written_12_2() {
+        let mut lab = Lab::formed(3, 1, 15_000);
+        lab.act(0, |node, ctx| node.save_config(ctx, true));
+        lab.node(0).bus.del_slot(slot(0));
+        lab.act(0, |node, ctx| node.save_config(ctx, true));
+        let later = lab.saved[0].clone().unwrap();
+        let (other, replica) = (lab.peer(0, 1), lab.peer(0, 3));
+        let bus = &mut lab.node(0).bus;
+        bus.del_node_slots(other);
+        bus.table.set_flags(other, Flags::FAIL);
+        bus.table.remove(replica);
+        bus.last_vote_epoch = Epoch(9);
+        assert!(later.contains(&format!("{} 10.0.0.2:7000@17000 master - ", id(1))), "{later:?}");
+        assert!(later.contains(" 1-5460\n") && later.contains(" 5461-10921\n"), "{later:?}");
+        assert!(later.contains(&format!(" slave {} ", id(0))), "{later:?}");
+        assert!(later.ends_with("lastVoteEpoch 0\n"), "{later:?}");
+    }
+
+    #[test]
+    fn the_first_claimant_of_a_slot_keeps_it_12_3_8() {
+        let text = format!(
+            "{} :0@0 myself,master - 0 0 1 connected 0-5\n\
+             {} 10.0.0.2:7000@17000 master - 0 0 2 connected 3-9\n",
+            id(0),
+            id(1)
+        );
+        let mut lab = restarted(&text);
+        assert!(lab.line(0, 0).ends_with(" 0-5"));
+        assert!(lab.line(0, 1).ends_with(" 6-9"));
+    }
+
+    #[test]
+    fn keys_without_an_owner_make_me_one_12_4() {
+        let mut lab = Lab::formed(3, 0, 15_000);
+        lab.forget_records();
+        lab.node(0).bus.del_slot(slot(12_182));
+        for key in ["foo", "{06S}"] {
+            lab.node(0).keys.insert_string(key.as_bytes(), b"");
+        }
+        lab.act(0, |node, ctx| node.verify_keys(ctx));
+        let me = lab.peer(0, 0);
+        assert_eq!(lab.node(0).bus.slots.owner(slot(12_182)), Some(me));
+        assert!(
+            lab.logged(0, "I have keys for unassigned slot 12182. Taking responsibility for it.")
+        );
+        assert_eq!(lab.saves, [(0, true)]);
+    }
+
+    #[test]
+    fn keys_of_somebody_else_are_imported_12_4() {
+        let mut lab = Lab::formed(3, 0, 15_000);
+        lab.node(0).keys.insert_string(b"foo", b"");
+        lab.act(0, |node, ctx| node.verify_keys(ctx));
+        let owner = lab.peer(0, 2);
+        assert_eq!(lab.node(0).bus.slots.importing.get(&slot(12_182)), Some(&owner));
+        assert!(lab.logged(
+            0,
+            "I have keys for slot 12182, but the slot is assigned to another node. Setting it to \
+             importing state."
+        ));
+    }
+
+    #[test]
+    fn replicas_do_not_look_at_their_keys_12_4() {
+        let mut lab = Lab::formed(3, 1, 15_000);
+        lab.forget_records();
+        lab.node(3).keys.insert_string(b"foo", b"");
+        lab.act(3, |node, ctx| node.verify_keys(ctx));
+        assert!(lab.lines.is_empty() && lab.saves.is_empty());
+    }
+
+    #[test]
+    fn link_and_pong_changes_are_not_saved_12_2() {
+        let mut lab = Lab::formed(3, 0, 3_000);
+        lab.run(3_000);
+        lab.forget_records();
+        lab.run(5_000);
+        assert!(lab.saves.is_empty());
+        lab.kill(2);
+        lab.run(3_500);
+        let peer = lab.peer(0, 2);
+        let saved = lab.saves.iter().filter(|(node, _)| *node == 0).count();
+        let flags = lab.node(0).bus.table.flags(peer);
+        assert!(saved == 0 || flags.any(Flags::FAIL), "suspicion is not saved either");
+    }
+}

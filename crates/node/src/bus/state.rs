@@ -1,0 +1,317 @@
+//! Whether the cluster is ok for me (§6.6).
+
+use crate::Node;
+use crate::bus::{Bus, BusLine, Todo};
+use crate::config::Config;
+use crate::effect::notice::Coverage;
+use crate::effect::{Ctx, Notice};
+use crate::table::PeerIx;
+use crate::wire::flags::Flags;
+use sim_store::rules::{Defect, majority};
+use sim_store::slot::SLOTS;
+use sim_store::time::Millis;
+
+/// The masters with slots, as counted for the state (§6.6).
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+struct Masters {
+    all: u32,
+    reachable: u32,
+    /// Whether a node in FAIL, of whatever role, owns slots.
+    slots_failing: bool,
+}
+
+/// What was last seen of the masters, and in which topology.
+#[derive(Debug, Clone, Default)]
+pub struct MastersSeen {
+    topology: Option<u64>,
+    masters: Masters,
+}
+
+impl Bus {
+    /// The majority of the masters with slots, as of the last evaluation (§6.3).
+    #[must_use]
+    pub fn quorum(&self) -> u32 {
+        if self.rules.defects.has(Defect::HalfIsAMajority) {
+            return self.size.div_ceil(2).max(1);
+        }
+        majority(self.size)
+    }
+
+    /// The masters with slots; counted again only after something has changed.
+    fn masters(&mut self) -> Masters {
+        let topology = Some(self.table.topology());
+        if self.masters.topology != topology {
+            self.masters = MastersSeen { topology, masters: self.count_masters() };
+        }
+        debug_assert_eq!(self.masters.masters, self.count_masters());
+        self.masters.masters
+    }
+
+    /// Whether I do not know yet which masters there are.
+    pub(super) fn is_new_here(&self) -> bool {
+        self.masters.topology.is_none()
+            || self.slots.assigned() < SLOTS
+            || self.size < self.count_masters().all
+    }
+
+    fn count_masters(&self) -> Masters {
+        let mut masters = Masters::default();
+        for &ix in self.table.order() {
+            let flags = self.table.flags(ix);
+            if self.table.peer(ix).slot_count > 0 {
+                masters.all += u32::from(flags.is_master());
+                masters.reachable += u32::from(flags.is_master() && !flags.is_failing());
+                masters.slots_failing |= flags.any(Flags::FAIL);
+            }
+        }
+        masters
+    }
+
+    /// Whether most masters with slots have answered me lately (`owners-are-not-forgotten`, `moves-need-a-majority`).
+    pub(crate) fn hears_most_masters(&self, now: Millis, node_timeout: Millis) -> bool {
+        let table = &self.table;
+        let masters = || {
+            let owners = table.order().iter().filter(|&&ix| table.peer(ix).slot_count > 0);
+            owners.filter(|&&ix| table.flags(ix).is_master())
+        };
+        let answers = |&&ix: &&PeerIx| {
+            let asked = table.ping_sent(ix);
+            !table.flags(ix).is_failing()
+                && (asked.is_never() || (now - asked).times(2) < node_timeout)
+        };
+        2 * masters().filter(answers).count() > masters().count()
+    }
+
+    /// Why the state is what it should be, as of its last evaluation.
+    pub(crate) fn coverage(&self) -> Coverage {
+        let Masters { all, reachable, .. } = self.masters.masters;
+        let table = &self.table;
+        let mut owners = table.order().iter().filter(|&&ix| table.peer(ix).slot_count > 0);
+        let unassigned = SLOTS - self.slots.assigned();
+        if reachable < self.quorum() {
+            Coverage::Minority { reachable, masters: all }
+        } else if self.state_ok {
+            Coverage::Served { reachable, masters: all }
+        } else if let Some(&failed) = owners.find(|&&ix| table.flags(ix).any(Flags::FAIL)) {
+            Coverage::OwnerFailed(table.node(failed))
+        } else {
+            Coverage::Unassigned(unassigned)
+        }
+    }
+
+    /// What the state should be now; refreshes the size and the memory of minorities (§6.6).
+    fn wanted_state(&mut self, config: &Config, now: Millis) -> bool {
+        let masters = self.masters();
+        self.size = masters.all;
+        let covered = self.slots.assigned() == SLOTS && !masters.slots_failing;
+        let majority = masters.reachable >= self.quorum();
+        if !majority {
+            self.among_minority = now;
+        }
+        let may_serve = majority || self.rules.defects.has(Defect::MinoritiesServe);
+        may_serve && (covered || !config.require_full_coverage)
+    }
+}
+
+impl Node {
+    /// Evaluates the cluster's state (§6.6).
+    pub(crate) fn update_state(&mut self, ctx: &mut Ctx<'_>) {
+        let (now, timing) = (ctx.now.millis(), self.config.timing());
+        let bus = &mut self.bus;
+        bus.todo.clear(Todo::UPDATE);
+        if bus.first_state_check.is_never() {
+            bus.first_state_check = now;
+        }
+        let cautious = bus.is_master();
+        let starts = cautious && !bus.rules.defects.has(Defect::RestartedMastersServeAtOnce);
+        if starts && !bus.state_ok && now - bus.first_state_check < timing.writable_delay() {
+            return;
+        }
+        let ok = bus.wanted_state(&self.config, now);
+        let waits = cautious && !bus.rules.defects.has(Defect::RejoiningMastersServeAtOnce);
+        let too_early = ok && waits && now - bus.among_minority < timing.rejoin_delay();
+        if ok == bus.state_ok || too_early {
+            return;
+        }
+        bus.state_ok = ok;
+        self.log_cluster(ctx, if ok { BusLine::ClusterUp } else { BusLine::ClusterDown });
+        if !ok && self.config.version.is_valkey() {
+            self.log_cluster(
+                ctx,
+                match self.bus.coverage() {
+                    Coverage::Minority { .. } => BusLine::DownMinority,
+                    _ => BusLine::DownUncovered,
+                },
+            );
+        }
+        if ctx.out.notices {
+            ctx.out.notice(Notice::State { ok, why: self.bus.coverage() });
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::lab::{Lab, slot};
+    use crate::table::PeerIx;
+    use crate::wire::packet::MessageType;
+
+    #[test]
+    fn a_restarted_master_is_ok_two_seconds_after_its_first_look_6_6() {
+        let mut lab = Lab::formed(3, 0, 15_000);
+        let waited = lab.run_until(3_000, |lab| lab.node(0).bus.state_ok);
+        assert!((2_000..2_210).contains(&waited), "{waited} ms");
+        assert!(lab.logged(0, "Cluster state changed: ok"));
+        let why = Coverage::Served { reachable: 3, masters: 3 };
+        assert!(lab.notices.contains(&(0, Notice::State { ok: true, why })));
+    }
+
+    #[test]
+    fn the_size_stays_one_until_then_6_6() {
+        let mut lab = Lab::formed(3, 0, 15_000);
+        lab.run(1_500);
+        assert_eq!(lab.node(0).bus.size, 1);
+        lab.run(1_000);
+        assert_eq!(lab.node(0).bus.size, 3);
+    }
+
+    #[test]
+    fn a_replica_is_ok_at_once_6_6() {
+        let mut lab = Lab::formed(1, 1, 15_000);
+        let waited = lab.run_until(300, |lab| lab.node(1).bus.state_ok);
+        assert!(waited <= 110, "{waited} ms");
+    }
+
+    #[test]
+    fn an_unassigned_slot_makes_the_cluster_fail_if_coverage_is_required_6_6() {
+        for required in [true, false] {
+            let mut lab = Lab::formed(3, 0, 3_000);
+            lab.run(3_000);
+            lab.node(0).config.require_full_coverage = required;
+            lab.act(0, |node, ctx| {
+                node.bus.del_slot(slot(9_999));
+                node.update_state(ctx);
+            });
+            assert_eq!(lab.node(0).bus.state_ok, !required);
+        }
+    }
+
+    #[test]
+    fn an_owner_in_fail_uncovers_its_slots_but_one_in_pfail_does_not_6_6() {
+        for (flag, ok) in [(Flags::PFAIL, true), (Flags::FAIL, false)] {
+            let mut lab = Lab::formed(3, 0, 3_000);
+            lab.run(3_000);
+            let other = lab.peer(0, 1);
+            lab.node(0).bus.table.set_flags(other, flag);
+            lab.act(0, |node, ctx| node.update_state(ctx));
+            assert_eq!(lab.node(0).bus.state_ok, ok);
+        }
+    }
+
+    #[test]
+    fn a_minority_is_not_ok_even_without_coverage_6_6() {
+        let mut lab = Lab::formed(3, 0, 3_000);
+        lab.run(3_000);
+        lab.node(0).config.require_full_coverage = false;
+        for other in [1, 2] {
+            let peer = lab.peer(0, other);
+            lab.node(0).bus.table.set_flags(peer, Flags::PFAIL);
+        }
+        lab.act(0, |node, ctx| node.update_state(ctx));
+        assert!(!lab.node(0).bus.state_ok);
+        assert_ne!(lab.node(0).bus.among_minority, Millis::NEVER);
+    }
+
+    #[test]
+    fn a_master_waits_after_a_minority_6_6() {
+        for (timeout, delay) in [(200, 500), (1_000, 1_000), (15_000, 5_000)] {
+            let mut lab = Lab::formed(3, 0, 15_000);
+            lab.run(3_000);
+            lab.isolate(0);
+            lab.node(0).config.node_timeout = Millis(timeout);
+            let peers = [1, 2].map(|other| lab.peer(0, other));
+            peers.iter().for_each(|&ix| lab.node(0).bus.table.set_flags(ix, Flags::FAIL));
+            lab.act(0, |node, ctx| node.update_state(ctx));
+            lab.node(0).config.node_timeout = Millis(1_000_000);
+            peers.iter().for_each(|&ix| lab.node(0).bus.table.clear_flags(ix, Flags::FAIL));
+            lab.node(0).config.node_timeout = Millis(timeout);
+            let minority = lab.node(0).bus.among_minority;
+            let check = |lab: &mut Lab| lab.act(0, |node, ctx| node.update_state(ctx));
+            lab.now = sim_store::time::Wall((minority.0 as u64 + delay - 1) * 1_000);
+            check(&mut lab);
+            assert!(!lab.node(0).bus.state_ok, "{timeout}");
+            lab.now = sim_store::time::Wall((minority.0 as u64 + delay) * 1_000);
+            check(&mut lab);
+            assert!(lab.node(0).bus.state_ok, "{timeout}");
+        }
+    }
+
+    #[test]
+    fn half_of_the_masters_do_not_serve_nor_do_less_6_6() {
+        let wrong = [(4, Defect::HalfIsAMajority), (3, Defect::MinoritiesServe)];
+        let right = wrong.map(|(masters, _)| (masters, None));
+        for (masters, defect) in right.into_iter().chain(wrong.map(|(m, defect)| (m, Some(defect))))
+        {
+            let mut lab = Lab::formed(masters, 0, 3_000);
+            lab.run(3_000);
+            lab.mislead(defect);
+            for other in [1, 2] {
+                let peer = lab.peer(0, other);
+                lab.node(0).bus.table.set_flags(peer, Flags::PFAIL);
+            }
+            lab.act(0, |node, ctx| node.update_state(ctx));
+            assert_eq!(lab.node(0).bus.state_ok, defect.is_some(), "{defect:?}");
+        }
+    }
+
+    #[test]
+    fn a_master_that_does_not_wait_after_its_start_serves_at_once_6_6() {
+        for wrong in [false, true] {
+            let mut lab = Lab::formed(3, 0, 15_000);
+            lab.run(3_000);
+            lab.mislead(wrong.then_some(Defect::RestartedMastersServeAtOnce));
+            lab.kill(0);
+            lab.boot(0);
+            lab.run(300);
+            assert_eq!(lab.node(0).bus.state_ok, wrong);
+        }
+    }
+
+    #[test]
+    fn a_master_that_does_not_wait_after_a_minority_serves_at_once_6_6() {
+        for wrong in [false, true] {
+            let mut lab = Lab::formed(3, 0, 15_000);
+            lab.run(3_000);
+            lab.mislead(wrong.then_some(Defect::RejoiningMastersServeAtOnce));
+            let peers = [1, 2].map(|other| lab.peer(0, other));
+            let mut change = |change: fn(&mut Node, PeerIx)| {
+                lab.act(0, |node, ctx| {
+                    peers.iter().for_each(|&ix| change(node, ix));
+                    node.update_state(ctx);
+                });
+                lab.node(0).bus.state_ok
+            };
+            assert!(!change(|node, ix| node.bus.table.set_flags(ix, Flags::PFAIL)));
+            assert_eq!(change(|node, ix| node.bus.table.clear_flags(ix, Flags::PFAIL)), wrong);
+        }
+    }
+
+    #[test]
+    fn a_lone_master_without_slots_is_always_in_a_minority_6_6() {
+        let mut lab = Lab::alone(1);
+        lab.run(8_000);
+        let node = lab.node(0);
+        assert!(!node.bus.state_ok);
+        assert_eq!(node.bus.size, 0);
+        assert!(node.process.cached_time - node.bus.among_minority < Millis(200));
+    }
+
+    #[test]
+    fn headers_say_whether_the_cluster_is_ok_4_2() {
+        let mut lab = Lab::formed(3, 0, 3_000);
+        assert!(!lab.message(0, MessageType::Ping).state_ok);
+        lab.run(3_000);
+        assert!(lab.message(0, MessageType::Ping).state_ok);
+    }
+}

@@ -1,0 +1,424 @@
+//! A master's vote: one in each epoch, and not twice about the same master within two node timeouts
+//! (§8.4, §5.10).
+
+use crate::Node;
+use crate::bus::{Bus, BusLine, Todo};
+use crate::effect::notice::Denial;
+use crate::effect::{Ctx, Notice};
+use crate::table::PeerIx;
+use crate::wire::flags::Flags;
+use crate::wire::packet::{MessageType, Packet};
+use sim_store::id::NodeId;
+use sim_store::rules::{Defect, Rule};
+
+impl Bus {
+    /// Whether the master whose place I was told to take may still vote itself, in versions in which that matters
+    /// (`takeovers-have-no-vote`).
+    fn may_have_a_double(&self) -> bool {
+        let follows_me = |old| self.table.peer(old).replica_of() == Some(self.myself);
+        self.rules.version.has(Rule::TakeoversHaveNoVote)
+            && self.taken_from.is_some_and(|old| !follows_me(old))
+    }
+}
+
+impl Node {
+    /// Gives a replica my vote, or says why not (§8.4). A node without a vote says nothing.
+    pub(crate) fn vote(&mut self, ctx: &mut Ctx<'_>, from: PeerIx, request: &Packet) {
+        let to = self.bus.table.node(from);
+        let replica = ctx.ids.id(to);
+        if self.bus.table.peer(from).replica_of() == Some(self.bus.myself) {
+            self.bus.heir_asked = Some((to, ctx.now.millis()));
+        }
+        let has_slots = self.bus.table.peer(self.bus.myself).slot_count > 0;
+        if !self.bus.is_master()
+            || !has_slots
+            || self.bus.may_have_a_double()
+            || self.was_cut_off(ctx, Rule::MinoritiesDoNotVote)
+        {
+            return;
+        }
+        let master = match self.may_vote(ctx, from, request) {
+            Ok(master) => master,
+            Err(why) => {
+                ctx.out.notice(Notice::VoteRefused { to, epoch: request.current_epoch, why });
+                if let Denial::OldSlot(slot, _) = why
+                    && self.bus.rules.version.has(Rule::RefusalsExplain)
+                    && let Some(owner) = self.bus.slots.owner(slot)
+                {
+                    self.send_update(ctx, from, owner);
+                }
+                return self.deny(ctx, replica, request, why);
+            }
+        };
+        let bus = &mut self.bus;
+        bus.last_vote_epoch = bus.current_epoch;
+        bus.table.history_mut(master).voted_time = ctx.now.millis();
+        if !bus.rules.defects.has(Defect::VotesAreNotSaved) {
+            bus.todo.add(Todo::SAVE | Todo::FSYNC);
+        }
+        if let Some(link) = bus.table.link(from) {
+            let ack = self.message(ctx, MessageType::AuthAck);
+            self.queue(ctx, link, ack);
+        }
+        let epoch = self.bus.current_epoch;
+        self.log_cluster(ctx, BusLine::VoteGranted { to: replica, epoch });
+        ctx.out.notice(Notice::Vote { to, epoch });
+    }
+
+    /// The master that the requester would replace, if it may have my vote. The order of the tests
+    /// shows in the log (§8.4).
+    fn may_vote(&self, ctx: &Ctx<'_>, from: PeerIx, request: &Packet) -> Result<PeerIx, Denial> {
+        let bus = &self.bus;
+        let table = &bus.table;
+        if request.current_epoch < bus.current_epoch {
+            return Err(Denial::OldRequest(request.current_epoch));
+        }
+        if bus.rules.version.has(Rule::RestartedMastersDoNotVote)
+            && !bus.state_ok
+            && ctx.now.millis() - bus.first_state_check < self.config.timing().writable_delay()
+        {
+            return Err(Denial::JustStarted);
+        }
+        let is_spent = !bus.rules.defects.has(Defect::TwoVotesInAnEpoch);
+        if is_spent && bus.last_vote_epoch == bus.current_epoch {
+            return Err(Denial::AlreadyVoted);
+        }
+        if table.flags(from).is_master() {
+            return Err(Denial::IsMaster);
+        }
+        let master = table.peer(from).replica_of().ok_or(Denial::MasterUnknown)?;
+        if !table.flags(master).any(Flags::FAIL) && !request.force_ack {
+            return Err(Denial::MasterUp);
+        }
+        let since = ctx.now.millis() - table.history(master).voted_time;
+        let is_repeated =
+            request.force_ack && bus.rules.version.has(Rule::OrderedElectionsAreRepeated);
+        if let Some(spacing) = self.config.timing().vote_spacing()
+            && is_spent
+            && !is_repeated
+            && since < spacing
+        {
+            return Err(Denial::TooSoon(spacing - since));
+        }
+        match bus.newer_owner(&request.slots, request.config_epoch) {
+            Some((slot, owner)) => Err(Denial::OldSlot(slot, table.peer(owner).config_epoch)),
+            None => Ok(master),
+        }
+    }
+
+    fn deny(&self, ctx: &mut Ctx<'_>, to: NodeId, request: &Packet, why: Denial) {
+        let current = self.bus.current_epoch;
+        let line = match why {
+            Denial::OldRequest(epoch) => BusLine::OldRequest { to, epoch, current },
+            Denial::AlreadyVoted => BusLine::AlreadyVoted { to, epoch: current },
+            Denial::JustStarted => BusLine::NotSafeToVote { to },
+            Denial::IsMaster => BusLine::MasterAsks { to, epoch: request.current_epoch },
+            Denial::MasterUnknown => BusLine::MasterUnknown { to, epoch: request.current_epoch },
+            Denial::MasterUp => BusLine::MasterUp { to, epoch: request.current_epoch },
+            Denial::TooSoon(rest) => BusLine::VotedLately { to, rest },
+            Denial::OldSlot(slot, newer) => {
+                BusLine::OldSlot { to, slot, newer, epoch: request.config_epoch }
+            }
+        };
+        self.log_cluster(ctx, line);
+    }
+
+    /// A master voted for me, or for the replica that I was when I last asked: that is not checked (§5.10, 15.11).
+    pub(crate) fn vote_received(&mut self, ctx: &mut Ctx<'_>, from: PeerIx, ack: &Packet) {
+        let table = &self.bus.table;
+        let has_vote = table.flags(from).is_master() && table.peer(from).slot_count > 0;
+        let is_wanted =
+            self.bus.election.asked || !self.bus.rules.version.has(Rule::VotesNeedARequest);
+        let in_time = is_wanted && ack.current_epoch >= self.bus.election.epoch;
+        if has_vote && in_time {
+            let from = table.node(from);
+            self.bus.election.votes.push(from);
+            self.bus.todo.add(Todo::FAILOVER);
+            let (votes, needed) = (self.bus.election.vote_count(), self.bus.quorum());
+            let epoch = ack.current_epoch;
+            ctx.out.notice(Notice::VoteReceived { from, epoch, votes, needed });
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::lab::{Lab, id};
+    use crate::wire::packet::Epoch;
+    use sim_store::rules::Version;
+    use sim_store::time::{Millis, Span};
+
+    /// A cluster in which master 0 is in FAIL for all nodes, and the request that its replica 3 would send.
+    fn ballot() -> (Lab, Packet) {
+        let mut lab = Lab::formed(3, 3, 1_000);
+        lab.run(4_000);
+        for node in 1..6 {
+            let master = lab.peer(node, 0);
+            lab.node(node).bus.table.set_flags(master, Flags::FAIL);
+        }
+        let mut packet = *lab.act(3, |node, ctx| node.message(ctx, MessageType::AuthRequest));
+        packet.current_epoch = Epoch(9);
+        (lab, packet)
+    }
+
+    fn ask(lab: &mut Lab, request: &Packet) -> String {
+        let from = lab.peer(1, 3);
+        lab.node(1).bus.current_epoch = lab.node(1).bus.current_epoch.max(request.current_epoch);
+        let lines = lab.lines.len();
+        lab.act(1, |node, ctx| node.vote(ctx, from, request));
+        lab.lines[lines..]
+            .iter()
+            .filter(|line| line.node == 1)
+            .map(|line| line.text.clone())
+            .collect()
+    }
+
+    fn denied(why: &str) -> String {
+        format!("Failover auth denied to {}: {why}", id(3))
+    }
+
+    #[test]
+    fn a_vote_is_saved_before_it_is_sent_and_noted_8_4_7() {
+        let (mut lab, request) = ballot();
+        let (saves, master) = (lab.saves.len(), lab.peer(1, 0));
+        assert_eq!(
+            ask(&mut lab, &request),
+            format!("Failover auth granted to {} for epoch 9", id(3))
+        );
+        assert_eq!(lab.count(1, 3, MessageType::AuthAck), 1);
+        assert!(lab.saves[saves..].contains(&(1, true)), "with fsync");
+        assert!(lab.saved[1].as_ref().unwrap().ends_with("lastVoteEpoch 9\n"));
+        let now = lab.now.millis();
+        assert_eq!(lab.node(1).bus.table.history(master).voted_time, now);
+    }
+
+    #[test]
+    fn a_vote_is_remembered_after_a_crash_only_if_it_was_saved_8_4_7() {
+        for (wrong, remembered) in [(false, Epoch(9)), (true, Epoch(0))] {
+            let (mut lab, request) = ballot();
+            lab.mislead(wrong.then_some(Defect::VotesAreNotSaved));
+            assert!(ask(&mut lab, &request).starts_with("Failover auth granted"));
+            assert_eq!(lab.count(1, 3, MessageType::AuthAck), 1);
+            lab.kill(1);
+            lab.boot(1);
+            assert_eq!(lab.node(1).bus.last_vote_epoch, remembered);
+        }
+    }
+
+    #[test]
+    fn the_tests_before_a_vote_come_in_this_order_8_4() {
+        let (mut lab, request) = ballot();
+        let (replica, master) = (lab.peer(1, 3), lab.peer(1, 0));
+        let now = lab.now.millis();
+        // Everything is wrong at once; each repair brings up the next reason.
+        let node = lab.node(1);
+        node.bus.current_epoch = Epoch(10);
+        node.bus.last_vote_epoch = Epoch(9);
+        node.bus.table.set_flags(replica, Flags::MASTER);
+        node.bus.table.clear_flags(master, Flags::FAIL);
+        node.bus.table.peer_mut(master).config_epoch = Epoch(5);
+        node.bus.table.history_mut(master).voted_time = now - Millis(500);
+        node.bus.table.peer_mut(replica).set_replica_of(None);
+        assert_eq!(ask(&mut lab, &request), denied("reqEpoch (9) < curEpoch(10)"));
+        lab.node(1).bus.current_epoch = Epoch(9);
+        assert_eq!(ask(&mut lab, &request), denied("already voted for epoch 9"));
+        lab.node(1).bus.last_vote_epoch = Epoch(8);
+        assert_eq!(ask(&mut lab, &request), denied("it is a master node"));
+        lab.node(1).bus.table.clear_flags(replica, Flags::MASTER);
+        assert_eq!(ask(&mut lab, &request), denied("I don't know its master"));
+        lab.node(1).bus.table.peer_mut(replica).set_replica_of(Some(master));
+        assert_eq!(ask(&mut lab, &request), denied("its master is up"));
+        lab.node(1).bus.table.set_flags(master, Flags::FAIL);
+        assert_eq!(
+            ask(&mut lab, &request),
+            denied("can't vote about this master before 1500 milliseconds")
+        );
+        lab.node(1).bus.table.history_mut(master).voted_time = Millis::NEVER;
+        assert_eq!(ask(&mut lab, &request), denied("slot 0 epoch (5) > reqEpoch (1)"));
+        lab.node(1).bus.table.peer_mut(master).config_epoch = Epoch(1);
+        assert!(ask(&mut lab, &request).starts_with("Failover auth granted"));
+    }
+
+    #[test]
+    fn who_forgets_its_votes_has_one_for_everybody_8_4() {
+        let (mut lab, request) = ballot();
+        let granted = "Failover auth granted";
+        assert!(ask(&mut lab, &request).starts_with(granted));
+        assert!(ask(&mut lab, &request).starts_with("Failover auth denied"));
+        lab.mislead([Defect::TwoVotesInAnEpoch]);
+        assert!(ask(&mut lab, &request).starts_with(granted));
+    }
+
+    #[test]
+    fn who_has_no_vote_keeps_silent_8_4_1() {
+        let (mut lab, request) = ballot();
+        lab.act(1, |node, _| node.bus.del_node_slots(node.bus.myself));
+        assert_eq!(ask(&mut lab, &request), "");
+        let from = lab.peer(4, 3);
+        let lines = lab.lines.len();
+        lab.act(4, |node, ctx| node.vote(ctx, from, &request));
+        assert_eq!(lab.lines.len(), lines, "replicas have no vote either");
+        assert_eq!(lab.count(4, 3, MessageType::AuthAck), 0);
+    }
+
+    #[test]
+    fn who_has_asked_for_votes_has_none_for_a_rival_8_4_3() {
+        for (version, votes) in
+            [(Version::default(), 1), (Version::default().with(Rule::CandidatesHaveVoted), 0)]
+        {
+            let (mut lab, mut request) = ballot();
+            lab.follow_version(version);
+            // Node 4 wins an election, and node 3 asks it for a vote in the same epoch.
+            lab.act(4, |node, ctx| {
+                node.ask_for_votes(ctx);
+                node.replace_my_master(ctx, true);
+            });
+            request.current_epoch = lab.node(4).bus.current_epoch;
+            let from = lab.peer(4, 3);
+            lab.act(4, |node, ctx| node.vote(ctx, from, &request));
+            assert_eq!(lab.count(4, 3, MessageType::AuthAck), votes);
+        }
+    }
+
+    #[test]
+    fn a_master_that_was_in_a_minority_may_have_no_vote_yet() {
+        for (version, since, votes) in [
+            (Version::default(), 0, 1),
+            (Version::default().with(Rule::MinoritiesDoNotVote), 0, 0),
+            (Version::default().with(Rule::MinoritiesDoNotVote), 500, 1),
+        ] {
+            let (mut lab, request) = ballot();
+            lab.follow_version(version);
+            lab.node(1).bus.among_minority = lab.now.millis() - Millis(since);
+            ask(&mut lab, &request);
+            assert_eq!(lab.count(1, 3, MessageType::AuthAck), votes);
+        }
+    }
+
+    #[test]
+    fn a_master_that_has_not_voted_may_be_asked_again() {
+        for (version, repeats) in [
+            (Version::default(), false),
+            (Version::default().with(Rule::RequestsAreRepeated), true),
+        ] {
+            // Of the other masters only one votes.
+            let (mut lab, _) = ballot();
+            lab.follow_version(version);
+            lab.act(3, |node, ctx| node.ask_for_votes(ctx));
+            let voter = lab.peer(3, 1);
+            let voter = lab.node(3).bus.table.node(voter);
+            for _ in 0..12 {
+                lab.now = lab.now + Span::millis(100);
+                lab.act(3, |node, ctx| {
+                    node.bus.election.votes = vec![voter];
+                    node.ask_again(ctx);
+                });
+            }
+            assert_eq!(lab.count(3, 1, MessageType::AuthRequest), 1);
+            assert_eq!(lab.count(3, 2, MessageType::AuthRequest), if repeats { 3 } else { 1 });
+        }
+    }
+
+    #[test]
+    fn a_replica_that_was_just_voted_for_is_not_forgotten_by_hearsay() {
+        for (version, is_known) in [
+            (Version::default(), false),
+            (Version::default().with(Rule::OwnersAreNotForgotten), true),
+        ] {
+            let (mut lab, request) = ballot();
+            lab.follow_version(version);
+            assert!(ask(&mut lab, &request).starts_with("Failover auth granted"));
+            let replica = lab.peer(1, 3);
+            let replica = lab.node(1).bus.table.node(replica);
+            let mut news = *lab.message(5, MessageType::Ping);
+            news.gossip.extensions.forgotten = vec![(replica, 60)];
+            lab.act(1, |node, ctx| node.forget_as_told(ctx, &news));
+            assert_eq!(lab.find(1, 3).is_some(), is_known);
+        }
+    }
+
+    #[test]
+    fn a_forced_request_gets_a_vote_although_the_master_is_up_8_4_4() {
+        let (mut lab, mut request) = ballot();
+        let master = lab.peer(1, 0);
+        lab.node(1).bus.table.clear_flags(master, Flags::FAIL);
+        request.force_ack = true;
+        assert!(ask(&mut lab, &request).starts_with("Failover auth granted"));
+    }
+
+    #[test]
+    fn two_votes_about_one_master_are_two_timeouts_apart_but_a_restart_forgets_that_15_38() {
+        let (mut lab, mut request) = ballot();
+        assert!(ask(&mut lab, &request).starts_with("Failover auth granted"));
+        request.current_epoch = Epoch(10);
+        let wait = "can't vote about this master before 2000 milliseconds";
+        assert_eq!(ask(&mut lab, &request), denied(wait));
+        lab.kill(1);
+        lab.boot(1);
+        let master = lab.peer(1, 0);
+        assert_eq!(lab.node(1).bus.last_vote_epoch, Epoch(9), "this is remembered");
+        assert_eq!(lab.node(1).bus.table.history(master).voted_time, Millis::NEVER, "this is not");
+        request.current_epoch = Epoch(9);
+        lab.node(1).bus.current_epoch = Epoch(9);
+        assert_eq!(ask(&mut lab, &request), denied("already voted for epoch 9"));
+    }
+
+    #[test]
+    fn valkey_8_has_no_time_between_two_votes_about_one_master_8_4_5() {
+        let valkeys = Version::default().with(Rule::VotesAreNotSpaced);
+        let too_soon = denied("can't vote about this master before 2000 milliseconds");
+        let granted = format!("Failover auth granted to {} for epoch 10", id(3));
+        for (version, answer) in [(Version::default(), too_soon), (valkeys, granted)] {
+            let (mut lab, mut request) = ballot();
+            lab.follow_version(version);
+            assert!(ask(&mut lab, &request).starts_with("Failover auth granted"));
+            assert_eq!(ask(&mut lab, &request), denied("already voted for epoch 9"));
+            request.current_epoch = Epoch(10);
+            assert_eq!(ask(&mut lab, &request), answer);
+        }
+    }
+
+    #[test]
+    fn votes_are_counted_without_asking_who_gave_one_before_5_10() {
+        let (mut lab, _) = ballot();
+        let voter = lab.peer(3, 1);
+        let mut ack = *lab.act(1, |node, ctx| node.message(ctx, MessageType::AuthAck));
+        let replica = lab.peer(3, 4);
+        lab.act(3, |node, ctx| {
+            node.bus.election.epoch = Epoch(9);
+            ack.current_epoch = Epoch(8);
+            node.vote_received(ctx, voter, &ack);
+            let votes = node.bus.election.vote_count();
+            assert_eq!(votes, 0, "a vote of an earlier epoch does not count");
+            ack.current_epoch = Epoch(9);
+            node.vote_received(ctx, voter, &ack);
+            node.vote_received(ctx, voter, &ack);
+            assert_eq!(node.bus.election.vote_count(), 2);
+            node.vote_received(ctx, replica, &ack);
+            assert_eq!(node.bus.election.vote_count(), 2, "replicas have no vote");
+            assert!(node.bus.todo.any(Todo::FAILOVER));
+        });
+    }
+
+    #[test]
+    fn a_vote_that_arrives_before_the_request_may_be_void() {
+        for (version, expected) in
+            [(Version::default(), 1), (Version::default().with(Rule::VotesNeedARequest), 0)]
+        {
+            let (mut lab, _) = ballot();
+            let voter = lab.peer(3, 1);
+            let ack = *lab.act(1, |node, ctx| node.message(ctx, MessageType::AuthAck));
+            lab.node(3).bus.rules.version = version;
+            lab.act(3, |node, ctx| {
+                let given_up = &mut node.bus.election;
+                (given_up.epoch, given_up.asked) = (ack.current_epoch, false);
+                node.vote_received(ctx, voter, &ack);
+                assert_eq!(node.bus.election.vote_count(), expected);
+                node.bus.election.asked = true;
+                node.vote_received(ctx, voter, &ack);
+                assert_eq!(node.bus.election.vote_count(), expected + 1);
+            });
+        }
+    }
+}

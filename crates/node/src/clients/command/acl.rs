@@ -1,0 +1,391 @@
+//! Users and passwords: ACL, and whether a client may say a command.
+
+mod log;
+mod user;
+
+use std::collections::BTreeMap;
+
+use log::{AclLog, DenialReason};
+use user::{AclUser, Forbidden};
+
+use crate::Node;
+use crate::clients::command::error::{CommandResult, integer, text};
+use crate::clients::command::{
+    CommandCall, CommandError, Spec, Traits, help, server, state, subcommand, table,
+};
+use crate::effect::{Ctx, Effect, LinkId};
+use sim_store::resp::Reply;
+use sim_store::rules::Since;
+use sim_store::rules::version::Release;
+
+/// The user that each client is at first.
+pub(crate) const DEFAULT: &[u8] = b"default";
+
+/// All users of a node.
+#[derive(Debug, Clone)]
+pub(crate) struct AclUsers {
+    users: BTreeMap<Vec<u8>, AclUser>,
+    /// There is no other user than the first, and that may do all without a password.
+    are_free: bool,
+    log: AclLog,
+    /// How many passwords ACL GENPASS has made.
+    passwords_made: u64,
+}
+
+impl Default for AclUsers {
+    fn default() -> AclUsers {
+        AclUsers::new(Release::Redis(6, 2, 3), "")
+    }
+}
+
+impl AclUsers {
+    /// The first user with this password, or with none.
+    pub(crate) fn new(release: Release, password: &str) -> AclUsers {
+        let users = BTreeMap::from([(DEFAULT.to_vec(), AclUser::first(release))]);
+        let mut all = AclUsers { users, are_free: true, log: AclLog::default(), passwords_made: 0 };
+        all.set_password(password);
+        all
+    }
+
+    /// CONFIG SET requirepass
+    pub(crate) fn set_password(&mut self, password: &str) {
+        if let Some(first) = self.users.get_mut(DEFAULT) {
+            first.set_password(password);
+        }
+        self.changed();
+    }
+
+    fn changed(&mut self) {
+        self.are_free = self.is_open() && self.users.len() == 1 && self.users[DEFAULT].may_do_all();
+    }
+
+    /// Whether clients need no password.
+    pub(crate) fn is_open(&self) -> bool {
+        self.users.get(DEFAULT).is_some_and(|first| first.is_on && first.needs_no_password)
+    }
+
+    /// Whether there is a user of this name.
+    pub(super) fn has(&self, name: &[u8]) -> bool {
+        self.users.contains_key(name)
+    }
+
+    /// Whether this is the password of a user.
+    pub(crate) fn know(&self, name: &[u8], password: &[u8]) -> bool {
+        self.users.get(name).is_some_and(|user| user.knows(password))
+    }
+}
+
+/// Whether a client has still to log in.
+pub(super) fn is_unknown(node: &Node, client: LinkId) -> bool {
+    let user = node.clients.get(client).and_then(|client| client.user.as_ref());
+    user.is_none() && !node.clients.acl.is_open()
+}
+
+/// Whether a client may say a command, before anything else is looked at.
+#[inline]
+pub(super) fn check(
+    node: &mut Node,
+    client: LinkId,
+    spec: &Spec,
+    args: &[Vec<u8>],
+    ctx: &Ctx<'_>,
+) -> Result<(), CommandError> {
+    if node.clients.acl.are_free {
+        return Ok(());
+    }
+    if is_unknown(node, client) && !spec.traits.any(Traits::NO_AUTH) {
+        return Err(CommandError::NOT_AUTHENTICATED);
+    }
+    let user = node.clients.get(client).and_then(|client| client.user.as_deref());
+    let release = node.config.version.release();
+    let name = user.unwrap_or(DEFAULT).to_vec();
+    let denial = match node.clients.acl.users.get(&name).map(|user| user.check(spec, args)) {
+        Some(Err(denial)) => denial,
+        _ => return Ok(()),
+    };
+    let error = describe(&denial, &name, spec, args, release);
+    note(node, client, &name, &denial, spec, args, ctx);
+    Err(CommandError::coded(format_args!("NOPERM {error}")))
+}
+
+/// Why the user of a client may not say a command in a script.
+#[cfg(feature = "scripts")]
+pub(super) fn check_in_script(
+    node: &Node,
+    client: LinkId,
+    spec: &Spec,
+    args: &[Vec<u8>],
+) -> Result<(), String> {
+    if node.clients.acl.are_free {
+        return Ok(());
+    }
+    let name =
+        node.clients.get(client).and_then(|client| client.user.as_deref()).unwrap_or(DEFAULT);
+    let Some(Err(denial)) = node.clients.acl.users.get(name).map(|user| user.check(spec, args))
+    else {
+        return Ok(());
+    };
+    let release = node.config.version.release();
+    Err(match denial {
+        _ if !release.is_before_7_2() => {
+            format!("ACL failure in script: {}", describe(&denial, name, spec, args, release))
+        }
+        Forbidden::Command => {
+            "The user executing the script can't run this command or subcommand".to_owned()
+        }
+        Forbidden::Key(_) => {
+            "The user executing the script can't access at least one of the keys mentioned in the \
+                           command arguments"
+                .to_owned()
+        }
+        Forbidden::Channel(_) => {
+            "The user executing the script can't publish to the channel mentioned in the command"
+                .to_owned()
+        }
+    })
+}
+
+fn describe(
+    denial: &Forbidden,
+    user: &[u8],
+    spec: &Spec,
+    args: &[Vec<u8>],
+    release: Release,
+) -> String {
+    let name = called(spec, args, release);
+    match denial {
+        Forbidden::Command if release.is_before_7() => {
+            format!("this user has no permissions to run the '{name}' command or its subcommand")
+        }
+        Forbidden::Command if release.is_before_7_2() => {
+            format!("this user has no permissions to run the '{name}' command")
+        }
+        Forbidden::Command => {
+            format!("User {} has no permissions to run the '{name}' command", text(user))
+        }
+        Forbidden::Key(_) if release.is_before_7_2() => {
+            "this user has no permissions to access one of the keys used as arguments".to_owned()
+        }
+        Forbidden::Key(_) => "No permissions to access a key".to_owned(),
+        Forbidden::Channel(_) if release.is_before_7_2() => {
+            "this user has no permissions to access one of the channels used as arguments"
+                .to_owned()
+        }
+        Forbidden::Channel(_) => "No permissions to access a channel".to_owned(),
+    }
+}
+
+/// A command with its subcommand, if the release has names for those.
+fn called(spec: &Spec, args: &[Vec<u8>], release: Release) -> &'static str {
+    match release.is_before_7() {
+        true => spec.name,
+        false => subcommand::find(args, release).unwrap_or(spec.name),
+    }
+}
+
+fn note(
+    node: &mut Node,
+    client: LinkId,
+    user: &[u8],
+    denial: &Forbidden,
+    spec: &Spec,
+    args: &[Vec<u8>],
+    ctx: &Ctx<'_>,
+) {
+    let name = || called(spec, args, node.config.version.release()).as_bytes().to_vec();
+    let (reason, object) = match denial {
+        Forbidden::Command => (DenialReason::Command, name()),
+        Forbidden::Key(key) => (DenialReason::Key, key.clone()),
+        Forbidden::Channel(channel) => (DenialReason::Channel, channel.clone()),
+    };
+    let line = super::client_list::line_of(node, client, ctx.now.secs());
+    node.clients.acl.log.note(reason, &object, user, line, ctx.now.millis());
+}
+
+/// A client logs in. Its password may be wrong.
+pub(super) fn log_in(
+    call: &mut CommandCall<'_, '_>,
+    user: &[u8],
+    password: &[u8],
+) -> Result<(), CommandError> {
+    if !call.node.clients.acl.know(user, password) {
+        let line = super::client_list::line_of(call.node, call.client, call.ctx.now.secs());
+        let object = text(call.word(0)).to_uppercase();
+        let log = &mut call.node.clients.acl.log;
+        log.note(DenialReason::Auth, object.as_bytes(), user, line, call.ctx.now.millis());
+        return Err(CommandError::BAD_PASSWORD);
+    }
+    state(call.node, call.client, call.ctx).user = Some(user.to_vec());
+    Ok(())
+}
+
+/// `AUTH [username] password`
+pub(super) fn auth(call: &mut CommandCall<'_, '_>) -> CommandResult {
+    let (user, password) = match call.args {
+        [_, _] if call.node.clients.acl.is_open() => {
+            return Err(CommandError::fixed(
+                "ERR AUTH <password> called without any password configured for the default user. Are \
+                 you sure your configuration is correct?",
+            ));
+        }
+        [_, password] => (DEFAULT, password),
+        [_, user, password] => (user.as_slice(), password),
+        _ => return Err(CommandError::SYNTAX),
+    };
+    log_in(call, user, password)?;
+    Ok(Reply::ok())
+}
+
+/// There is no file for users. Valkey 9 does not name Redis.
+const NO_FILE: [&str; 2] = [
+    "ERR This Redis instance is not configured to use an ACL file. You may want to specify users via the ACL SETUSER \
+     command and then issue a CONFIG REWRITE (assuming you have a Redis configuration file set) in order to store \
+     users in the Redis configuration.",
+    "ERR This instance is not configured to use an ACL file. You may want to specify users via the ACL SETUSER command \
+     and then issue a CONFIG REWRITE (assuming you have a configuration file set) in order to store users in the \
+     configuration.",
+];
+
+/// `ACL subcommand …`
+pub(super) fn acl(call: &mut CommandCall<'_, '_>) -> CommandResult {
+    let subcommand = text(call.word(1)).to_ascii_lowercase();
+    let users = &call.node.clients.acl.users;
+    match (subcommand.as_str(), call.args.len()) {
+        _ if call.comes_later() => Err(call.unknown_subcommand()),
+        ("help", 2) => Ok(help::acl(call.release())),
+        ("whoami", 2) => {
+            let user = &state(call.node, call.client, call.ctx).user;
+            Ok(Reply::bulk(user.as_deref().unwrap_or(DEFAULT)))
+        }
+        ("users", 2) => Ok(Reply::Array(users.keys().map(Reply::bulk).collect())),
+        ("list", 2) => {
+            let lines = users.iter().map(|(name, user)| Reply::bulk(user.line(name)));
+            Ok(Reply::Array(lines.collect()))
+        }
+        ("getuser", 3) => {
+            let user = users.get(call.word(2));
+            Ok(user.map_or(Reply::Nil, |user| fields(user, call.release())))
+        }
+        ("setuser", 3..) => set_user(call),
+        ("deluser", 3..) => delete_users(call),
+        ("cat", 2 | 3) => categories(call),
+        ("genpass", 2 | 3) => generate(call),
+        ("log", 2 | 3) => show_log(call),
+        ("save" | "load", 2) => Err(CommandError::fixed(match call.release() {
+            Release::Valkey(9.., ..) => NO_FILE[1],
+            _ => NO_FILE[0],
+        })),
+        _ => Err(call.unknown_subcommand()),
+    }
+}
+
+fn fields(user: &AclUser, release: Release) -> Reply {
+    let bulks = |texts: &[String]| Reply::Array(texts.iter().map(Reply::bulk).collect());
+    // Later releases answer with one text, of which each pattern keeps its sign.
+    let patterns = |patterns: Vec<String>| match release.is_before_7() {
+        true => Reply::Array(patterns.iter().map(|pattern| Reply::bulk(&pattern[1..])).collect()),
+        false => Reply::bulk(patterns.join(" ")),
+    };
+    let flags = user.flags(release).into_iter().map(Reply::bulk);
+    let mut fields = vec![
+        ("flags", Reply::Array(flags.collect())),
+        ("passwords", bulks(user.passwords())),
+        ("commands", Reply::bulk(user.commands())),
+        ("keys", patterns(user.keys())),
+        ("channels", patterns(user.channels())),
+    ];
+    if Since::valkey(9, 1).is_in(release) {
+        fields.push(("databases", Reply::bulk("alldbs")));
+    }
+    if !release.is_before_7() {
+        fields.push(("selectors", Reply::Array(Vec::new())));
+    }
+    Reply::Array(fields.into_iter().flat_map(|(name, value)| [Reply::bulk(name), value]).collect())
+}
+
+fn set_user(call: &mut CommandCall<'_, '_>) -> CommandResult {
+    let (name, release) = (call.word(2), call.release());
+    if name.iter().any(|byte| matches!(byte, b' ' | 0)) {
+        return Err(CommandError::err("Usernames can't contain spaces or null characters"));
+    }
+    let known = call.node.clients.acl.users.get(name).cloned();
+    let mut user = known.unwrap_or_else(|| AclUser::new(release));
+    for word in &call.args[3..] {
+        user.change(word, release).map_err(|reason| {
+            let word = text(word);
+            CommandError::err(format_args!("Error in ACL SETUSER modifier '{word}': {reason}"))
+        })?;
+    }
+    call.node.clients.acl.users.insert(name.to_vec(), user);
+    call.node.clients.acl.changed();
+    Ok(Reply::ok())
+}
+
+/// Deletes users and closes their connections.
+fn delete_users(call: &mut CommandCall<'_, '_>) -> CommandResult {
+    let names = &call.args[2..];
+    if names.iter().any(|name| name == DEFAULT) {
+        return Err(CommandError::err("The 'default' user cannot be removed"));
+    }
+    let mut deleted = 0;
+    for name in names {
+        if call.node.clients.acl.users.remove(name).is_none() {
+            continue;
+        }
+        deleted += 1;
+        let is_its = |(_, client): &(_, &super::Client)| client.user.as_ref() == Some(name);
+        let its: Vec<LinkId> =
+            call.node.clients.iter().filter(is_its).map(|(link, _)| link).collect();
+        for link in its {
+            call.node.clients.leave(link);
+            call.ctx.out.effects.push(Effect::CloseClient(link));
+        }
+    }
+    call.node.clients.acl.changed();
+    Ok(Reply::Int(deleted))
+}
+
+/// `ACL CAT [category]`
+fn categories(call: &CommandCall<'_, '_>) -> CommandResult {
+    let release = call.release();
+    let Some(category) = call.args.get(2) else {
+        return Ok(Reply::Array(server::categories_of(release).map(Reply::bulk).collect()));
+    };
+    let category = text(category).to_ascii_lowercase();
+    if !server::categories_of(release).any(|known| known == category) {
+        return Err(CommandError::err(format_args!("Unknown category '{category}'")));
+    }
+    let specs = table::all(release).filter(|spec| server::is_in_category(spec, &category));
+    Ok(Reply::Array(specs.map(|spec| Reply::bulk(spec.name)).collect()))
+}
+
+/// `ACL GENPASS [bits]`: no two are the same, and a run repeats itself.
+fn generate(call: &mut CommandCall<'_, '_>) -> CommandResult {
+    let bits = call.args.get(2).map_or(Ok(256), |bits| integer(bits))?;
+    if !(1..=4096).contains(&bits) {
+        return Err(CommandError::err(
+            "ACL GENPASS argument must be the number of bits for the output password, a positive number up to 4096",
+        ));
+    }
+    let digits = (bits as usize).div_ceil(4);
+    let mut password = String::new();
+    while password.len() < digits {
+        let made = &mut call.node.clients.acl.passwords_made;
+        *made += 1;
+        let seed = format!("{} {} {made}", call.node.process.pid, call.ctx.now.0);
+        password += &user::hash(seed.as_bytes());
+    }
+    password.truncate(digits);
+    Ok(Reply::bulk(password))
+}
+
+/// `ACL LOG [count|RESET]`
+fn show_log(call: &mut CommandCall<'_, '_>) -> CommandResult {
+    if call.args.len() == 3 && call.is(2, "reset") {
+        call.node.clients.acl.log.clear();
+        return Ok(Reply::ok());
+    }
+    let count = call.args.get(2).map_or(Ok(10), |count| integer(count))?;
+    let count = usize::try_from(count).unwrap_or_default();
+    Ok(call.node.clients.acl.log.show(count, call.now(), call.release()))
+}

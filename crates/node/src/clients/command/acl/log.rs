@@ -1,0 +1,112 @@
+//! ACL LOG: what users were not allowed to do.
+
+use std::collections::VecDeque;
+
+use sim_store::resp::Reply;
+use sim_store::rules::version::Release;
+use sim_store::time::Millis;
+
+/// What a client lacked.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum DenialReason {
+    Auth,
+    Command,
+    Key,
+    Channel,
+}
+
+impl DenialReason {
+    fn word(self) -> &'static str {
+        match self {
+            DenialReason::Auth => "auth",
+            DenialReason::Command => "command",
+            DenialReason::Key => "key",
+            DenialReason::Channel => "channel",
+        }
+    }
+}
+
+#[derive(Debug, Clone)]
+struct AclLogEntry {
+    number: u64,
+    count: i64,
+    reason: DenialReason,
+    object: Vec<u8>,
+    user: Vec<u8>,
+    /// The client as CLIENT LIST shows it.
+    client: String,
+    created: Millis,
+    updated: Millis,
+}
+
+/// The latest entries, the newest first.
+#[derive(Debug, Clone, Default)]
+pub(super) struct AclLog {
+    entries: VecDeque<AclLogEntry>,
+    noted: u64,
+}
+
+impl AclLog {
+    /// `acllog-max-len`
+    const LENGTH: usize = 128;
+    /// What happens again within this time is counted in the same entry.
+    const SAME_MS: i64 = 60_000;
+
+    pub(super) fn clear(&mut self) {
+        self.entries.clear();
+    }
+
+    pub(super) fn note(
+        &mut self,
+        reason: DenialReason,
+        object: &[u8],
+        user: &[u8],
+        client: String,
+        now: Millis,
+    ) {
+        let is_same = |entry: &AclLogEntry| {
+            entry.reason == reason
+                && entry.object == object
+                && entry.user == user
+                && (now - entry.updated).0 <= AclLog::SAME_MS
+        };
+        if let Some(at) = self.entries.iter().position(is_same)
+            && let Some(mut entry) = self.entries.remove(at)
+        {
+            (entry.count, entry.client, entry.updated) = (entry.count + 1, client, now);
+            return self.entries.push_front(entry);
+        }
+        let (object, user) = (object.to_vec(), user.to_vec());
+        let (number, created, updated) = (self.noted, now, now);
+        self.noted += 1;
+        let entry =
+            AclLogEntry { number, count: 1, reason, object, user, client, created, updated };
+        self.entries.push_front(entry);
+        self.entries.truncate(AclLog::LENGTH);
+    }
+
+    pub(super) fn show(&self, count: usize, now: Millis, release: Release) -> Reply {
+        let entries = self.entries.iter().take(count).map(|entry| {
+            let age = (now - entry.created).0;
+            let mut fields = vec![
+                ("count", Reply::Int(entry.count)),
+                ("reason", Reply::bulk(entry.reason.word())),
+                ("context", Reply::bulk("toplevel")),
+                ("object", Reply::bulk(&entry.object)),
+                ("username", Reply::bulk(&entry.user)),
+                ("age-seconds", Reply::bulk(format!("{}.{:03}", age / 1_000, age % 1_000))),
+                ("client-info", Reply::bulk(entry.client.trim_end())),
+            ];
+            if !release.is_before_7_2() {
+                fields.extend([
+                    ("entry-id", Reply::Int(entry.number as i64)),
+                    ("timestamp-created", Reply::Int(entry.created.0)),
+                    ("timestamp-last-updated", Reply::Int(entry.updated.0)),
+                ]);
+            }
+            let fields = fields.into_iter().flat_map(|(name, value)| [Reply::bulk(name), value]);
+            Reply::Array(fields.collect())
+        });
+        Reply::Array(entries.collect())
+    }
+}

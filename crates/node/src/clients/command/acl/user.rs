@@ -1,0 +1,383 @@
+//! A user: passwords, and what it may do.
+
+use std::fmt::Write as _;
+
+use sha2::{Digest as _, Sha256};
+
+use crate::clients::command::error::text;
+use crate::clients::command::{Spec, Traits, server, table};
+use sim_store::rules::version::Release;
+use sim_store::text::glob;
+
+/// A password as it is kept.
+pub(super) fn hash(password: &[u8]) -> String {
+    let mut hash = String::new();
+    for byte in Sha256::digest(password) {
+        // Writing into a text cannot fail.
+        let _ = write!(hash, "{byte:02x}");
+    }
+    hash
+}
+
+/// Which commands a rule is about.
+#[derive(Debug, Clone, PartialEq, Eq)]
+enum RuledCommands {
+    Category(String),
+    Command(&'static str),
+    Subcommand(&'static str, String),
+}
+
+/// A rule that allows commands, or forbids them.
+#[derive(Debug, Clone, PartialEq, Eq)]
+struct CommandRule {
+    allows: bool,
+    about: RuledCommands,
+}
+
+impl CommandRule {
+    fn is_about(&self, spec: &Spec, args: &[Vec<u8>]) -> bool {
+        match &self.about {
+            RuledCommands::Category(name) => server::is_in_category(spec, name),
+            RuledCommands::Command(name) => spec.name == *name,
+            RuledCommands::Subcommand(name, subcommand) => {
+                let second = args.get(1).map(Vec::as_slice).unwrap_or_default();
+                spec.name == *name && second.eq_ignore_ascii_case(subcommand.as_bytes())
+            }
+        }
+    }
+
+    fn text(&self) -> String {
+        let sign = if self.allows { '+' } else { '-' };
+        match &self.about {
+            RuledCommands::Category(name) => format!("{sign}@{name}"),
+            RuledCommands::Command(name) => format!("{sign}{name}"),
+            RuledCommands::Subcommand(name, subcommand) => format!("{sign}{name}|{subcommand}"),
+        }
+    }
+}
+
+/// Keys that a user may use.
+#[derive(Debug, Clone, PartialEq, Eq)]
+struct KeyRule {
+    reads: bool,
+    writes: bool,
+    pattern: Vec<u8>,
+}
+
+impl KeyRule {
+    fn text(&self) -> String {
+        let pattern = text(&self.pattern);
+        match (self.reads, self.writes) {
+            (true, true) => format!("~{pattern}"),
+            (true, false) => format!("%R~{pattern}"),
+            _ => format!("%W~{pattern}"),
+        }
+    }
+}
+
+/// Why a user may not do something.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) enum Forbidden {
+    Command,
+    Key(Vec<u8>),
+    Channel(Vec<u8>),
+}
+
+/// A user.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct AclUser {
+    pub(super) is_on: bool,
+    /// Every password will do.
+    pub(super) needs_no_password: bool,
+    /// Said of what RESTORE gets. Nothing here depends on it.
+    checks_payloads: bool,
+    passwords: Vec<String>,
+    allows_all_commands: bool,
+    commands: Vec<CommandRule>,
+    allows_all_keys: bool,
+    keys: Vec<KeyRule>,
+    allows_all_channels: bool,
+    channels: Vec<Vec<u8>>,
+}
+
+impl AclUser {
+    /// A user that may do nothing yet.
+    pub(super) fn new(release: Release) -> AclUser {
+        AclUser {
+            is_on: false,
+            needs_no_password: false,
+            checks_payloads: !release.is_before_7_2()
+                && !matches!(release, Release::Valkey(9.., ..)),
+            passwords: Vec::new(),
+            allows_all_commands: false,
+            commands: Vec::new(),
+            allows_all_keys: false,
+            keys: Vec::new(),
+            allows_all_channels: release.is_before_7(),
+            channels: Vec::new(),
+        }
+    }
+
+    /// The user that each client is at first.
+    pub(super) fn first(release: Release) -> AclUser {
+        AclUser {
+            is_on: true,
+            needs_no_password: true,
+            allows_all_commands: true,
+            allows_all_keys: true,
+            allows_all_channels: true,
+            ..AclUser::new(release)
+        }
+    }
+
+    /// What `requirepass` asks for.
+    pub(super) fn set_password(&mut self, password: &str) {
+        self.needs_no_password = password.is_empty();
+        self.passwords =
+            if password.is_empty() { Vec::new() } else { vec![hash(password.as_bytes())] };
+    }
+
+    pub(super) fn may_do_all(&self) -> bool {
+        self.allows_all_commands
+            && self.commands.is_empty()
+            && self.allows_all_keys
+            && self.allows_all_channels
+    }
+
+    pub(super) fn knows(&self, password: &[u8]) -> bool {
+        self.is_on && (self.needs_no_password || self.passwords.contains(&hash(password)))
+    }
+
+    /// Whether the user may say a command.
+    pub(super) fn check(&self, spec: &Spec, args: &[Vec<u8>]) -> Result<(), Forbidden> {
+        let rule = self.commands.iter().rfind(|rule| rule.is_about(spec, args));
+        if !rule.map_or(self.allows_all_commands, |rule| rule.allows)
+            && !spec.traits.any(Traits::NO_AUTH)
+        {
+            return Err(Forbidden::Command);
+        }
+        if !self.allows_all_keys && !spec.categories.contains(&"pubsub") {
+            let writes = spec.traits.any(Traits::WRITE);
+            for at in spec.key_positions(args).filter(|_| !spec.traits.any(Traits::PUBSUB)) {
+                let key = &args[at];
+                let fits = |rule: &KeyRule| {
+                    (if writes { rule.writes } else { rule.reads })
+                        && glob::matches(&rule.pattern, key)
+                };
+                if !self.keys.iter().any(fits) {
+                    return Err(Forbidden::Key(key.clone()));
+                }
+            }
+        }
+        self.check_channels(spec, args)
+    }
+
+    fn check_channels(&self, spec: &Spec, args: &[Vec<u8>]) -> Result<(), Forbidden> {
+        let (channels, are_patterns) = match spec.name {
+            "publish" | "spublish" => (&args[1..2], false),
+            "subscribe" | "ssubscribe" => (&args[1..], false),
+            "psubscribe" => (&args[1..], true),
+            _ => return Ok(()),
+        };
+        let fits = |channel: &Vec<u8>| {
+            let own = &mut self.channels.iter();
+            match are_patterns {
+                // A pattern is allowed if it is the same.
+                true => own.any(|pattern| pattern == channel),
+                false => own.any(|pattern| glob::matches(pattern, channel)),
+            }
+        };
+        match channels.iter().find(|channel| !self.allows_all_channels && !fits(channel)) {
+            Some(channel) => Err(Forbidden::Channel(channel.clone())),
+            None => Ok(()),
+        }
+    }
+
+    /// Changes the user by a word of ACL SETUSER. An error says what is wrong with it.
+    pub(super) fn change(&mut self, word: &[u8], release: Release) -> Result<(), &'static str> {
+        let lower = text(word).to_ascii_lowercase();
+        match (lower.as_str(), word) {
+            ("on", _) => self.is_on = true,
+            ("off", _) => self.is_on = false,
+            ("nopass", _) => (self.needs_no_password, self.passwords) = (true, Vec::new()),
+            ("resetpass", _) => (self.needs_no_password, self.passwords) = (false, Vec::new()),
+            ("sanitize-payload", _) => self.checks_payloads = true,
+            ("skip-sanitize-payload", _) => self.checks_payloads = false,
+            ("allkeys" | "~*", _) => (self.allows_all_keys, self.keys) = (true, Vec::new()),
+            ("resetkeys", _) => (self.allows_all_keys, self.keys) = (false, Vec::new()),
+            ("allchannels" | "&*", _) => {
+                (self.allows_all_channels, self.channels) = (true, Vec::new());
+            }
+            ("resetchannels", _) => {
+                (self.allows_all_channels, self.channels) = (false, Vec::new());
+            }
+            ("allcommands" | "+@all", _) => {
+                (self.allows_all_commands, self.commands) = (true, Vec::new());
+            }
+            ("nocommands" | "-@all", _) => {
+                (self.allows_all_commands, self.commands) = (false, Vec::new());
+            }
+            ("reset", _) => {
+                let checks_payloads = !matches!(release, Release::Valkey(9.., ..));
+                *self = AclUser { checks_payloads, ..AclUser::new(release) };
+            }
+            (_, [b'>', password @ ..]) => self.add_password(hash(password)),
+            (_, [b'<', password @ ..]) => self.remove_password(&hash(password))?,
+            (_, [b'#', known @ ..]) => self.add_password(a_hash(known)?),
+            (_, [b'!', known @ ..]) => self.remove_password(&a_hash(known)?)?,
+            (_, [b'~', pattern @ ..]) => self.add_keys(true, true, pattern)?,
+            (_, [b'%', rest @ ..]) if !release.is_before_7() => {
+                let at = rest.iter().position(|byte| *byte == b'~').ok_or(SYNTAX)?;
+                let (kinds, pattern) = (rest[..at].to_ascii_uppercase(), &rest[at + 1..]);
+                if kinds.is_empty() || !kinds.iter().all(|kind| b"RW".contains(kind)) {
+                    return Err(SYNTAX);
+                }
+                self.add_keys(kinds.contains(&b'R'), kinds.contains(&b'W'), pattern)?;
+            }
+            (_, [b'&', pattern @ ..]) => self.add_channel(pattern)?,
+            (_, [sign @ (b'+' | b'-'), ..]) => {
+                self.add_rule(*sign == b'+', &lower[1..], release)?
+            }
+            _ => return Err(SYNTAX),
+        }
+        Ok(())
+    }
+
+    fn add_password(&mut self, hash: String) {
+        self.needs_no_password = false;
+        if !self.passwords.contains(&hash) {
+            self.passwords.push(hash);
+        }
+    }
+
+    fn remove_password(&mut self, hash: &str) -> Result<(), &'static str> {
+        let before = self.passwords.len();
+        self.passwords.retain(|known| known != hash);
+        match self.passwords.len() < before {
+            true => Ok(()),
+            false => Err("The password you are trying to remove from the user does not exist"),
+        }
+    }
+
+    fn add_keys(&mut self, reads: bool, writes: bool, pattern: &[u8]) -> Result<(), &'static str> {
+        if self.allows_all_keys {
+            return Err(
+                "Adding a pattern after the * pattern (or the 'allkeys' flag) is not valid and does not have any \
+                 effect. Try 'resetkeys' to start with an empty list of patterns",
+            );
+        }
+        let rule = KeyRule { reads, writes, pattern: pattern.to_vec() };
+        if !self.keys.contains(&rule) {
+            self.keys.push(rule);
+        }
+        Ok(())
+    }
+
+    fn add_channel(&mut self, pattern: &[u8]) -> Result<(), &'static str> {
+        if self.allows_all_channels {
+            return Err(
+                "Adding a pattern after the * pattern (or the 'allchannels' flag) is not valid and does not have \
+                 any effect. Try 'resetchannels' to start with an empty list of channels",
+            );
+        }
+        if !self.channels.iter().any(|known| known == pattern) {
+            self.channels.push(pattern.to_vec());
+        }
+        Ok(())
+    }
+
+    fn add_rule(&mut self, allows: bool, name: &str, release: Release) -> Result<(), &'static str> {
+        const UNKNOWN: &str = "Unknown command or category name in ACL";
+        let command = |name: &str| {
+            let spec = table::find(name.as_bytes()).filter(|spec| spec.since.is_in(release));
+            spec.map(|spec| spec.name).ok_or(UNKNOWN)
+        };
+        let about = match (name.strip_prefix('@'), name.split_once('|')) {
+            (Some(category), _)
+                if server::categories_of(release).any(|known| known == category) =>
+            {
+                RuledCommands::Category(category.to_owned())
+            }
+            (Some(_), _) => return Err(UNKNOWN),
+            (None, Some((name, subcommand))) => {
+                RuledCommands::Subcommand(command(name)?, subcommand.to_owned())
+            }
+            (None, None) => RuledCommands::Command(command(name)?),
+        };
+        self.commands.retain(|rule| rule.about != about);
+        self.commands.push(CommandRule { allows, about });
+        Ok(())
+    }
+
+    /// The rules for commands, as they were said.
+    pub(super) fn commands(&self) -> String {
+        let base = if self.allows_all_commands { "+@all" } else { "-@all" };
+        let rules = self.commands.iter().map(|rule| format!(" {}", rule.text()));
+        base.to_owned() + &rules.collect::<String>()
+    }
+
+    pub(super) fn keys(&self) -> Vec<String> {
+        match self.allows_all_keys {
+            true => vec!["~*".to_owned()],
+            false => self.keys.iter().map(KeyRule::text).collect(),
+        }
+    }
+
+    pub(super) fn channels(&self) -> Vec<String> {
+        match self.allows_all_channels {
+            true => vec!["&*".to_owned()],
+            false => self.channels.iter().map(|channel| format!("&{}", text(channel))).collect(),
+        }
+    }
+
+    pub(super) fn passwords(&self) -> &[String] {
+        &self.passwords
+    }
+
+    pub(super) fn flags(&self, release: Release) -> Vec<&'static str> {
+        let has_all = release.is_before_7();
+        let flags = [
+            (self.is_on, "on"),
+            (!self.is_on, "off"),
+            (has_all && self.allows_all_keys, "allkeys"),
+            (has_all && self.allows_all_channels, "allchannels"),
+            (has_all && self.allows_all_commands && self.commands.is_empty(), "allcommands"),
+            (self.needs_no_password, "nopass"),
+            (self.checks_payloads, "sanitize-payload"),
+        ];
+        flags.into_iter().filter(|(is_set, _)| *is_set).map(|(_, name)| name).collect()
+    }
+
+    /// The user as a line of a configuration file.
+    pub(super) fn line(&self, name: &[u8]) -> String {
+        let mut words = vec![format!("user {}", text(name))];
+        words.push(if self.is_on { "on" } else { "off" }.to_owned());
+        if self.needs_no_password {
+            words.push("nopass".to_owned());
+        }
+        if self.checks_payloads {
+            words.push("sanitize-payload".to_owned());
+        }
+        words.extend(self.passwords.iter().map(|hash| format!("#{hash}")));
+        words.extend(self.keys());
+        if !self.allows_all_channels {
+            words.push("resetchannels".to_owned());
+        }
+        words.extend(self.channels());
+        words.push(self.commands());
+        words.join(" ")
+    }
+}
+
+const SYNTAX: &str = "Syntax error";
+
+/// A hash as the user gives it.
+fn a_hash(text: &[u8]) -> Result<String, &'static str> {
+    let is_digit = |byte: &u8| matches!(byte, b'0'..=b'9' | b'a'..=b'f');
+    match text.len() == 64 && text.iter().all(is_digit) {
+        true => Ok(text.iter().map(|byte| char::from(*byte)).collect()),
+        false => Err(
+            "The password hash must be exactly 64 characters and contain only lowercase hexadecimal characters",
+        ),
+    }
+}

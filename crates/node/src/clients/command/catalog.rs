@@ -1,0 +1,113 @@
+//! COMMAND COUNT, LIST, INFO, DOCS and GETKEYSANDFLAGS: which commands a release has, and what it tells of them.
+
+mod docs;
+mod facts;
+
+use std::sync::LazyLock;
+
+use crate::clients::command::error::{CommandResult, text};
+use crate::clients::command::server::{describe, keys_of};
+use crate::clients::command::{CommandCall, CommandError, table};
+use sim_store::resp::Reply;
+use sim_store::rules::version::Release;
+use sim_store::text::glob;
+
+/// COMMAND COUNT
+pub(super) fn count(release: Release) -> Reply {
+    Reply::Int(match release.is_before_7() {
+        true => table::COMMANDS.len() as i64,
+        false => facts::names(release).filter(|name| !name.contains('|')).count() as i64,
+    })
+}
+
+/// COMMAND and COMMAND INFO without names
+pub(super) fn all(release: Release) -> Reply {
+    /// Each interactive redis-cli asks for this, in each run of a sweep.
+    static BEFORE_7: LazyLock<Vec<Reply>> =
+        LazyLock::new(|| table::COMMANDS.iter().map(describe).collect());
+    Reply::Array(match release.is_before_7() {
+        true => BEFORE_7.clone(),
+        false => facts::describe_all(release),
+    })
+}
+
+/// `COMMAND INFO [name …]`
+pub(super) fn info(call: &CommandCall<'_, '_>) -> Reply {
+    let release = call.release();
+    let known = |name: &Vec<u8>| match release.is_before_7() {
+        true => table::find_old(name).map(describe),
+        false => facts::describe(release, &text(name)),
+    };
+    match &call.args[2..] {
+        [] if !release.is_before_7() => all(release),
+        names => Reply::Array(names.iter().map(|name| known(name).unwrap_or(Reply::Nil)).collect()),
+    }
+}
+
+/// `COMMAND DOCS [name …]`
+pub(super) fn docs(call: &CommandCall<'_, '_>) -> Reply {
+    docs::docs(call.release(), &call.args[2..])
+}
+
+/// `COMMAND LIST [FILTERBY MODULE|ACLCAT|PATTERN value]`
+pub(super) fn list(call: &CommandCall<'_, '_>) -> CommandResult {
+    let names = || facts::names(call.release());
+    let wanted: Vec<&str> = match call.args {
+        [_, _] => names().collect(),
+        [_, _, keyword, _, value] if keyword.eq_ignore_ascii_case(b"filterby") => {
+            if call.is(3, "pattern") {
+                let is_it = |name: &&str| glob::matches_ignoring_case(value, name.as_bytes());
+                names().filter(is_it).collect()
+            } else if call.is(3, "aclcat") {
+                names().filter(|name| is_of(call.release(), name, value)).collect()
+            } else if call.is(3, "module") {
+                Vec::new()
+            } else {
+                return Err(CommandError::SYNTAX);
+            }
+        }
+        _ => return Err(CommandError::SYNTAX),
+    };
+    Ok(Reply::Array(wanted.into_iter().map(Reply::bulk).collect()))
+}
+
+/// Whether a command is of an ACL category.
+fn is_of(release: Release, name: &str, category: &[u8]) -> bool {
+    let wanted = Reply::Status(format!("@{}", text(category).to_lowercase()));
+    let Some(Reply::Array(fields)) = facts::describe(release, name) else { return false };
+    matches!(&fields[6], Reply::Array(categories) if categories.contains(&wanted))
+}
+
+/// `COMMAND GETKEYSANDFLAGS command …`: each key with what the command does to it.
+pub(super) fn keys_and_flags(release: Release, command: &[Vec<u8>]) -> CommandResult {
+    let Reply::Array(keys) = keys_of(command)? else { return Err(CommandError::SYNTAX) };
+    let flags = flags_of(release, command);
+    // The last place that is described is that of all further keys.
+    let flags =
+        |at: usize| flags.get(at).or(flags.last()).cloned().unwrap_or(Reply::Array(Vec::new()));
+    let keys = keys.into_iter().enumerate();
+    Ok(Reply::Array(keys.map(|(at, key)| Reply::Array(vec![key, flags(at)])).collect()))
+}
+
+/// What a command does to the keys at each of its places.
+fn flags_of(release: Release, command: &[Vec<u8>]) -> Vec<Reply> {
+    let Some(Reply::Array(fields)) = facts::describe(release, &text(&command[0])) else {
+        return Vec::new();
+    };
+    // What SET does depends on its options.
+    if command[0].eq_ignore_ascii_case(b"set") {
+        let reads = command[2..].iter().any(|word| word.eq_ignore_ascii_case(b"get"));
+        let flags = if reads { &["RW", "access", "update"][..] } else { &["OW", "update"] };
+        let flags = flags.iter().map(|flag| Reply::Status((*flag).to_owned()));
+        return vec![Reply::Array(flags.collect())];
+    }
+    let Some(Reply::Array(places)) = fields.get(8) else { return Vec::new() };
+    let flags = places.iter().filter_map(|place| match place {
+        Reply::Array(fields) => {
+            let at = fields.iter().position(|field| field.text() == Some("flags"))?;
+            fields.get(at + 1).cloned()
+        }
+        _ => None,
+    });
+    flags.collect()
+}

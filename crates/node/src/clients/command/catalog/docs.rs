@@ -1,0 +1,51 @@
+//! COMMAND DOCS: since when a release has each command, and the group that it belongs to. Descriptions and arguments are left
+//! out.
+//!
+//! A line of the table has the name of a command, its group, and the first releases of Redis and, if that is another
+//! number, of Valkey.
+
+use crate::clients::command::catalog::facts;
+use crate::clients::command::error::text;
+use sim_store::resp::Reply;
+use sim_store::rules::version::Release;
+
+const TABLE: &str = include_str!("docs.txt");
+
+/// `COMMAND DOCS [name …]`. Names that the release does not have are left out.
+pub(super) fn docs(release: Release, wanted: &[Vec<u8>]) -> Reply {
+    let names = facts::names(release);
+    let described: Vec<&str> = match wanted {
+        [] => names.filter(|name| !name.contains('|')).collect(),
+        _ => {
+            let names: Vec<&str> = names.collect();
+            let find = |name: &Vec<u8>| {
+                names.iter().copied().find(|own| own.eq_ignore_ascii_case(&text(name)))
+            };
+            wanted.iter().filter_map(find).collect()
+        }
+    };
+    Reply::Array(described.into_iter().flat_map(|name| entry(release, name)).collect())
+}
+
+/// A name and what is told of it.
+fn entry(release: Release, name: &str) -> [Reply; 2] {
+    let is_it = |line: &&str| {
+        line.split_once(' ').is_some_and(|(command, _)| command.eq_ignore_ascii_case(name))
+    };
+    let mut told = Vec::new();
+    if let Some(line) = TABLE.lines().find(is_it) {
+        let fields: Vec<&str> = line.split(' ').collect();
+        let number =
+            if matches!(release, Release::Valkey(..)) { fields.last() } else { fields.get(2) };
+        let number = number.copied().unwrap_or_default();
+        let summary = "Not described here.";
+        told.extend(["summary", summary, "since", number, "group", fields[1]].map(Reply::bulk));
+    }
+    let is_own = |sub: &&str| sub.split_once('|').is_some_and(|(command, _)| command == name);
+    let own: Vec<Reply> =
+        facts::names(release).filter(is_own).flat_map(|sub| entry(release, sub)).collect();
+    if !own.is_empty() {
+        told.extend([Reply::bulk("subcommands"), Reply::Array(own)]);
+    }
+    [Reply::bulk(name), Reply::Array(told)]
+}

@@ -1,0 +1,154 @@
+//! A line of CLIENT LIST: what a server tells of a connection.
+
+use std::fmt::Write as _;
+
+use crate::clients::client::{Client, Registration};
+use crate::clients::command::error::text;
+use crate::clients::command::{CommandError, DEFAULT_USER};
+use crate::effect::LinkId;
+use sim_store::rules::Since;
+use sim_store::rules::version::Release;
+use sim_store::text::written as text_of;
+
+/// What is at the other end of a connection.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum PeerKind {
+    Normal,
+    Pubsub,
+    Replica,
+    Master,
+}
+
+impl PeerKind {
+    pub(super) fn parse(word: &[u8]) -> Result<PeerKind, CommandError> {
+        let kinds = [
+            ("normal", PeerKind::Normal),
+            ("slave", PeerKind::Replica),
+            ("replica", PeerKind::Replica),
+            ("pubsub", PeerKind::Pubsub),
+            ("master", PeerKind::Master),
+        ];
+        let known = kinds.iter().find(|(name, _)| word.eq_ignore_ascii_case(name.as_bytes()));
+        known
+            .map(|(_, kind)| *kind)
+            .ok_or_else(|| CommandError::err(format_args!("Unknown client type '{}'", text(word))))
+    }
+}
+
+/// A connection as the list shows it. Sizes of buffers are not modelled.
+pub(crate) struct ClientLine<'n> {
+    pub(crate) link: LinkId,
+    pub(crate) kind: PeerKind,
+    pub(crate) registration: Registration,
+    /// When anything last passed, in Unix seconds.
+    pub(crate) last_seen: i64,
+    /// The other end.
+    pub(crate) address: String,
+    /// The own end.
+    pub(crate) local_address: String,
+    /// Whether it waits for something.
+    pub(crate) waits: bool,
+    /// How many commands of a transaction it has sent, if it is in one.
+    pub(crate) queued: Option<usize>,
+    /// What a client has said of itself and asked for.
+    pub(crate) client: Option<&'n Client>,
+}
+
+impl ClientLine<'_> {
+    /// Whether it is a user's: what comes from the master may do everything.
+    pub(super) fn has_user(&self) -> bool {
+        self.kind != PeerKind::Master
+    }
+
+    /// Whether it is this user's.
+    pub(super) fn is_of(&self, user: &[u8]) -> bool {
+        let own = self.client.and_then(|client| client.user.as_deref());
+        self.has_user() && own.unwrap_or(DEFAULT_USER) == user
+    }
+
+    fn flags(&self) -> String {
+        let client = self.client;
+        let is = |what: fn(&Client) -> bool| client.is_some_and(what);
+        let flags: String = [
+            (self.kind == PeerKind::Replica, 'S'),
+            (self.kind == PeerKind::Master, 'M'),
+            (is(|client| client.monitors), 'O'),
+            (is(Client::listens), 'P'),
+            (self.queued.is_some(), 'x'),
+            (self.waits, 'b'),
+            (is(|client| client.touched), 'd'),
+            (is(|client| client.readonly), 'r'),
+            (is(|client| client.tracking.is_some()), 't'),
+            (is(|client| client.no_evict), 'e'),
+            (is(|client| client.no_touch), 'T'),
+        ]
+        .iter()
+        .filter(|(set, _)| *set)
+        .map(|(_, flag)| *flag)
+        .collect();
+        if flags.is_empty() { "N".to_owned() } else { flags }
+    }
+
+    /// The line of the list, as a release writes it. Sizes and counts of bytes are not modelled.
+    pub(super) fn describe(&self, now: i64, release: Release) -> String {
+        let has = |since: Since| since.is_in(release);
+        let Registration { id, since, last_command } = self.registration;
+        let client = self.client;
+        let shown = |name: Option<&Vec<u8>>| text(name.map_or(b"", Vec::as_slice)).into_owned();
+        let count = |of: fn(&Client) -> usize| client.map_or(0, of);
+        text_of(|out| {
+            write!(out, "id={id} addr={} laddr={} fd=8", self.address, self.local_address)?;
+            write!(out, " name={}", shown(client.and_then(|client| client.name.as_ref())))?;
+            write!(out, " age={} idle={}", now - since, now - self.last_seen)?;
+            write!(out, " flags={}", self.flags())?;
+            if has(Since::valkey(8, 0)) {
+                let redirected = client.is_some_and(|client| client.follows_redirects);
+                write!(out, " capa={}", if redirected { "r" } else { "" })?;
+            }
+            write!(out, " db=0 sub={}", count(|client| client.channels.len()))?;
+            write!(out, " psub={}", count(|client| client.patterns.len()))?;
+            if has(Since::redis(7, 0)) {
+                write!(out, " ssub={}", count(|client| client.shard_channels.len()))?;
+            }
+            write!(out, " multi={}", self.queued.map_or(-1, |queued| queued as i64))?;
+            if has(Since::redis(7, 4).and_valkey(8, 0)) {
+                write!(out, " watch={}", count(|client| client.watched.len()))?;
+            }
+            out.push_str(" qbuf=0 qbuf-free=0 argv-mem=0");
+            if has(Since::redis(7, 0)) {
+                out.push_str(" multi-mem=0 rbs=0 rbp=0");
+            }
+            out.push_str(" obl=0 oll=0 omem=0");
+            if has(Since::redis(8, 10)) {
+                out.push_str(" omem-shared=0 omem-unshared=0");
+            }
+            let tracking = client.and_then(|client| client.tracking.as_ref());
+            let redirect = tracking.map_or(-1, |it| it.redirect.unwrap_or_default() as i64);
+            let user = match client.and_then(|client| client.user.as_ref()) {
+                Some(user) => text(user).into_owned(),
+                None if self.has_user() => "default".to_owned(),
+                None => "(superuser)".to_owned(),
+            };
+            write!(out, " tot-mem=0 events=r cmd={last_command} user={user} redir={redirect}")?;
+            if has(Since::redis(7, 0)) {
+                out.push_str(" resp=2");
+            }
+            if has(Since::redis(7, 2)) {
+                let name = shown(client.and_then(|client| client.library_name.as_ref()));
+                let version = shown(client.and_then(|client| client.library_version.as_ref()));
+                write!(out, " lib-name={name} lib-ver={version}")?;
+            }
+            if has(Since::redis(8, 0)) {
+                out.push_str(" io-thread=0");
+            }
+            if has(Since::redis(8, 0).and_valkey(8, 0)) {
+                out.push_str(" tot-net-in=0 tot-net-out=0 tot-cmds=0");
+            }
+            if has(Since::redis(8, 10)) {
+                out.push_str(" read-events=0 avg-pipeline-len-sum=0 avg-pipeline-len-cnt=0");
+            }
+            out.push('\n');
+            Ok(())
+        })
+    }
+}

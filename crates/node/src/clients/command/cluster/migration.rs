@@ -1,0 +1,83 @@
+//! CLUSTER MIGRATION, which came with Redis 8.4: slots are got from their owner with all their keys at once.
+
+use crate::clients::command::cluster::slots;
+use crate::clients::command::error::{CommandResult, text};
+use crate::clients::command::{CommandCall, CommandError};
+use sim_store::resp::Reply;
+use sim_store::slot::{Slot, SlotSet};
+
+const ARITY: CommandError =
+    CommandError::fixed("ERR wrong number of arguments for 'cluster|migration' command");
+const UNKNOWN: CommandError = CommandError::fixed("ERR unknown argument");
+
+/// `CLUSTER MIGRATION IMPORT first last … | STATUS [ID id | ALL] | CANCEL [ID id | ALL]`
+pub(super) fn migration(call: &mut CommandCall<'_, '_>) -> CommandResult {
+    if call.args.len() < 4 {
+        return Err(ARITY);
+    }
+    if call.is(2, "import") {
+        let slots = ranges(&call.args[3..])?;
+        let started = call.node.import_slots(call.ctx, slots);
+        return started
+            .map(|id| Reply::bulk(id.to_string()))
+            .map_err(|why| CommandError::err(format_args!("{why}")));
+    }
+    let shows = call.is(2, "status");
+    if !shows && !call.is(2, "cancel") {
+        return Err(UNKNOWN);
+    }
+    let id = meant(call)?;
+    Ok(match shows {
+        true => call.node.migration_status(call.ctx, id.as_deref()),
+        false => Reply::Int(call.node.cancel_migrations(call.ctx, id.as_deref())),
+    })
+}
+
+/// The task that is meant, or all.
+fn meant(call: &CommandCall<'_, '_>) -> Result<Option<String>, CommandError> {
+    match call.args.len() {
+        4 if call.is(3, "all") => Ok(None),
+        5 if call.is(3, "id") => Ok(Some(text(call.word(4)).into_owned())),
+        _ if call.args.len() > 5 || call.is(3, "all") || call.is(3, "id") => Err(ARITY),
+        _ => Err(UNKNOWN),
+    }
+}
+
+/// Pairs of a first and a last slot.
+fn ranges(words: &[Vec<u8>]) -> Result<SlotSet, CommandError> {
+    if !words.len().is_multiple_of(2) {
+        return Err(ARITY);
+    }
+    let mut all = SlotSet::default();
+    for pair in words.chunks_exact(2) {
+        let (first, last): (Slot, Slot) = (slots::parse(&pair[0])?, slots::parse(&pair[1])?);
+        if first > last {
+            return Err(CommandError::err(format_args!(
+                "start slot number {first} is greater than end slot number {last}"
+            )));
+        }
+        if let Some(slot) = first.up_to(last).find(|slot| all.contains(*slot)) {
+            let text = format_args!("Slot {slot} specified multiple times");
+            return Err(CommandError::err(text));
+        }
+        all.insert_run(first, last);
+    }
+    Ok(all)
+}
+
+/// `CLUSTER SYNCSLOTS …`: what my master tells me of its migrations. No client may say it.
+pub(super) fn sync_slots(call: &mut CommandCall<'_, '_>) -> CommandResult {
+    if call.node.replication.upstream.link() != Some(call.client) {
+        return Err(CommandError::fixed(
+            "ERR CLUSTER SYNCSLOTS subcommands are only allowed for internal clients",
+        ));
+    }
+    if call.args.len() == 5 && call.is(2, "conf") && call.is(3, "asm-task") {
+        call.node.note_master_task(&text(call.word(4)));
+    } else if call.is(2, "establish") || call.is(2, "finish") {
+        let words: Vec<String> =
+            call.args[2..].iter().map(|word| text(word).into_owned()).collect();
+        call.node.note_master_job(call.ctx, &words);
+    }
+    Ok(Reply::ok())
+}

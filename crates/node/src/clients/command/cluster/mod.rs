@@ -1,0 +1,125 @@
+//! CLUSTER: every subcommand with its checks in Redis's order (§9).
+//!
+//! A subcommand that is known but has the wrong number of arguments is as unknown as any other word
+//! (§9.0.1).
+
+mod migrate_slots;
+mod migration;
+mod nodes;
+mod report;
+mod set_slot;
+mod shards;
+mod slot_stats;
+mod slots;
+#[cfg(test)]
+mod tests;
+
+pub(super) use set_slot::ask_replicas;
+
+use crate::clients::command::error::{CommandResult, text};
+use crate::clients::command::{CommandCall, CommandError, help};
+use crate::effect::Notice;
+use crate::effect::notice::Order;
+use crate::table::PeerIx;
+use sim_store::id::NodeId;
+use sim_store::rules::Since;
+
+/// CLUSTER subcommand …
+pub(super) fn cluster(call: &mut CommandCall<'_, '_>) -> CommandResult {
+    let subcommand = text(call.word(1)).to_ascii_lowercase();
+    if !call.ctx.out.beliefs {
+        return carry_out(call, &subcommand);
+    }
+    let order = order(call, &subcommand);
+    order.into_iter().for_each(|order| call.ctx.out.belief(|| Notice::Ordered(order)));
+    let answer = carry_out(call, &subcommand);
+    let is_refused = answer.as_ref().map_or(true, |reply| reply.error().is_some());
+    let done = order.filter(|_| !is_refused);
+    done.into_iter().for_each(|order| call.ctx.out.belief(|| Notice::Obeyed(order)));
+    answer
+}
+
+fn carry_out(call: &mut CommandCall<'_, '_>, subcommand: &str) -> CommandResult {
+    let words = call.args.len();
+    match (subcommand, words) {
+        _ if call.comes_later() => Err(call.unknown_subcommand()),
+        ("help", 2) => Ok(help::cluster(call.release())),
+        ("meet", 4 | 5) => nodes::meet(call),
+        ("nodes", 2) => report::nodes(call),
+        ("myid", 2) => report::my_id(call),
+        ("myshardid", 2) => shards::my_shard_id(call),
+        ("slots", 2) => report::slots(call),
+        ("shards", 2) => shards::shards(call),
+        ("links", 2) => report::links(call),
+        ("flushslots", 2) => slots::flush(call),
+        ("flushslot", 3 | 4) => slots::delete_keys(call),
+        ("flushslot", 5..) => Err(call.wrong_words()),
+        ("slot-stats", 4..) => slot_stats::slot_stats(call),
+        ("addslots", 3..) => slots::add(call, slots::listed),
+        ("delslots", 3..) => slots::delete(call, slots::listed),
+        ("addslotsrange", 4..) if words.is_multiple_of(2) => slots::add(call, slots::ranged),
+        ("delslotsrange", 4..) if words.is_multiple_of(2) => slots::delete(call, slots::ranged),
+        ("setslot", 4..) => set_slot::set(call),
+        ("bumpepoch", 2) => nodes::bump_epoch(call),
+        ("info", 2) => report::info(call),
+        ("saveconfig", 2) => nodes::save_config(call),
+        ("keyslot", 3) => slots::key_slot(call),
+        ("countkeysinslot", 3) => slots::count_keys(call),
+        ("getkeysinslot", 4) => slots::get_keys(call),
+        ("forget", 3) => nodes::forget(call),
+        ("replicate", 3) => nodes::replicate(call),
+        ("replicate", 4) if Since::valkey(9, 0).is_in(call.release()) => nodes::found_shard(call),
+        ("slaves" | "replicas", 3) => report::replicas(call),
+        ("count-failure-reports", 3) => report::failure_reports(call),
+        ("failover", 2 | 3) => nodes::failover(call),
+        ("failover", 4..) => nodes::failover_as_told(call),
+        ("set-config-epoch", 3) => nodes::set_config_epoch(call),
+        ("reset", 2 | 3) => nodes::reset(call),
+        ("migration", _) => migration::migration(call),
+        ("migrateslots", 3..) => migrate_slots::migrate_slots(call),
+        ("getslotmigrations", 2) => migrate_slots::list(call),
+        ("cancelslotmigrations", 2) => migrate_slots::cancel(call),
+        ("syncslots", 3..) => migration::sync_slots(call),
+        _ => Err(call.unknown_subcommand()),
+    }
+}
+
+/// What a subcommand changes in my view or in my place, if it does.
+fn order(call: &CommandCall<'_, '_>, subcommand: &str) -> Option<Order> {
+    let node = |at| find(call, at).map(|ix| call.node.bus.table.node(ix));
+    let slot = || slots::parse(call.word(2)).ok();
+    Some(match (subcommand, call.args.len()) {
+        ("meet", _) => Order::Meet,
+        ("forget", 3) => Order::Forget(node(2)?),
+        ("reset", _) => Order::Reset,
+        ("replicate", _) => Order::Replicate,
+        ("failover", 3) if call.is(2, "force") => Order::ForceFailOver,
+        ("failover", 3) if call.is(2, "takeover") => Order::TakeOver,
+        ("failover", _) => Order::FailOver,
+        ("addslots" | "addslotsrange" | "delslots" | "delslotsrange" | "flushslots", _) => {
+            Order::ChangeSlots
+        }
+        ("setslot", 4..) if call.is(3, "stable") => Order::Close(slot()?),
+        ("setslot", 5..) if call.is(3, "importing") => Order::Import(slot()?),
+        ("setslot", 5..) if call.is(3, "migrating") => Order::Migrate(slot()?),
+        ("setslot", 5..) => Order::GiveSlot(slot()?, node(4)?),
+        ("bumpepoch" | "set-config-epoch", _) => Order::ChangeEpoch,
+        ("migration", _) if call.is(2, "import") => Order::ImportSlots,
+        ("migration", _) if call.is(2, "cancel") => Order::CancelMigrations,
+        ("migrateslots", _) => Order::ExportSlots,
+        ("cancelslotmigrations", _) => Order::CancelMigrations,
+        _ => return None,
+    })
+}
+
+/// The node that an argument names, if it is known (§9.0.4).
+fn find(call: &CommandCall<'_, '_>, at: usize) -> Option<PeerIx> {
+    let id = NodeId::from_argument(call.word(at))?;
+    call.node.bus.table.find_id(call.ctx.ids, id)
+}
+
+/// The node that an argument names.
+fn known(call: &CommandCall<'_, '_>, at: usize) -> Result<PeerIx, CommandError> {
+    find(call, at)
+        .ok_or_else(|| CommandError::err(format_args!("Unknown node {}", text(call.word(at)))))
+}

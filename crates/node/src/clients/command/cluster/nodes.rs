@@ -1,0 +1,188 @@
+//! Membership, replication and epochs: MEET, FORGET, REPLICATE, FAILOVER, RESET, BUMPEPOCH, SET-CONFIG-EPOCH,
+//! SAVECONFIG.
+
+use std::net::IpAddr;
+
+use crate::bus::manual_failover::FailoverMode;
+use crate::bus::{BusLine, Todo};
+use crate::clients::command::cluster::{find, known};
+use crate::clients::command::error::{CommandResult, text};
+use crate::clients::command::{CommandCall, CommandError};
+use crate::wire::packet::Epoch;
+use sim_store::id::Endpoint;
+use sim_store::resp::Reply;
+use sim_store::rules::{Rule, Since};
+use sim_store::text::number;
+
+/// `CLUSTER MEET ip port [bus-port]` (§9.2)
+pub(super) fn meet(call: &mut CommandCall<'_, '_>) -> CommandResult {
+    let number = |at: usize, which: &str| {
+        let argument = call.word(at);
+        number::parse(argument).ok_or_else(|| {
+            let argument = text(argument);
+            CommandError::err(format_args!("Invalid TCP {which} port specified: {argument}"))
+        })
+    };
+    let port = number(3, "base")?;
+    let cport = match call.args.len() {
+        5 => number(4, "bus")?,
+        _ => port.saturating_add(Endpoint::BUS_PORT_OFFSET.into()),
+    };
+    let Some(to) = endpoint(&text(call.word(2)), port, cport) else {
+        return Err(CommandError::err(format_args!(
+            "Invalid node address specified: {}:{}",
+            text(call.word(2)),
+            text(call.word(3))
+        )));
+    };
+    call.node.bus.start_handshake(call.ctx, to);
+    Ok(Reply::ok())
+}
+
+/// A literal address with usable ports.
+fn endpoint(ip: &str, port: i64, cport: i64) -> Option<Endpoint> {
+    let usable = |port| u16::try_from(port).ok().filter(|&port| port != 0);
+    let ip: IpAddr = ip.parse().ok()?;
+    Some(Endpoint { ip: Some(ip), port: usable(port)?, cport: usable(cport)?, pport: 0 })
+}
+
+/// CLUSTER BUMPEPOCH (§9.10)
+pub(super) fn bump_epoch(call: &mut CommandCall<'_, '_>) -> CommandResult {
+    let bumped = call.node.bump_epoch_without_consensus(call.ctx);
+    let bus = &call.node.bus;
+    let epoch = bus.table.peer(bus.myself).config_epoch;
+    Ok(Reply::Status(format!("{} {epoch}", if bumped { "BUMPED" } else { "STILL" })))
+}
+
+/// CLUSTER SAVECONFIG (§9.11)
+pub(super) fn save_config(call: &mut CommandCall<'_, '_>) -> CommandResult {
+    call.node.save_config(call.ctx, true);
+    Ok(Reply::ok())
+}
+
+/// CLUSTER FORGET id (§9.17)
+pub(super) fn forget(call: &mut CommandCall<'_, '_>) -> CommandResult {
+    let node = known(call, 2)?;
+    let bus = &call.node.bus;
+    if node == bus.myself {
+        return Err(CommandError::fixed("ERR I tried hard but I can't forget myself..."));
+    }
+    if bus.my_master() == Some(node) {
+        return Err(CommandError::fixed("ERR Can't forget my master!"));
+    }
+    if bus.rules.version.has(Rule::OwnersAreNotForgotten) {
+        if bus.owns_slots(node) {
+            return Err(CommandError::fixed("ERR Can't forget a node that owns slots"));
+        }
+        // Without the others I do not know which nodes own slots.
+        if !bus.hears_most_masters(call.ctx.now.millis(), call.node.config.node_timeout) {
+            return Err(CommandError::fixed(
+                "ERR Can't forget a node while most masters are silent",
+            ));
+        }
+    }
+    call.node.cancel_migration_with(call.ctx, call.node.bus.table.node(node));
+    call.node.forget(call.ctx, node);
+    Ok(Reply::ok())
+}
+
+/// CLUSTER REPLICATE id (§9.18)
+pub(super) fn replicate(call: &mut CommandCall<'_, '_>) -> CommandResult {
+    let master = known(call, 2)?;
+    let bus = &call.node.bus;
+    if master == bus.myself {
+        return Err(CommandError::fixed("ERR Can't replicate myself"));
+    }
+    if bus.table.flags(master).is_replica() {
+        return Err(CommandError::fixed("ERR I can only replicate a master, not a replica."));
+    }
+    let slots = bus.table.peer(bus.myself).slot_count;
+    if bus.is_master() && (slots != 0 || !call.node.keys.is_empty()) {
+        return Err(CommandError::fixed(
+            "ERR To set a master the node must be empty and without assigned slots.",
+        ));
+    }
+    call.node.set_my_master(call.ctx, master);
+    call.node.replication.has_synced = false;
+    call.node.bus.todo.add(Todo::UPDATE | Todo::SAVE);
+    Ok(Reply::ok())
+}
+
+/// CLUSTER REPLICATE NO ONE: a replica becomes an empty master of a shard of its own (since Valkey 9.0).
+pub(super) fn found_shard(call: &mut CommandCall<'_, '_>) -> CommandResult {
+    if !call.is(2, "no") || !call.is(3, "one") {
+        return Err(call.wrong_words());
+    }
+    if !call.node.bus.is_master() {
+        call.node.leave_master(call.ctx);
+    }
+    Ok(Reply::ok())
+}
+
+/// `CLUSTER FAILOVER [FORCE|TAKEOVER]` (§9.15)
+pub(super) fn failover(call: &mut CommandCall<'_, '_>) -> CommandResult {
+    if call.args.len() == 3 && !call.is(2, "force") && !call.is(2, "takeover") {
+        return Err(CommandError::SYNTAX);
+    }
+    let mode = match call.args.len() {
+        3 if call.is(2, "takeover") => FailoverMode::Takeover,
+        3 => FailoverMode::Force,
+        _ => FailoverMode::Agreed,
+    };
+    Ok(call.node.start_manual_failover(call.ctx, mode))
+}
+
+/// CLUSTER FAILOVER FORCE REPLICAID id: my master exits, and this replica is to take over (since Valkey 9.0). It says so in
+/// the stream for all its replicas.
+pub(super) fn failover_as_told(call: &mut CommandCall<'_, '_>) -> CommandResult {
+    if !Since::valkey(9, 0).is_in(call.release()) {
+        return Err(call.wrong_words());
+    }
+    if call.node.replication.upstream.link() != Some(call.client) || !call.is(3, "replicaid") {
+        return Err(CommandError::SYNTAX);
+    }
+    if call.args.len() == 5 && find(call, 4) == Some(call.node.bus.myself) {
+        return Ok(call.node.start_manual_failover(call.ctx, FailoverMode::ForcedByMaster));
+    }
+    Ok(Reply::ok())
+}
+
+/// CLUSTER SET-CONFIG-EPOCH epoch (§9.16)
+pub(super) fn set_config_epoch(call: &mut CommandCall<'_, '_>) -> CommandResult {
+    let number = call.integer(2)?;
+    let Ok(epoch) = u64::try_from(number).map(Epoch) else {
+        let text = format_args!("Invalid config epoch specified: {number}");
+        return Err(CommandError::err(text));
+    };
+    let bus = &mut call.node.bus;
+    if bus.table.len() > 1 {
+        return Err(CommandError::fixed(
+            "ERR The user can assign a config epoch only when the node does not know any other \
+             node.",
+        ));
+    }
+    if bus.table.peer(bus.myself).config_epoch != Epoch(0) {
+        return Err(CommandError::fixed("ERR Node config epoch is already non-zero"));
+    }
+    bus.set_config_epoch(call.ctx, bus.myself, epoch);
+    bus.set_current_epoch(call.ctx, bus.epoch_after(epoch));
+    bus.todo.add(Todo::UPDATE | Todo::SAVE);
+    call.node.log_cluster(call.ctx, BusLine::EpochAssigned { epoch });
+    Ok(Reply::ok())
+}
+
+/// `CLUSTER RESET [HARD|SOFT]` (§9.21)
+pub(super) fn reset(call: &mut CommandCall<'_, '_>) -> CommandResult {
+    let hard = match call.args.len() {
+        3 if call.is(2, "hard") => true,
+        3 if !call.is(2, "soft") => return Err(CommandError::SYNTAX),
+        _ => false,
+    };
+    if call.node.bus.is_master() && !call.node.keys.is_empty() {
+        return Err(CommandError::fixed(
+            "ERR CLUSTER RESET can't be called with master nodes containing keys",
+        ));
+    }
+    call.node.reset_cluster(call.ctx, hard);
+    Ok(Reply::ok())
+}

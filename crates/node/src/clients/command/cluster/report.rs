@@ -1,0 +1,133 @@
+//! What a node tells of the cluster: NODES, INFO, SLOTS, LINKS, MYID, REPLICAS, COUNT-FAILURE-REPORTS.
+
+use crate::Node;
+use crate::clients::command::cluster::{known, shards};
+use crate::clients::command::error::CommandResult;
+use crate::clients::command::{CommandCall, CommandError};
+use crate::clients::endpoint::EndpointKind;
+use crate::table::PeerIx;
+use crate::wire::flags::Flags;
+use sim_store::resp::Reply;
+use sim_store::rules::Since;
+
+/// CLUSTER NODES (§10.2)
+pub(super) fn nodes(call: &mut CommandCall<'_, '_>) -> CommandResult {
+    Ok(Reply::bulk(call.node.bus.nodes_text(call.ctx.ids)))
+}
+
+/// CLUSTER INFO (§10.1)
+pub(super) fn info(call: &mut CommandCall<'_, '_>) -> CommandResult {
+    Ok(Reply::bulk(call.node.cluster_info_text()))
+}
+
+impl Node {
+    /// The text of CLUSTER INFO.
+    pub(crate) fn cluster_info_text(&self) -> String {
+        // The bus does not know of tasks.
+        let tasks = format!("active_tasks:{}", self.slot_migration.active_tasks());
+        self.bus.info_text().replace("active_tasks:0", &tasks)
+    }
+}
+
+/// CLUSTER MYID (§9.3)
+pub(super) fn my_id(call: &mut CommandCall<'_, '_>) -> CommandResult {
+    Ok(Reply::bulk(id(call, call.node.bus.myself)))
+}
+
+pub(super) fn id(call: &CommandCall<'_, '_>, node: PeerIx) -> String {
+    call.node.bus.id_of(call.ctx.ids, node).to_string()
+}
+
+/// Names with values, as a map looks in RESP2.
+pub(super) fn map(fields: Vec<(&str, Reply)>) -> Reply {
+    let fields = fields.into_iter().flat_map(|(name, value)| [Reply::bulk(name), value]);
+    Reply::Array(fields.collect())
+}
+
+/// CLUSTER SLOTS (§10.3)
+pub(super) fn slots(call: &mut CommandCall<'_, '_>) -> CommandResult {
+    let described = call.node.bus.slots.runs().map(|(first, last, owner)| {
+        let replicas = call.node.bus.table.replicas(owner).iter().copied();
+        let usable = replicas.filter(|&replica| is_usable(call, replica));
+        let nodes = std::iter::once(owner).chain(usable).map(|node| address(call, node));
+        let bounds = [first, last].map(|slot| Reply::Int(slot.number().into()));
+        Reply::Array(bounds.into_iter().chain(nodes).collect())
+    });
+    Ok(Reply::Array(described.collect()))
+}
+
+/// Whether clients are told of a replica. Since Redis 7.0 they are not if it has no data yet.
+fn is_usable(call: &CommandCall<'_, '_>, replica: PeerIx) -> bool {
+    let has_failed = call.node.bus.table.flags(replica).any(Flags::FAIL);
+    !has_failed && (call.release().is_before_7() || shards::offset(call, replica) != 0)
+}
+
+fn address(call: &CommandCall<'_, '_>, node: PeerIx) -> Reply {
+    let endpoint = call.ctx.ids.endpoint(call.node.bus.table.endpoint(node));
+    let preferred = EndpointKind::preferred(&call.node.config);
+    let name = match preferred {
+        EndpointKind::Unknown => Reply::Nil,
+        kind => Reply::bulk(kind.name(call.node, call.ctx, node)),
+    };
+    let mut fields = vec![name, Reply::Int(endpoint.port.into()), Reply::bulk(id(call, node))];
+    if !call.release().is_before_7() {
+        let mut others = Vec::new();
+        if preferred != EndpointKind::Ip {
+            others.push(("ip", Reply::bulk(endpoint.ip_text())));
+        }
+        if let Some(name) = call.node.bus.host_name(node)
+            && preferred != EndpointKind::HostName
+        {
+            others.push(("hostname", Reply::bulk(name)));
+        }
+        fields.push(map(others));
+    }
+    Reply::Array(fields)
+}
+
+/// CLUSTER LINKS: since Redis 7.0. A node does not remember which link another one has opened to it, so that counts as
+/// made together with its own.
+pub(super) fn links(call: &mut CommandCall<'_, '_>) -> CommandResult {
+    /// What an empty queue takes since Redis 7.2.
+    const EMPTY_QUEUE: i64 = 48;
+    let queue = if Since::redis(7, 2).is_in(call.release()) { EMPTY_QUEUE } else { 0 };
+    let table = &call.node.bus.table;
+    // The links of a cluster that begins formed are as old as its processes.
+    let started = call.node.process.started;
+    let link = |node, way| {
+        map(vec![
+            ("direction", Reply::bulk(way)),
+            ("node", Reply::bulk(id(call, node))),
+            ("create-time", Reply::Int(table.peer(node).link_ctime.max(started).0)),
+            ("events", Reply::bulk("r")),
+            ("send-buffer-allocated", Reply::Int(queue)),
+            ("send-buffer-used", Reply::Int(queue)),
+        ])
+    };
+    let mut links = Vec::new();
+    for &node in table.order().iter().filter(|&&node| table.link(node).is_some()) {
+        links.push(link(node, "to"));
+        if !table.peer(node).data_received.is_never() {
+            links.push(link(node, "from"));
+        }
+    }
+    Ok(Reply::Array(links))
+}
+
+/// CLUSTER REPLICAS id (§9.19)
+pub(super) fn replicas(call: &mut CommandCall<'_, '_>) -> CommandResult {
+    let master = known(call, 2)?;
+    let bus = &call.node.bus;
+    if bus.table.flags(master).is_replica() {
+        return Err(CommandError::fixed("ERR The specified node is not a master"));
+    }
+    let replicas = bus.table.replicas(master).iter();
+    let lines = replicas.map(|&replica| Reply::bulk(bus.node_line(call.ctx.ids, replica)));
+    Ok(Reply::Array(lines.collect()))
+}
+
+/// CLUSTER COUNT-FAILURE-REPORTS id (§9.20)
+pub(super) fn failure_reports(call: &mut CommandCall<'_, '_>) -> CommandResult {
+    let about = known(call, 2)?;
+    Ok(Reply::Int(call.node.failure_report_count(call.ctx, about).into()))
+}

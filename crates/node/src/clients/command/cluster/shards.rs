@@ -1,0 +1,136 @@
+//! CLUSTER SHARDS: the nodes that belong together, and their slots (since Redis 7.0).
+
+use crate::clients::command::CommandCall;
+use crate::clients::command::cluster::report::{id, map};
+use crate::clients::command::error::CommandResult;
+use crate::clients::endpoint::EndpointKind;
+use crate::table::PeerIx;
+use crate::wire::flags::Flags;
+use sim_store::resp::Reply;
+use sim_store::rules::Since;
+
+/// CLUSTER SHARDS
+pub(super) fn shards(call: &mut CommandCall<'_, '_>) -> CommandResult {
+    let shards = members(call);
+    Ok(Reply::Array(shards.iter().map(|nodes| shard(call, nodes)).collect()))
+}
+
+/// CLUSTER MYSHARDID
+pub(super) fn my_shard_id(call: &mut CommandCall<'_, '_>) -> CommandResult {
+    Ok(Reply::bulk(shard_id(call, call.node.bus.myself)))
+}
+
+fn shard_id(call: &CommandCall<'_, '_>, node: PeerIx) -> String {
+    call.node.bus.shard_id(call.ctx.ids, node).id().to_string()
+}
+
+/// The nodes of each shard. Shards are in the order of CLUSTER NODES, and the node that founded one is its first.
+fn members(call: &CommandCall<'_, '_>) -> Vec<Vec<PeerIx>> {
+    let bus = &call.node.bus;
+    let table = &bus.table;
+    if !bus.rules.version.has_shards() {
+        let masters = table.order().iter().filter(|&&node| !table.flags(node).is_replica());
+        let with_replicas = |&master: &PeerIx| {
+            std::iter::once(master).chain(table.replicas(master).iter().copied()).collect()
+        };
+        return masters.map(with_replicas).collect();
+    }
+    let founder = |node: PeerIx| bus.shard(node).unwrap_or(table.node(node));
+    let mut shards: Vec<Vec<PeerIx>> = Vec::new();
+    for &node in table.order() {
+        if table.flags(node).any(Flags::HANDSHAKE) {
+            continue;
+        }
+        match shards.iter_mut().find(|nodes| founder(nodes[0]) == founder(node)) {
+            Some(nodes) if founder(node) == table.node(node) => nodes.insert(0, node),
+            Some(nodes) => nodes.push(node),
+            None => shards.push(vec![node]),
+        }
+    }
+    shards
+}
+
+fn shard(call: &CommandCall<'_, '_>, nodes: &[PeerIx]) -> Reply {
+    let bus = &call.node.bus;
+    let master = bus.slot_speaker(nodes[0]).unwrap_or(nodes[0]);
+    let runs = bus.slots.runs().filter(|(.., owner)| *owner == master);
+    let bounds = runs.flat_map(|(first, last, _)| [first, last]);
+    let slots = bounds.map(|slot| Reply::Int(slot.number().into())).collect();
+    let nodes = nodes.iter().map(|&node| member(call, node)).collect();
+    let mut fields = vec![("slots", Reply::Array(slots)), ("nodes", Reply::Array(nodes))];
+    if Since::valkey(9, 0).is_in(call.release()) {
+        fields.push(("id", Reply::bulk(shard_id(call, master))));
+    }
+    map(fields)
+}
+
+fn member(call: &CommandCall<'_, '_>, node: PeerIx) -> Reply {
+    let table = &call.node.bus.table;
+    let endpoint = call.ctx.ids.endpoint(table.endpoint(node));
+    let (flags, offset) = (table.flags(node), offset(call, node));
+    let health = match flags {
+        _ if flags.any(Flags::FAIL) => "fail",
+        _ if flags.is_replica() && offset == 0 => "loading",
+        _ => "online",
+    };
+    let preferred = EndpointKind::preferred(&call.node.config).name(call.node, call.ctx, node);
+    let mut fields = vec![
+        ("id", Reply::bulk(id(call, node))),
+        ("port", Reply::Int(endpoint.port.into())),
+        ("ip", Reply::bulk(endpoint.ip_text())),
+        ("endpoint", Reply::bulk(preferred)),
+    ];
+    fields.extend(call.node.bus.host_name(node).map(|name| ("hostname", Reply::bulk(name))));
+    fields.extend([
+        ("role", Reply::bulk(if flags.is_replica() { "replica" } else { "master" })),
+        ("replication-offset", Reply::Int(offset as i64)),
+        ("health", Reply::bulk(health)),
+    ]);
+    map(fields)
+}
+
+/// How far a node has come in the replication stream: what it has announced, or what I know of myself.
+pub(super) fn offset(call: &CommandCall<'_, '_>, node: PeerIx) -> u64 {
+    let (bus, replication) = (&call.node.bus, &call.node.replication);
+    match node == bus.myself {
+        false => bus.table.peer(node).repl_offset,
+        true if bus.is_master() => replication.history.offset,
+        true => replication.processed_offset(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::lab::{Lab, id};
+    use sim_store::resp::Reply;
+    use sim_store::rules::Version;
+
+    /// All words of a reply in their order.
+    fn words(reply: &Reply) -> Vec<String> {
+        match reply {
+            Reply::Array(parts) => parts.iter().flat_map(words).collect(),
+            Reply::Int(number) => vec![number.to_string()],
+            text => vec![text.text().unwrap_or_default().to_owned()],
+        }
+    }
+
+    #[test]
+    fn a_shard_is_told_with_its_slots_its_master_and_its_replicas() {
+        for version in ["redis-7.0", "redis-8.2", "valkey-9.1"] {
+            let mut lab = Lab::formed(2, 1, 3_000);
+            lab.follow_version(Version::named(version).unwrap());
+            (0..3).for_each(|node| lab.node(node).bus.found_shards());
+            lab.run(4_000);
+            let Reply::Array(shards) = lab.ask(1, "CLUSTER SHARDS") else { panic!("an array") };
+            assert_eq!(shards.len(), 2, "{version}");
+            let shards: Vec<String> = shards.iter().map(|shard| words(shard).join(" ")).collect();
+            let first = shards.iter().find(|shard| shard.starts_with("slots 0 8191 ")).unwrap();
+            let node = |at: usize| {
+                let ip = format!("10.0.0.{}", at + 1);
+                format!("id {} port 7000 ip {ip} endpoint {ip} role", id(at))
+            };
+            let (master, replica) = (first.find(&node(0)), first.find(&node(2)));
+            assert!(master.is_some() && master < replica, "{version}: {first}");
+        }
+    }
+}

@@ -1,0 +1,175 @@
+//! The owners of slots: ADDSLOTS, DELSLOTS, FLUSHSLOTS, and what is in a slot (§9.7, §9.8, §9.12-§9.14).
+
+use std::collections::BTreeSet;
+
+use crate::bus::Todo;
+use crate::clients::command::error::CommandResult;
+use crate::clients::command::{CommandCall, CommandError};
+use sim_store::resp::Reply;
+use sim_store::rules::Rule;
+use sim_store::slot::Slot;
+use sim_store::text::number;
+
+/// The slot with this number, if there is one.
+fn slot(number: i64) -> Option<Slot> {
+    u16::try_from(number).ok().and_then(Slot::new)
+}
+
+/// A slot as an argument (§9.0.6).
+pub(super) fn parse(argument: &[u8]) -> Result<Slot, CommandError> {
+    let number = number::parse(argument);
+    number.and_then(slot).ok_or(CommandError::fixed("ERR Invalid or out of range slot"))
+}
+
+/// What has changed must be saved and may change the state of the cluster.
+pub(super) fn done(call: &mut CommandCall<'_, '_>) -> CommandResult {
+    call.node.bus.todo.add(Todo::UPDATE | Todo::SAVE);
+    Ok(Reply::ok())
+}
+
+/// CLUSTER FLUSHSLOTS (§9.7)
+pub(super) fn flush(call: &mut CommandCall<'_, '_>) -> CommandResult {
+    if !call.node.keys.is_empty() {
+        return Err(CommandError::fixed("ERR DB must be empty to perform CLUSTER FLUSHSLOTS."));
+    }
+    let me = call.node.bus.myself;
+    call.node.bus.del_node_slots(me);
+    done(call)
+}
+
+/// `CLUSTER FLUSHSLOT slot [ASYNC|SYNC]`: deletes all keys of a slot (since Valkey 9.0).
+pub(super) fn delete_keys(call: &mut CommandCall<'_, '_>) -> CommandResult {
+    let slot = parse(call.word(2))?;
+    if call.args.len() == 4 && !call.is(3, "async") && !call.is(3, "sync") {
+        return Err(CommandError::SYNTAX);
+    }
+    if !call.node.bus.is_master() && call.node.config.replica_read_only {
+        return Err(CommandError::fixed("READONLY You can't write against a read only replica."));
+    }
+    let keys: Vec<Vec<u8>> = call.node.keys.keys_in_slot(slot).map(<[u8]>::to_vec).collect();
+    for key in keys {
+        call.delete(&key);
+        call.propagate_instead([b"DEL".as_slice(), &key]);
+    }
+    Ok(Reply::ok())
+}
+
+/// The slots that a command names. They must have an owner, or must have none.
+type NamedSlots = fn(&CommandCall<'_, '_>, bool) -> Result<BTreeSet<Slot>, CommandError>;
+
+/// The slots of ADDSLOTS and DELSLOTS. Nothing is done before all of them are right.
+pub(super) fn listed(
+    call: &CommandCall<'_, '_>,
+    assigned: bool,
+) -> Result<BTreeSet<Slot>, CommandError> {
+    let mut slots = BTreeSet::new();
+    for argument in &call.args[2..] {
+        take(call, &mut slots, parse(argument)?, assigned)?;
+    }
+    Ok(slots)
+}
+
+/// The slots of ADDSLOTSRANGE and DELSLOTSRANGE, which name the first and the last of each range.
+pub(super) fn ranged(
+    call: &CommandCall<'_, '_>,
+    assigned: bool,
+) -> Result<BTreeSet<Slot>, CommandError> {
+    let mut slots = BTreeSet::new();
+    for bounds in call.args[2..].chunks(2) {
+        let (first, last) = (parse(&bounds[0])?, parse(&bounds[1])?);
+        if first > last {
+            return Err(CommandError::err(format_args!(
+                "start slot number {first} is greater than end slot number {last}"
+            )));
+        }
+        for slot in Slot::all().filter(|slot| (first..=last).contains(slot)) {
+            take(call, &mut slots, slot, assigned)?;
+        }
+    }
+    Ok(slots)
+}
+
+/// One more slot that a command names.
+fn take(
+    call: &CommandCall<'_, '_>,
+    slots: &mut BTreeSet<Slot>,
+    slot: Slot,
+    assigned: bool,
+) -> Result<(), CommandError> {
+    let has_owner = call.node.bus.slots.owner(slot).is_some();
+    if has_owner != assigned {
+        let state = if assigned { "unassigned" } else { "busy" };
+        return Err(CommandError::err(format_args!("Slot {slot} is already {state}")));
+    }
+    if !slots.insert(slot) {
+        return Err(CommandError::err(format_args!("Slot {slot} specified multiple times")));
+    }
+    Ok(())
+}
+
+/// Every release lets a replica add and delete slots.
+fn may_change_slots(call: &CommandCall<'_, '_>) -> Result<(), CommandError> {
+    let bus = &call.node.bus;
+    match !bus.is_master() && bus.rules.version.has(Rule::ReplicasChangeNoSlots) {
+        true => Err(CommandError::fixed("ERR Please use this command only with masters.")),
+        false => Ok(()),
+    }
+}
+
+/// CLUSTER ADDSLOTS and ADDSLOTSRANGE (§9.8)
+pub(super) fn add(call: &mut CommandCall<'_, '_>, named: NamedSlots) -> CommandResult {
+    may_change_slots(call)?;
+    let me = call.node.bus.myself;
+    let slots = named(call, false)?;
+    call.node.cancel_migration_of(call.ctx, &slots);
+    for slot in slots {
+        call.node.bus.slots.importing.remove(&slot);
+        call.node.bus.add_slot(slot, me);
+    }
+    done(call)
+}
+
+/// CLUSTER DELSLOTS and DELSLOTSRANGE: whatever the owners are, in my view only (§9.8).
+pub(super) fn delete(call: &mut CommandCall<'_, '_>, named: NamedSlots) -> CommandResult {
+    may_change_slots(call)?;
+    let slots = named(call, true)?;
+    slots.iter().try_for_each(|&slot| defend(call, slot))?;
+    call.node.cancel_migration_of(call.ctx, &slots);
+    for slot in slots {
+        call.node.bus.slots.importing.remove(&slot);
+        call.node.bus.del_slot(slot);
+    }
+    done(call)
+}
+
+/// An order to give up a slot that I have just imported, and am not giving away, comes from another reshard or repair at the
+/// same time (`imports-are-defended`).
+pub(super) fn defend(call: &CommandCall<'_, '_>, slot: Slot) -> Result<(), CommandError> {
+    let (bus, now) = (&call.node.bus, call.ctx.now.millis());
+    let is_new = bus.imported.get(&slot).is_some_and(|&(_, until)| now < until);
+    if is_new && bus.slots.owner(slot) == Some(bus.myself) {
+        return Err(CommandError::err(format_args!("I have just imported hash slot {slot}")));
+    }
+    Ok(())
+}
+
+/// CLUSTER KEYSLOT key (§9.12)
+pub(super) fn key_slot(call: &mut CommandCall<'_, '_>) -> CommandResult {
+    Ok(Reply::Int(Slot::of_key(call.word(2)).number().into()))
+}
+
+/// CLUSTER COUNTKEYSINSLOT slot (§9.13)
+pub(super) fn count_keys(call: &mut CommandCall<'_, '_>) -> CommandResult {
+    let slot = slot(call.integer(2)?).ok_or(CommandError::fixed("ERR Invalid slot"))?;
+    Ok(Reply::Int(call.node.keys.count_in_slot(slot) as i64))
+}
+
+/// CLUSTER GETKEYSINSLOT slot count (§9.14)
+pub(super) fn get_keys(call: &mut CommandCall<'_, '_>) -> CommandResult {
+    let (number, count) = (call.integer(2)?, call.integer(3)?);
+    let (Some(slot), Ok(count)) = (slot(number), usize::try_from(count)) else {
+        return Err(CommandError::fixed("ERR Invalid slot or number of keys"));
+    };
+    let keys = call.node.keys.keys_in_slot(slot).take(count);
+    Ok(Reply::Array(keys.map(Reply::bulk).collect()))
+}

@@ -1,0 +1,308 @@
+//! A client's own connection: PING, CLIENT, ASKING and the like.
+
+use crate::clients::client::{Block, Client, ReplyMode};
+use crate::clients::command::error::{self, CommandResult, integer, text};
+use crate::clients::command::{
+    CommandCall, CommandError, CommandOutcome, acl, client_list, help, state, tracking,
+    transaction, wait,
+};
+use sim_store::resp::Reply;
+use sim_store::rules::version::Release;
+
+/// `PING [message]`
+pub(super) fn ping(call: &mut CommandCall<'_, '_>) -> CommandResult {
+    let message = match call.args {
+        [_] => None,
+        [_, message] => Some(message),
+        _ => return Err(CommandError::arity("ping")),
+    };
+    let client = state(call.node, call.client, call.ctx);
+    if client.listens() && !client.speaks_resp3 {
+        let message = message.map(Vec::as_slice).unwrap_or_default();
+        return Ok(Reply::Array(vec![Reply::bulk("pong"), Reply::bulk(message)]));
+    }
+    Ok(message.map_or_else(|| Reply::Status("PONG".to_owned()), Reply::bulk))
+}
+
+/// ECHO message
+pub(super) fn echo(call: &mut CommandCall<'_, '_>) -> CommandResult {
+    Ok(Reply::bulk(call.word(1)))
+}
+
+/// SELECT index: a cluster has one database (§11.15).
+pub(super) fn select(call: &mut CommandCall<'_, '_>) -> CommandResult {
+    let number = error::database(call.word(1))?;
+    if call.node.in_cluster_mode() && number != 0 {
+        return Err(CommandError::fixed("ERR SELECT is not allowed in cluster mode"));
+    }
+    match error::is_first_database(number)? {
+        true => Ok(Reply::ok()),
+        false => Err(CommandError::OTHER_DATABASE),
+    }
+}
+
+/// The answer to HELLO of a client that has not logged in. Since Redis 7.2 it names an option more.
+const NOT_AUTHENTICATED_YET: [&str; 2] = [
+    "NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO AUTH <user> <pass> option \
+     can be used to authenticate the client and select the RESP protocol version at the same time",
+    "NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO <proto> AUTH <user> <pass> \
+     option can be used to authenticate the client and select the RESP protocol version at the same time",
+];
+
+/// `HELLO [2|3 [AUTH user password] [SETNAME name]]`
+pub(super) fn hello(call: &mut CommandCall<'_, '_>) -> CommandResult {
+    let mut speaks_resp3 = state(call.node, call.client, call.ctx).speaks_resp3;
+    if let Some(version) = call.args.get(1) {
+        let version = integer(version).map_err(|_| {
+            CommandError::fixed("ERR Protocol version is not an integer or out of range")
+        })?;
+        if version != 2 && version != 3 {
+            return Err(CommandError::fixed("NOPROTO unsupported protocol version"));
+        }
+        speaks_resp3 = version == 3;
+    }
+    let (mut name, mut login) = (None, None);
+    let mut at = 2;
+    while at < call.args.len() {
+        if call.is(at, "setname") && at + 1 < call.args.len() {
+            check_name(call, at + 1)?;
+            name = Some(at + 1);
+            at += 2;
+        } else if call.is(at, "auth") && at + 2 < call.args.len() {
+            login = Some(at + 1);
+            at += 3;
+        } else {
+            return Err(CommandError::err(format_args!(
+                "Syntax error in HELLO option '{}'",
+                text(call.word(at))
+            )));
+        }
+    }
+    if let Some(at) = login {
+        acl::log_in(call, call.word(at), call.word(at + 1))?;
+    }
+    let is_known = state(call.node, call.client, call.ctx).user.is_some();
+    if !is_known && !call.node.clients.acl.is_open() {
+        return Err(CommandError::fixed(
+            NOT_AUTHENTICATED_YET[usize::from(!call.release().is_before_7_2())],
+        ));
+    }
+    if let Some(at) = name {
+        set_name(call, at)?;
+    }
+    state(call.node, call.client, call.ctx).speaks_resp3 = speaks_resp3;
+    let role = if call.node.replication.master.is_some() { "replica" } else { "master" };
+    let id = state(call.node, call.client, call.ctx).registration.id;
+    let version = call.node.config.version;
+    let fields = [
+        ("server", Reply::bulk(version.product().to_lowercase())),
+        ("version", Reply::bulk(version.to_string())),
+        ("proto", Reply::Int(if speaks_resp3 { 3 } else { 2 })),
+        ("id", Reply::Int(id as i64)),
+        ("mode", Reply::bulk(call.node.config.mode.word())),
+        ("role", Reply::bulk(role)),
+        ("modules", Reply::Array(modules(call.release()))),
+    ];
+    let fields = fields.into_iter().flat_map(|(name, value)| [Reply::bulk(name), value]);
+    Ok(Reply::Array(fields.collect()))
+}
+
+/// The modules that come with a server.
+fn modules(release: Release) -> Vec<Reply> {
+    let (name, path) = match release {
+        Release::Redis(8.., ..) => ("vectorset", ""),
+        Release::Valkey(9, 1.., _) | Release::Valkey(10.., ..) => ("lua", "lua"),
+        _ => return Vec::new(),
+    };
+    let fields = [
+        ("name", Reply::bulk(name)),
+        ("ver", Reply::Int(1)),
+        ("path", Reply::bulk(path)),
+        ("args", Reply::Array(Vec::new())),
+    ];
+    let fields = fields.into_iter().flat_map(|(name, value)| [Reply::bulk(name), value]);
+    vec![Reply::Array(fields.collect())]
+}
+
+/// RESET
+pub(super) fn reset(call: &mut CommandCall<'_, '_>) -> CommandOutcome {
+    transaction::discard(call.node, call.client);
+    call.node.clients.stop_watching(call.client);
+    if let Some(client) = call.node.clients.get(call.client).cloned() {
+        call.node.clients.subscriptions.leave(call.client, &client);
+    }
+    let user = call.node.clients.first_user();
+    let client = state(call.node, call.client, call.ctx);
+    *client = Client {
+        user,
+        registration: client.registration,
+        last_seen: client.last_seen,
+        library_name: client.library_name.take(),
+        library_version: client.library_version.take(),
+        ..Client::default()
+    };
+    CommandOutcome::Reply(Reply::Status("RESET".to_owned()))
+}
+
+/// ASKING (§11.11)
+pub(super) fn asking(call: &mut CommandCall<'_, '_>) -> CommandResult {
+    state(call.node, call.client, call.ctx).asking = true;
+    Ok(Reply::ok())
+}
+
+/// READONLY (§11.7)
+pub(super) fn readonly(call: &mut CommandCall<'_, '_>) -> CommandResult {
+    state(call.node, call.client, call.ctx).readonly = true;
+    Ok(Reply::ok())
+}
+
+/// READWRITE (§11.11)
+pub(super) fn readwrite(call: &mut CommandCall<'_, '_>) -> CommandResult {
+    state(call.node, call.client, call.ctx).readonly = false;
+    Ok(Reply::ok())
+}
+
+/// CLIENT subcommand …
+pub(super) fn client(call: &mut CommandCall<'_, '_>) -> CommandOutcome {
+    let subcommand = text(call.word(1)).to_ascii_lowercase();
+    match (subcommand.as_str(), call.args.len()) {
+        ("reply", 3) => reply(call),
+        ("kill", _) => client_list::kill(call),
+        _ => client_answer(call, &subcommand).into(),
+    }
+}
+
+fn client_answer(call: &mut CommandCall<'_, '_>, subcommand: &str) -> CommandResult {
+    let words = call.args.len();
+    match (subcommand, words) {
+        _ if call.comes_later() => Err(call.unknown_subcommand()),
+        ("help", 2) => Ok(help::client(call.release())),
+        ("id", 2) => Ok(Reply::Int(state(call.node, call.client, call.ctx).registration.id as i64)),
+        ("getname", 2) => {
+            let name = &state(call.node, call.client, call.ctx).name;
+            Ok(name.as_ref().map_or(Reply::Nil, Reply::bulk))
+        }
+        ("setname", 3) => set_name(call, 2),
+        ("setinfo", 4) => set_info(call),
+        ("no-evict", 3) => {
+            let on = on_or_off(call)?;
+            state(call.node, call.client, call.ctx).no_evict = on;
+            Ok(Reply::ok())
+        }
+        ("no-touch", 3) => {
+            let on = on_or_off(call)?;
+            state(call.node, call.client, call.ctx).no_touch = on;
+            Ok(Reply::ok())
+        }
+        ("capa", 3..) => Ok(capabilities(call)),
+        ("info", 2) => Ok(client_list::info(call)),
+        ("list", _) => client_list::list(call),
+        ("pause", 3 | 4) => wait::pause(call),
+        ("unpause", 2) => {
+            call.node.clients.pause = None;
+            Ok(Reply::ok())
+        }
+        ("unblock", 3 | 4) => unblock(call),
+        ("getredir", 2) => Ok(tracking::redirection(call)),
+        ("tracking", 3..) => tracking::tracking(call),
+        ("caching", 3) => tracking::caching(call),
+        ("trackinginfo", 2) => Ok(tracking::info(call)),
+        _ => Err(call.unknown_subcommand()),
+    }
+}
+
+fn check_name(call: &CommandCall<'_, '_>, at: usize) -> Result<(), CommandError> {
+    match call.word(at).iter().all(u8::is_ascii_graphic) {
+        true => Ok(()),
+        false => Err(CommandError::fixed(
+            "ERR Client names cannot contain spaces, newlines or special characters.",
+        )),
+    }
+}
+
+fn set_name(call: &mut CommandCall<'_, '_>, at: usize) -> CommandResult {
+    check_name(call, at)?;
+    let name = call.word(at);
+    state(call.node, call.client, call.ctx).name =
+        Some(name.to_vec()).filter(|name| !name.is_empty());
+    Ok(Reply::ok())
+}
+
+/// CLIENT SETINFO LIB-NAME|LIB-VER value
+fn set_info(call: &mut CommandCall<'_, '_>) -> CommandResult {
+    let (option, value) = (text(call.word(2)).into_owned(), call.word(3));
+    let is_name = call.is(2, "lib-name");
+    if !is_name && !call.is(2, "lib-ver") {
+        return Err(CommandError::err(format_args!("Unrecognized option '{option}'")));
+    }
+    if !value.iter().all(u8::is_ascii_graphic) {
+        return Err(CommandError::err(format_args!(
+            "{option} cannot contain spaces, newlines or special characters."
+        )));
+    }
+    let client = state(call.node, call.client, call.ctx);
+    let place = if is_name { &mut client.library_name } else { &mut client.library_version };
+    *place = Some(value.to_vec());
+    Ok(Reply::ok())
+}
+
+fn on_or_off(call: &CommandCall<'_, '_>) -> Result<bool, CommandError> {
+    match call {
+        _ if call.is(2, "on") => Ok(true),
+        _ if call.is(2, "off") => Ok(false),
+        _ => Err(CommandError::SYNTAX),
+    }
+}
+
+/// `CLIENT CAPA capability …`: what is not known is ignored.
+fn capabilities(call: &mut CommandCall<'_, '_>) -> Reply {
+    if (2..call.args.len()).any(|at| call.is(at, "redirect")) {
+        state(call.node, call.client, call.ctx).follows_redirects = true;
+    }
+    Reply::ok()
+}
+
+/// CLIENT REPLY ON|OFF|SKIP
+fn reply(call: &mut CommandCall<'_, '_>) -> CommandOutcome {
+    let (on, off, skip) = (call.is(2, "on"), call.is(2, "off"), call.is(2, "skip"));
+    let client = state(call.node, call.client, call.ctx);
+    if on {
+        client.replies = ReplyMode::On;
+        return CommandOutcome::Reply(Reply::ok());
+    } else if off {
+        client.replies = ReplyMode::Off;
+    } else if !skip {
+        return CommandOutcome::Reply(CommandError::SYNTAX.into());
+    } else if client.replies != ReplyMode::Off {
+        client.replies = ReplyMode::SkipNext;
+    }
+    CommandOutcome::Replies(Vec::new())
+}
+
+/// `CLIENT UNBLOCK id [TIMEOUT|ERROR]`
+fn unblock(call: &mut CommandCall<'_, '_>) -> CommandResult {
+    let error = match call.args.get(3) {
+        None => false,
+        Some(how) if how.eq_ignore_ascii_case(b"timeout") => false,
+        Some(how) if how.eq_ignore_ascii_case(b"error") => true,
+        Some(_) => {
+            return Err(CommandError::fixed(
+                "ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR",
+            ));
+        }
+    };
+    let id = call.integer(2)?;
+    let waiting = call.node.clients.iter().find(|(_, client)| {
+        client.registration.id as i64 == id
+            && client.block.as_ref().is_some_and(|block| !block.is_pause())
+    });
+    let Some((link, client)) = waiting else { return Ok(Reply::Int(0)) };
+    let reply = match &client.block {
+        _ if error => Reply::Error("UNBLOCKED client unblocked via CLIENT UNBLOCK".to_owned()),
+        Some(Block::List(_) | Block::Stream(_)) => Reply::NilArray,
+        Some(Block::SetSlot(..)) => CommandError::NO_REPLICAS.into(),
+        _ => Reply::Int(0),
+    };
+    wait::end_wait(call.node, link, reply, call.ctx);
+    Ok(Reply::Int(1))
+}

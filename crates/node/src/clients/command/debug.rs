@@ -1,0 +1,309 @@
+//! DEBUG: what tests and scenarios need of it.
+
+use crate::clients::command::error::{CommandResult, text};
+use crate::clients::command::{CommandCall, CommandError, CommandOutcome, help, key, state};
+use crate::effect::end::Bug;
+use crate::effect::{Effect, Notice};
+use sim_store::keys::digest;
+use sim_store::keys::footprint::ELEMENT_BYTES;
+use sim_store::keys::rdb;
+use sim_store::resp::Reply;
+use sim_store::text::log::Level;
+use sim_store::text::number;
+use sim_store::time::Span;
+
+/// What Redis has beside them.
+const NOT_MODELLED: [&str; 14] = [
+    "aof-flush-sleep",
+    "config-rewrite-force-all",
+    "crash-and-recover",
+    "htstats",
+    "htstats-key",
+    "leak",
+    "lua-always-replicate-commands",
+    "mallctl",
+    "restart",
+    "sdslen",
+    "set-skip-checksum-validation",
+    "stringmatch-test",
+    "structsize",
+    "ziplist",
+];
+
+/// DEBUG subcommand …
+pub(super) fn debug(call: &mut CommandCall<'_, '_>) -> CommandOutcome {
+    let subcommand = text(call.word(1)).to_ascii_lowercase();
+    let fault = match subcommand.as_str() {
+        "segfault" => Bug::Segfault(u64::MAX),
+        "assert" => Bug::Assertion("1 == 2", "debug.c:496"),
+        "panic" => {
+            let now = call.ctx.now.secs();
+            let text = format!("DEBUG PANIC called at Unix time {now}");
+            Bug::Panic(text.into(), "debug.c:476")
+        }
+        "protocol" if call.args.len() == 3 => return protocol(call),
+        _ => return answer(call, &subcommand).into(),
+    };
+    // The process dies with its clients waiting (Appendix B.3).
+    call.node.crash(call.ctx, fault);
+    CommandOutcome::Replies(Vec::new())
+}
+
+/// `DEBUG PROTOCOL type`: a reply of a type of RESP3, or what stands for it in RESP2.
+fn protocol(call: &mut CommandCall<'_, '_>) -> CommandOutcome {
+    let speaks_resp3 = state(call.node, call.client, call.ctx).speaks_resp3;
+    let numbers = |numbers: &[i64]| Reply::Array(numbers.iter().copied().map(Reply::Int).collect());
+    let reply = match text(call.word(2)).to_ascii_lowercase().as_str() {
+        "string" => Reply::bulk("Hello World"),
+        "integer" => Reply::Int(12_345),
+        "double" => Reply::bulk("3.1415926535900001"),
+        "null" => Reply::Nil,
+        "array" | "set" => numbers(&[0, 1, 2]),
+        "map" => numbers(&[0, 0, 1, 1, 2, 0]),
+        "true" => Reply::Int(1),
+        "false" => Reply::Int(0),
+        "verbatim" => Reply::bulk("This is a verbatim\nstring"),
+        "bignum" => Reply::bulk("1234567999999999999999999999999999999"),
+        "push" if speaks_resp3 => {
+            let push = Reply::Array(vec![Reply::bulk("server-cpu-usage"), Reply::Int(42)]);
+            let reply = Reply::bulk("Some real reply following the push reply");
+            return CommandOutcome::Replies(vec![push, reply]);
+        }
+        "push" => CommandError::err("RESP2 is not supported by this command").into(),
+        "attrib" => CommandError::err("'debug protocol attrib' is not modelled here").into(),
+        _ => CommandError::err(
+            "Wrong protocol type name. Please use one of the following: \
+             string|integer|double|bignum|null|array|set|map|attrib|push|verbatim|true|false",
+        )
+        .into(),
+    };
+    CommandOutcome::Reply(reply)
+}
+
+fn answer(call: &mut CommandCall<'_, '_>, subcommand: &str) -> CommandResult {
+    match (subcommand, call.args.len()) {
+        ("help", 2) => Ok(help::debug(call.release())),
+        ("oom", _) => {
+            call.node.die_out_of_memory(call.ctx, u64::MAX);
+            Ok(Reply::ok())
+        }
+        ("sleep", 3) => {
+            let span = Span::micros(number::micros_of_seconds(call.word(2)));
+            call.ctx.out.belief(|| Notice::Asleep(span));
+            call.ctx.out.effects.push(Effect::Sleep(span));
+            Ok(Reply::ok())
+        }
+        ("log", 3) => {
+            let message = text(call.word(2));
+            call.node.log(call.ctx, Level::Warning, format_args!("DEBUG LOG: {message}"));
+            Ok(Reply::ok())
+        }
+        ("error", 3) => Ok(CommandError::coded(text(call.word(2))).into()),
+        ("object", 3) => object(call),
+        ("digest", 2) => Ok(Reply::Status(digest::of_keys(&call.node.keys).to_string())),
+        ("digest-value", _) => {
+            let digests = call.args[2..].iter().map(|key| {
+                let entry = call.node.keys.get(key);
+                Reply::Status(digest::of_entry(entry).to_string())
+            });
+            Ok(Reply::Array(digests.collect()))
+        }
+        ("set-active-expire", 3) => {
+            // As atoi reads it: what is no number is 0.
+            let enabled = text(call.word(2)).trim_start().parse::<i64>().unwrap_or(0) != 0;
+            call.node.server.active_expire = enabled;
+            Ok(Reply::ok())
+        }
+        ("populate", 3..=5) => populate(call),
+        ("change-repl-id", 2) => {
+            let text = format_args!("Changing replication IDs after receiving change-repl-id");
+            call.node.log(call.ctx, Level::Notice, text);
+            let replication = &mut call.node.replication;
+            replication.history.restart(&mut replication.draws);
+            Ok(Reply::ok())
+        }
+        ("reload", _) => reload(call),
+        ("loadaof", _) => load_append_only_file(call),
+        (known, _) if NOT_MODELLED.contains(&known) => {
+            Err(CommandError::err(format_args!("'debug {known}' is not modelled here")))
+        }
+        _ => Err(call.unknown_subcommand()),
+    }
+}
+
+/// DEBUG RELOAD \[NOSAVE]: writes the RDB file, unless it is told not to, and reads it.
+fn reload(call: &mut CommandCall<'_, '_>) -> CommandResult {
+    let mut saves = true;
+    for option in &call.args[2..] {
+        match text(option).to_ascii_lowercase().as_str() {
+            "nosave" => saves = false,
+            option @ ("merge" | "noflush") => {
+                let error = format_args!("'debug reload {option}' is not modelled here");
+                return Err(CommandError::err(error));
+            }
+            _ => {
+                return Err(CommandError::fixed(
+                    "ERR DEBUG RELOAD only supports the MERGE, NOFLUSH and NOSAVE options.",
+                ));
+            }
+        }
+    }
+    let (node, ctx) = (&mut *call.node, &mut *call.ctx);
+    if saves {
+        node.save(ctx);
+    }
+    if !node.load_file(ctx) {
+        return Err(CommandError::fixed("ERR Error trying to load the RDB dump"));
+    }
+    node.log(ctx, Level::Warning, format_args!("DB reloaded by DEBUG RELOAD"));
+    Ok(Reply::ok())
+}
+
+/// DEBUG LOADAOF: all keys are in the file, so they are the same afterwards.
+fn load_append_only_file(call: &mut CommandCall<'_, '_>) -> CommandResult {
+    let (node, ctx) = (&mut *call.node, &mut *call.ctx);
+    if !node.config.appendonly {
+        // A real server would end here if there were no file from before.
+        let error = "ERR 'debug loadaof' is not modelled here without an append-only file";
+        return Err(CommandError::fixed(error));
+    }
+    node.touch_watched_keys();
+    node.begin_append_only_file(ctx);
+    node.server.storage.dirty = 0;
+    node.log(ctx, Level::Warning, format_args!("Append Only File loaded by DEBUG LOADAOF"));
+    Ok(Reply::ok())
+}
+
+/// DEBUG OBJECT key
+fn object(call: &mut CommandCall<'_, '_>) -> CommandResult {
+    let entry = call.node.keys.get(call.word(2)).ok_or(CommandError::NO_SUCH_KEY)?;
+    Ok(Reply::Status(format!(
+        "Value at:0x7f0000000000 refcount:{} encoding:{} serializedlength:{} lru:0 \
+         lru_seconds_idle:0",
+        key::references(entry),
+        entry.encoding(),
+        rdb::encode_value(&entry.value).len() - 1,
+    )))
+}
+
+/// The logical size of a generated key and its value, apart from the prefix and the padding.
+const BYTES_OF_KEY: u64 = 3 * ELEMENT_BYTES + 32;
+
+/// `DEBUG POPULATE count [prefix] [size]`
+fn populate(call: &mut CommandCall<'_, '_>) -> CommandResult {
+    let count = call.integer(2)?;
+    let size = match call.args.get(4) {
+        Some(_) => call.integer(4)?,
+        None => 0,
+    };
+    let (Ok(count), Ok(size)) = (u64::try_from(count), usize::try_from(size)) else {
+        return Err(CommandError::NOT_POSITIVE);
+    };
+    let prefix = call.args.get(3).map_or("key".into(), |prefix| text(prefix));
+    let each = (size as u64).saturating_add(BYTES_OF_KEY + prefix.len() as u64);
+    // These keys are not replicated.
+    call.node.reserve_memory(call.ctx, each.saturating_mul(count))?;
+    for number in 0..count {
+        let key = format!("{prefix}:{number}");
+        if call.exists(key.as_bytes()) {
+            continue;
+        }
+        let mut value = format!("value:{number}").into_bytes();
+        if size > 0 {
+            value.resize(size, 0);
+        }
+        call.node.keys.insert_string(key.as_bytes(), &value);
+        call.node.clients.touch(key.as_bytes());
+    }
+    Ok(Reply::ok())
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::effect::{Exit, Input};
+    use crate::lab::{CLIENT, Lab};
+    use sim_store::resp::{Reply, args};
+    use sim_store::text::log::{Level, Role};
+
+    #[test]
+    fn a_subcommand_that_redis_has_is_not_called_unknown_b_4() {
+        let mut lab = Lab::alone(1);
+        for (words, said) in [
+            ("DEBUG RESTART", "ERR 'debug restart' is not modelled here"),
+            ("DEBUG RELOAD MERGE", "ERR 'debug reload merge' is not modelled here"),
+            (
+                "DEBUG RELOAD NOW",
+                "ERR DEBUG RELOAD only supports the MERGE, NOFLUSH and NOSAVE options.",
+            ),
+            (
+                "DEBUG NONSENSE",
+                "ERR Unknown subcommand or wrong number of arguments for 'NONSENSE'. Try DEBUG HELP.",
+            ),
+        ] {
+            assert_eq!(lab.ask(0, words), Reply::Error(said.to_owned()), "{words}");
+        }
+    }
+
+    #[test]
+    fn a_reload_leaves_what_the_file_says_and_what_is_still_alive() {
+        let mut lab = Lab::formed(1, 0, 5_000);
+        lab.run(3_000);
+        assert_eq!(
+            lab.ask(0, "DEBUG RELOAD NOSAVE"),
+            Reply::Error("ERR Error trying to load the RDB dump".to_owned())
+        );
+        lab.ask(0, "SET kept v");
+        lab.ask(0, "SET dead v PX 1");
+        lab.now = lab.now + sim_store::time::Span::millis(5);
+        assert_eq!(lab.ask(0, "DEBUG RELOAD"), Reply::ok());
+        assert!(lab.logged(0, "DB reloaded by DEBUG RELOAD"));
+        assert_eq!(lab.ask(0, "KEYS *"), Reply::Array(vec![Reply::bulk("kept")]));
+        lab.ask(0, "SET later v");
+        assert_eq!(lab.ask(0, "DEBUG RELOAD NOSAVE"), Reply::ok());
+        assert_eq!(lab.ask(0, "DBSIZE"), Reply::Int(1), "the file is older");
+        lab.ask(0, "CONFIG SET appendonly yes");
+        lab.ask(0, "SET later v");
+        assert_eq!(lab.ask(0, "DEBUG LOADAOF"), Reply::ok());
+        assert_eq!(lab.ask(0, "DBSIZE"), Reply::Int(2));
+    }
+
+    #[test]
+    fn the_object_of_a_small_number_is_shared() {
+        let mut lab = Lab::alone(1);
+        for (value, said) in [
+            ("9999", "refcount:2147483647 encoding:int "),
+            ("10000", "refcount:1 encoding:int "),
+            ("x", "refcount:1 encoding:embstr "),
+        ] {
+            lab.node(0).keys.insert_string(b"key", value.as_bytes());
+            let reply = lab.ask(0, "DEBUG OBJECT key");
+            assert!(reply.text().is_some_and(|text| text.contains(said)), "{value}: {reply:?}");
+        }
+    }
+
+    #[test]
+    fn a_history_can_be_given_a_new_name_a6() {
+        let mut lab = Lab::alone(1);
+        let before = lab.node(0).replication.history.id;
+        assert_eq!(lab.ask(0, "DEBUG CHANGE-REPL-ID"), Reply::ok());
+        assert_ne!(lab.node(0).replication.history.id, before);
+    }
+
+    #[test]
+    fn a_crash_is_reported_and_nobody_is_answered_b_3() {
+        let mut lab = Lab::alone(1);
+        lab.ask(0, "PING");
+        lab.forget_records();
+        lab.replies.clear();
+        lab.input(0, Input::Command(CLIENT, args(["DEBUG", "SEGFAULT"]).into()));
+        let lines: Vec<(Level, &str)> =
+            lab.lines.iter().map(|line| (line.level, line.text.as_str())).collect();
+        let title = "=== REDIS BUG REPORT START: Cut & paste starting from here ===";
+        assert_eq!((lines[0].1, lab.lines[0].role), (title, Role::Nobody));
+        assert_eq!(lines[1], (Level::Warning, "Redis 6.2.3 crashed by signal: 11, si_code: 1"));
+        assert_eq!(lines[2].1, "Accessing address: 0xffffffffffffffff");
+        assert!(lines[3].1.starts_with("Crashed running the instruction at: 0x"));
+        assert_eq!(lab.exits, [(0, Exit::Crash)]);
+        assert!(lab.replies.is_empty());
+    }
+}

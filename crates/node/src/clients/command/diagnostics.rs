@@ -1,0 +1,136 @@
+//! What a server tells of its memory and its slow moments: MEMORY, LATENCY, and LOLWUT. Nothing is slow here, and memory is
+//! not modelled.
+
+use crate::clients::command::error::{CommandResult, text};
+use crate::clients::command::{CommandCall, CommandError, help};
+use crate::clients::info;
+use sim_store::keys::keyspace::Value;
+use sim_store::keys::rdb;
+use sim_store::resp::Reply;
+use sim_store::rules::version::Release;
+
+/// `MEMORY subcommand …`
+pub(super) fn memory(call: &mut CommandCall<'_, '_>) -> CommandResult {
+    let subcommand = text(call.word(1)).to_ascii_lowercase();
+    match (subcommand.as_str(), call.args.len()) {
+        ("help", 2) => Ok(help::memory(call.release())),
+        ("usage", 3..) => usage(call),
+        ("doctor", 2) => Ok(Reply::bulk(
+            "Hi Sam, this instance is empty or is using very little memory, my issues detector can't be used in these \
+             conditions. Please, leave for your mission on Earth and fill it with some data. The new Sam and I will be \
+             back to our programming as soon as I finished rebooting.\n",
+        )),
+        ("purge", 2) => Ok(Reply::ok()),
+        ("malloc-stats", 2) => Ok(Reply::bulk("Stats not supported for the current allocator")),
+        ("stats", 2) => Ok(statistics(call)),
+        _ => Err(call.unknown_subcommand()),
+    }
+}
+
+/// MEMORY STATS: of all figures, only the number of keys is a fact.
+fn statistics(call: &CommandCall<'_, '_>) -> Reply {
+    let (used, keys) = (info::USED_MEMORY as i64, call.node.keys.len() as i64);
+    let number = Reply::Int;
+    let ratio = |text: &str| Reply::bulk(text);
+    let database = vec![
+        Reply::bulk("overhead.hashtable.main"),
+        number(keys * 72),
+        Reply::bulk("overhead.hashtable.expires"),
+        number(call.node.keys.expiring() as i64 * 32),
+    ];
+    let mut fields = vec![
+        ("peak.allocated", number(used)),
+        ("total.allocated", number(used)),
+        ("startup.allocated", number(used)),
+        ("replication.backlog", number(0)),
+        ("clients.slaves", number(0)),
+        ("clients.normal", number(0)),
+        ("aof.buffer", number(0)),
+        ("lua.caches", number(0)),
+    ];
+    if keys > 0 {
+        fields.push(("db.0", Reply::Array(database)));
+    }
+    fields.extend([
+        ("overhead.total", number(used)),
+        ("keys.count", number(keys)),
+        ("keys.bytes-per-key", number(0)),
+        ("dataset.bytes", number(0)),
+        ("dataset.percentage", ratio("0")),
+        ("peak.percentage", ratio("100")),
+        ("allocator.allocated", number(used)),
+        ("allocator.active", number(used)),
+        ("allocator.resident", number(used)),
+        ("allocator-fragmentation.ratio", ratio("1")),
+        ("allocator-fragmentation.bytes", number(0)),
+        ("allocator-rss.ratio", ratio("1")),
+        ("allocator-rss.bytes", number(0)),
+        ("rss-overhead.ratio", ratio("1")),
+        ("rss-overhead.bytes", number(0)),
+        ("fragmentation", ratio("1")),
+        ("fragmentation.bytes", number(0)),
+    ]);
+    Reply::Array(fields.into_iter().flat_map(|(name, value)| [Reply::bulk(name), value]).collect())
+}
+
+/// `MEMORY USAGE key [SAMPLES count]`: about what a server takes for a small value.
+fn usage(call: &mut CommandCall<'_, '_>) -> CommandResult {
+    let mut at = 3;
+    while at < call.args.len() {
+        if !call.is(at, "samples") || at + 1 == call.args.len() {
+            return Err(CommandError::SYNTAX);
+        }
+        if call.integer(at + 1)? < 0 {
+            return Err(CommandError::SYNTAX);
+        }
+        at += 2;
+    }
+    let key = call.word(2);
+    let size = call.read(key).map(|value| memory_of(key, value));
+    Ok(size.map_or(Reply::Nil, |size| Reply::Int(size as i64)))
+}
+
+/// About how many bytes a key takes, with its value.
+pub(super) fn memory_of(key: &[u8], value: &Value) -> usize {
+    /// What a key takes beside its name and its value as DUMP has it.
+    const OVERHEAD: usize = 49;
+    OVERHEAD + key.len() + rdb::dump(value).len()
+}
+
+/// `LATENCY subcommand …`
+pub(super) fn latency(call: &mut CommandCall<'_, '_>) -> CommandResult {
+    let subcommand = text(call.word(1)).to_ascii_lowercase();
+    match (subcommand.as_str(), call.args.len()) {
+        _ if call.comes_later() => Err(call.unknown_subcommand()),
+        ("help", 2) => Ok(help::latency(call.release())),
+        ("latest", 2) | ("history", 3) => Ok(Reply::Array(Vec::new())),
+        ("reset", _) => Ok(Reply::Int(0)),
+        ("graph", 3) => {
+            let event = text(call.word(2));
+            Err(CommandError::err(format_args!("No samples available for event '{event}'")))
+        }
+        ("doctor", 2) => Ok(Reply::bulk(doctor(call.release()))),
+        _ => Err(call.unknown_subcommand()),
+    }
+}
+
+fn doctor(release: Release) -> String {
+    let (product, more) = match release {
+        Release::Valkey(..) => ("Valkey", ""),
+        Release::Redis(..) => (
+            "Redis",
+            " If we weren't in a deep space mission I'd suggest to take a look at \
+             https://redis.io/topics/latency-monitor.",
+        ),
+    };
+    format!(
+        "I'm sorry, Dave, I can't do that. Latency monitoring is disabled in this {product} instance. You may use \
+         \"CONFIG SET latency-monitor-threshold <milliseconds>.\" in order to enable it.{more}\n"
+    )
+}
+
+/// `LOLWUT`: the version, without the picture.
+pub(super) fn lolwut(call: &mut CommandCall<'_, '_>) -> CommandResult {
+    let version = call.node.config.version;
+    Ok(Reply::bulk(format!("{} ver. {version}\n", version.product())))
+}

@@ -1,0 +1,242 @@
+//! FUNCTION: the libraries of functions that clients have loaded.
+
+use std::sync::Arc;
+
+use crate::clients::command::error::{CommandResult, text};
+use crate::clients::command::{CommandCall, CommandError, READONLY, help, script};
+use sim_store::keys::library::{Libraries, Library};
+use sim_store::keys::rdb;
+use sim_store::resp::Reply;
+use sim_store::rules::version::Release;
+use sim_store::text::glob;
+
+/// `FUNCTION subcommand …`
+pub(super) fn function(call: &mut CommandCall<'_, '_>) -> CommandResult {
+    let subcommand = text(call.word(1)).to_ascii_lowercase();
+    if matches!(subcommand.as_str(), "load" | "delete" | "flush" | "restore")
+        && call.args.len() > 2 - usize::from(subcommand == "flush")
+    {
+        check_writable(call)?;
+    }
+    match (subcommand.as_str(), call.args.len()) {
+        ("dump", 2) => Ok(Reply::Bulk(dump(call))),
+        ("help", 2) => Ok(help::function(call.release())),
+        ("list", _) => list(call),
+        ("flush", 2) => Ok(flush(call)),
+        ("flush", 3) if call.is(2, "sync") || call.is(2, "async") => Ok(flush(call)),
+        ("flush", 3) => {
+            Err(CommandError::fixed("ERR FUNCTION FLUSH only supports SYNC|ASYNC option"))
+        }
+        ("delete", 3) => delete(call),
+        ("kill", 2) => script::kill(call),
+        ("restore", 3..) => restore(call),
+        ("stats", 2) => Ok(stats(&call.node.keys.libraries, script::running(call))),
+        ("load", 3..) => load(call),
+        _ => Err(call.unknown_subcommand()),
+    }
+}
+
+/// Replicas have the functions of their master.
+fn check_writable(call: &CommandCall<'_, '_>) -> Result<(), CommandError> {
+    let is_replica = call.node.replication.master.is_some() && call.node.config.replica_read_only;
+    match is_replica && !call.is_from_master() {
+        true => Err(CommandError::fixed(READONLY)),
+        false => Ok(()),
+    }
+}
+
+/// The version of the RDB format that a release writes.
+fn format(release: Release) -> u16 {
+    match release {
+        Release::Redis(..=7, ..=1, _) => 10,
+        Release::Redis(7, ..) | Release::Valkey(..=8, ..) => 11,
+        Release::Redis(8, ..=3, _) => 12,
+        Release::Redis(..) => 15,
+        Release::Valkey(..) => 80,
+    }
+}
+
+/// Puts other libraries in the place of those that are there. Replicas do the same.
+fn set(call: &mut CommandCall<'_, '_>, libraries: Libraries) {
+    call.node.keys.libraries = Arc::new(libraries);
+    call.node.server.storage.dirty += 1;
+}
+
+/// `FUNCTION LOAD [REPLACE] code`
+fn load(call: &mut CommandCall<'_, '_>) -> CommandResult {
+    let last = call.args.len() - 1;
+    if let Some(unknown) = (2..last).find(|at| !call.is(*at, "replace")) {
+        let unknown = text(call.word(unknown));
+        return Err(CommandError::err(format_args!("Unknown option given: {unknown}")));
+    }
+    call.reserve(call.word(last).len() as u64)?;
+    let (name, library) = script::load_library(call, call.word(last))?;
+    let mut libraries = Libraries::clone(&call.node.keys.libraries);
+    if last == 2 && libraries.0.contains_key(&name) {
+        return Err(CommandError::err(format_args!("Library '{name}' already exists")));
+    }
+    libraries.insert(name.clone(), library).map_err(|taken| is_taken(&taken))?;
+    set(call, libraries);
+    Ok(Reply::bulk(name))
+}
+
+fn is_taken(function: &str) -> CommandError {
+    CommandError::err(format_args!("Function {function} already exists"))
+}
+
+/// `FUNCTION DELETE library`
+fn delete(call: &mut CommandCall<'_, '_>) -> CommandResult {
+    let mut libraries = Libraries::clone(&call.node.keys.libraries);
+    if libraries.0.remove(&*text(call.word(2))).is_none() {
+        return Err(CommandError::fixed("ERR Library not found"));
+    }
+    set(call, libraries);
+    Ok(Reply::ok())
+}
+
+fn flush(call: &mut CommandCall<'_, '_>) -> Reply {
+    set(call, Libraries::default());
+    Reply::ok()
+}
+
+fn dump(call: &CommandCall<'_, '_>) -> Vec<u8> {
+    let libraries = call.node.keys.libraries.0.values();
+    rdb::dump_libraries(libraries.map(|library| &*library.code), format(call.release()))
+}
+
+/// `FUNCTION RESTORE payload [FLUSH|APPEND|REPLACE]`
+fn restore(call: &mut CommandCall<'_, '_>) -> CommandResult {
+    if call.args.len() > 4 {
+        return Err(call.wrong_words());
+    }
+    let is_policy = |word: &str| call.args.len() == 4 && call.is(3, word);
+    let (flushes, replaces) = (is_policy("flush"), is_policy("replace"));
+    if call.args.len() == 4 && !flushes && !replaces && !is_policy("append") {
+        let text = "Wrong restore policy given, value should be either FLUSH, APPEND or REPLACE.";
+        return Err(CommandError::err(text));
+    }
+    let (payload, version) = (call.word(2), format(call.release()));
+    let codes = call.decode(|limit| rdb::restore_libraries_within(payload, version, limit))?;
+    let codes = codes.map_err(|why| {
+        CommandError::fixed(match why {
+            rdb::Unreadable::Footer => "ERR DUMP payload version or checksum are wrong",
+            rdb::Unreadable::Value => "ERR given type is not a function",
+        })
+    })?;
+    let mut libraries = match flushes {
+        true => Libraries::default(),
+        false => Libraries::clone(&call.node.keys.libraries),
+    };
+    for code in codes {
+        call.reserve(code.len() as u64)?;
+        let (name, library) = script::load_library(call, &code)?;
+        if !replaces && libraries.0.contains_key(&name) {
+            return Err(CommandError::err(format_args!("Library {name} already exists")));
+        }
+        libraries.insert(name, library).map_err(|taken| is_taken(&taken))?;
+    }
+    set(call, libraries);
+    Ok(Reply::ok())
+}
+
+/// `FUNCTION LIST [LIBRARYNAME pattern] [WITHCODE]`
+fn list(call: &CommandCall<'_, '_>) -> CommandResult {
+    let (mut pattern, mut with_code) = (None, false);
+    let mut at = 2;
+    while at < call.args.len() {
+        if !with_code && call.is(at, "withcode") {
+            with_code = true;
+            at += 1;
+        } else if pattern.is_none() && call.is(at, "libraryname") {
+            let given = call.args.get(at + 1);
+            pattern = Some(given.ok_or(CommandError::err("library name argument was not given"))?);
+            at += 2;
+        } else {
+            let unknown = format_args!("Unknown argument {}", text(call.word(at))).to_string();
+            return Err(CommandError::err(unknown));
+        }
+    }
+    let is_wanted =
+        |name: &str| pattern.is_none_or(|pattern| glob::matches(pattern, name.as_bytes()));
+    let libraries = call.node.keys.libraries.0.iter().filter(|(name, _)| is_wanted(name));
+    Ok(Reply::Array(libraries.map(|(name, its)| describe(name, its, with_code)).collect()))
+}
+
+fn describe(name: &str, library: &Library, with_code: bool) -> Reply {
+    let functions = library.functions.iter().map(|function| {
+        let description = function.description.as_ref().map_or(Reply::Nil, Reply::bulk);
+        let flags = function.flags.iter().map(|flag| Reply::Status((*flag).to_owned()));
+        fields([
+            ("name", Reply::bulk(&function.name)),
+            ("description", description),
+            ("flags", Reply::Array(flags.collect())),
+        ])
+    });
+    let functions = Reply::Array(functions.collect());
+    let told = [
+        ("library_name", Reply::bulk(name)),
+        ("engine", Reply::bulk("LUA")),
+        ("functions", functions),
+    ];
+    let code = with_code.then(|| ("library_code", Reply::bulk(&*library.code)));
+    fields(told.into_iter().chain(code))
+}
+
+fn fields(fields: impl IntoIterator<Item = (&'static str, Reply)>) -> Reply {
+    Reply::Array(fields.into_iter().flat_map(|(name, value)| [Reply::bulk(name), value]).collect())
+}
+
+fn stats(libraries: &Libraries, running: Reply) -> Reply {
+    let counts = fields([
+        ("libraries_count", Reply::Int(libraries.0.len() as i64)),
+        ("functions_count", Reply::Int(libraries.functions() as i64)),
+    ]);
+    let engines = Reply::Array(vec![Reply::bulk("LUA"), counts]);
+    fields([("running_script", running), ("engines", engines)])
+}
+
+#[cfg(all(test, feature = "scripts"))]
+mod tests {
+    use crate::lab::{CLIENT, Lab};
+    use sim_store::resp::{Reply, args};
+    use sim_store::rules::Version;
+
+    const LIBRARY: &str = "#!lua name=mylib\n\
+        redis.register_function('put', function(keys, args) return redis.call('set', keys[1], args[1]) end)";
+
+    fn cluster() -> Lab {
+        let mut lab = Lab::formed(3, 3, 15_000);
+        lab.follow_version(Version::named("redis-7.0").unwrap());
+        lab.run(4_000);
+        assert_eq!(
+            lab.ask_as(0, CLIENT, args(["FUNCTION", "LOAD", LIBRARY])),
+            Reply::bulk("mylib")
+        );
+        lab
+    }
+
+    #[test]
+    fn replicas_have_the_functions_of_their_master() {
+        let mut lab = cluster();
+        assert_eq!(lab.ask(0, "FCALL put 1 {b} 5"), Reply::ok());
+        lab.ask(3, "READONLY");
+        assert_eq!(lab.ask(3, "GET {b}"), Reply::bulk("5"), "its writes are replicated");
+        assert_eq!(lab.node(3).keys.libraries.functions(), 1);
+        let refused = lab.ask(3, "FUNCTION FLUSH");
+        assert!(refused.error().is_some_and(|error| error.starts_with("READONLY")), "{refused:?}");
+        lab.ask(0, "FLUSHALL");
+        assert_eq!(lab.node(3).keys.libraries.functions(), 1, "functions are no keys");
+        lab.ask(0, "FUNCTION DELETE mylib");
+        assert_eq!(lab.node(3).keys.libraries.functions(), 0);
+        let offsets = [0, 3].map(|node| lab.node(node).replication.history.offset);
+        assert_eq!(offsets[0], offsets[1]);
+    }
+
+    #[test]
+    fn functions_outlive_the_process_like_keys() {
+        let mut lab = cluster();
+        assert_eq!(lab.ask(0, "SAVE"), Reply::ok());
+        let saved = lab.node(0).server.storage.file.as_ref().unwrap();
+        assert_eq!(saved.keys.loaded().libraries.functions(), 1);
+    }
+}

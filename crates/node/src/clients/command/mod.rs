@@ -1,0 +1,421 @@
+//! Commands of clients: the checks before a command, in Redis's order, and carrying it out.
+//!
+//! Arguments come in as words, replies leave as [effects](crate::effect::Effect::Reply). One file
+//! for each family of commands; `table` knows all commands of 6.2, also those that a virtual node does
+//! not model.
+
+mod acl;
+mod bitfield;
+mod bits;
+mod blocking;
+mod call;
+mod catalog;
+mod client_line;
+pub(crate) mod client_list;
+mod cluster;
+mod connection;
+mod debug;
+mod demand;
+mod diagnostics;
+mod draw;
+mod error;
+mod float_increment;
+mod function;
+mod geo;
+mod hash;
+mod hash_expiry;
+mod help;
+mod hyperloglog;
+mod key;
+mod later;
+mod lcs;
+mod list;
+mod list_pop;
+pub(crate) mod migrate;
+mod monitor;
+mod outcome;
+pub(crate) mod propagate;
+mod publish;
+mod question;
+mod recent;
+mod replicate;
+#[cfg(test)]
+mod replicated;
+mod scan;
+mod script;
+mod server;
+mod set;
+mod shard_channels;
+mod shutdown;
+pub(crate) mod slowlog;
+mod sort;
+mod sorted_set;
+mod spec;
+mod standalone;
+mod stream;
+mod string;
+mod subcommand;
+mod table;
+mod tracking;
+pub(crate) mod transaction;
+mod wait;
+
+pub(crate) use acl::{AclUsers, DEFAULT as DEFAULT_USER};
+pub(crate) use call::CommandCall;
+pub(crate) use client_list::{client_address, ephemeral_port};
+pub(crate) use error::{BAD_PASSWORD, CommandError, NOT_AUTHENTICATED};
+pub use later::{is_later_and_not_modelled, later};
+pub(crate) use list::ListEnd;
+pub use migrate::call_done;
+pub(crate) use outcome::CommandOutcome;
+pub use question::only_asks;
+pub(crate) use script::ScriptCache;
+pub(crate) use shard_channels::is_about_them as is_about_shard_channels;
+pub(crate) use sorted_set::ScoreEnd;
+pub(crate) use spec::{Spec, Traits};
+
+use std::sync::Arc;
+
+use crate::Node;
+use crate::clients::client::{Block, Client, Standing};
+use crate::clients::command::monitor::ShownSource;
+use crate::clients::command::spec::Action;
+use crate::clients::redirect;
+use crate::effect::{Ctx, LinkId};
+use crate::persistence::storage::WhatToSave;
+use sim_store::keys::footprint::Footprint;
+use sim_store::resp::{Args, Reply};
+use sim_store::rules::Rule;
+use sim_store::rules::version::Release;
+use sim_store::slot::Slot;
+use sim_store::text::log::Level;
+
+/// What a process says that is loading its data set (§9.0.2).
+pub(crate) const LOADING: &str = "LOADING Redis is loading the dataset in memory";
+
+/// What a replica says to whatever would change its data set.
+const READONLY: &str = "READONLY You can't write against a read only replica.";
+
+/// The names of all commands, sorted.
+pub fn names() -> impl Iterator<Item = &'static str> {
+    table::COMMANDS.iter().map(|spec| spec.name)
+}
+
+/// Whether a virtual node can carry out a command of this name for a client.
+#[must_use]
+pub fn is_modelled(name: &str) -> bool {
+    // Replication links are connections of their own here.
+    let for_replicas = ["psync", "sync"];
+    let spec = table::COMMANDS.iter().find(|spec| spec.name.eq_ignore_ascii_case(name));
+    spec.is_some_and(|spec| {
+        !matches!(spec.action, Action::NotModelled) && !for_replicas.contains(&spec.name)
+    })
+}
+
+/// Carries out a client's command. The reply, if it is due now, is among the effects.
+pub fn execute(node: &mut Node, client: LinkId, args: &Arc<Args>, ctx: &mut Ctx<'_>) {
+    if args.is_empty() {
+        return;
+    }
+    let Some(state) = node.clients.get_mut(client) else { return };
+    state.last_seen = ctx.now.secs();
+    if state.block.is_some() {
+        state.pending.push_back(Arc::clone(args));
+        return;
+    }
+    process(node, client, args, ctx);
+}
+
+/// The command that these words are.
+pub fn spec_of(args: &[Vec<u8>]) -> Option<&'static Spec> {
+    args.first().and_then(|name| table::find(name))
+}
+
+/// The command of this name, which Redis has.
+pub(crate) fn known(name: &str) -> &'static Spec {
+    // Only literal names of commands of Redis are asked for, and a test meets each of them.
+    table::find(name.as_bytes()).expect("a command of Redis")
+}
+
+/// A client closed its connection.
+pub fn client_gone(node: &mut Node, client: LinkId, ctx: &mut Ctx<'_>) {
+    if node.clients.get(client).is_some() {
+        node.log(ctx, Level::Verbose, format_args!("Client closed connection"));
+    }
+    node.clients.leave(client);
+    node.replica_gone(ctx, client);
+}
+
+/// Carries out a command of a client that does not wait, and answers.
+fn process(node: &mut Node, client: LinkId, args: &Arc<Args>, ctx: &mut Ctx<'_>) {
+    let outcome = dispatch(node, client, args, ctx);
+    let asking = args[0].eq_ignore_ascii_case(b"asking");
+    outcome::conclude(node, client, outcome, asking, ctx);
+    blocking::serve(node, ctx);
+}
+
+/// The checks before a command, in Redis's order, then the command itself.
+fn dispatch(
+    node: &mut Node,
+    client: LinkId,
+    args: &Arc<Args>,
+    ctx: &mut Ctx<'_>,
+) -> CommandOutcome {
+    if args[0].eq_ignore_ascii_case(b"quit") {
+        return CommandOutcome::Farewell(Reply::ok());
+    }
+    let release = node.config.version.release();
+    let spec = table::find(&args[0]).filter(|spec| spec.since.is_in(release));
+    if matches!(release, Release::Valkey(9.., ..))
+        && !spec.is_some_and(|spec| spec.traits.any(Traits::NO_AUTH))
+        && acl::is_unknown(node, client)
+    {
+        return reject(node, client, spec, CommandError::NOT_AUTHENTICATED);
+    }
+    let Some(spec) = spec else {
+        let error = later::unknown(args, release);
+        return reject(node, client, None, error);
+    };
+    let mut standing = Standing::default();
+    if let Some(state) = node.clients.get_mut(client) {
+        state.registration.last_command = match release.is_before_7() || args.len() < 2 {
+            true => spec.name,
+            false => subcommand::called(spec, args, release),
+        };
+        standing = state.standing();
+    }
+    let slot = match check(node, client, standing, spec, args, ctx) {
+        Ok(slot) => slot,
+        Err(instead) => {
+            if matches!(instead, CommandOutcome::Reply(_)) {
+                node.server.stats.of_command(spec).rejected += 1;
+            }
+            return instead;
+        }
+    };
+    let outcome = if standing.in_transaction && !transaction::runs_at_once(spec) {
+        if let Err(cause) = node.reserve_memory(ctx, args.footprint()) {
+            return reject(node, client, Some(spec), cause.into());
+        }
+        transaction::enqueue(node, client, args);
+        CommandOutcome::Reply(Reply::Status("QUEUED".to_owned()))
+    } else {
+        call(node, client, spec, args, slot, false, ctx)
+    };
+    match slot {
+        Some(_) if matches!(outcome, CommandOutcome::Blocked(_)) => node.note_waiting(client, args),
+        Some(slot) => node.count_slot_input(spec, args, slot),
+        None => {}
+    }
+    outcome
+}
+
+/// Whether a command may be carried out now, or queued; then the slot of its keys, if it has any. If
+/// not, what to answer instead.
+fn check(
+    node: &mut Node,
+    client: LinkId,
+    standing: Standing,
+    spec: &'static Spec,
+    args: &Arc<Args>,
+    ctx: &mut Ctx<'_>,
+) -> Result<Option<Slot>, CommandOutcome> {
+    let release = node.config.version.release();
+    if !spec.takes(args.len()) && !spec.takes_since(release, args.len()) {
+        return Err(reject(node, client, Some(spec), CommandError::arity(spec.name)));
+    }
+    if let Err(error) = acl::check(node, client, spec, args, ctx) {
+        return Err(reject(node, client, Some(spec), error));
+    }
+    if matches!(spec.action, Action::NotModelled) {
+        let error = CommandError::not_modelled(spec);
+        return Err(reject(node, client, Some(spec), error));
+    }
+    let mut slot = None;
+    if spec.may_have_keys() || spec.name == "exec" {
+        slot = redirect::check(node, client, standing, spec, args, ctx).map_err(|redirect| {
+            let error = CommandError::coded(redirect.text(node, ctx));
+            transaction::redirected(node, client, spec, error)
+        })?;
+    }
+    let traits = transaction::traits(node, client, spec);
+    if let Err(error) = check_role(node, client, standing, spec, traits) {
+        return Err(reject(node, client, Some(spec), error));
+    }
+    if let Some(error) = script::refusal(node, spec, args) {
+        return Err(reject(node, client, Some(spec), error));
+    }
+    // SETSLOT goes to the replicas, too, where `replicas-know-open-slots` is a rule (§8.5.3).
+    let is_told_on = || {
+        node.config.version.has(Rule::ReplicasKnowOpenSlots)
+            && args.len() > 1
+            && subcommand::is_name("cluster|setslot", &args[0], &args[1])
+    };
+    if node.holds_back(client, traits)
+        || node.holds_back(client, Traits::MAY_REPLICATE) && is_told_on()
+    {
+        return Err(CommandOutcome::Blocked(Block::Paused(Arc::clone(args))));
+    }
+    Ok(slot)
+}
+
+/// Checks that have to do with the node being a master or a replica, and with the client listening
+/// to channels.
+fn check_role(
+    node: &Node,
+    client: LinkId,
+    standing: Standing,
+    spec: &Spec,
+    traits: Traits,
+) -> Result<(), CommandError> {
+    let config = &node.config;
+    let is_replica = node.replication.master.is_some();
+    let writes = traits.any(Traits::WRITE);
+    if writes && node.lacks_good_replicas() {
+        return Err(CommandError::NO_REPLICAS);
+    }
+    if writes && is_replica && config.replica_read_only {
+        return Err(CommandError::fixed(READONLY));
+    }
+    if standing.listens && !publish::may_be_said_while_listening(spec) {
+        let kinds = if config.version.release().is_before_7() { "P" } else { "P|S" };
+        return Err(CommandError::err(format_args!(
+            "Can't execute '{}': only ({kinds})SUBSCRIBE / ({kinds})UNSUBSCRIBE / PING / QUIT / RESET \
+             are allowed in this context",
+            spec.name
+        )));
+    }
+    let cut_off = is_replica && !node.replication.upstream.is_connected();
+    if cut_off
+        && !config.replica_serve_stale_data
+        && !transaction::all_have(node, client, spec, Traits::STALE)
+    {
+        return Err(CommandError::fixed(
+            "MASTERDOWN Link with MASTER is down and replica-serve-stale-data is set to 'no'.",
+        ));
+    }
+    if node.is_loading() && !transaction::all_have(node, client, spec, Traits::LOADING) {
+        return Err(CommandError::fixed(LOADING));
+    }
+    Ok(())
+}
+
+/// Carries a command out.
+fn call(
+    node: &mut Node,
+    client: LinkId,
+    spec: &'static Spec,
+    args: &Arc<Args>,
+    slot: Option<Slot>,
+    in_exec: bool,
+    ctx: &mut Ctx<'_>,
+) -> CommandOutcome {
+    node.process.cached_time = ctx.now.millis();
+    let (dirty, done) = (node.server.storage.dirty, ctx.out.effects.len());
+    let sent = node.replication.history.offset;
+    let source = if node.clients.scripts.is_running {
+        ShownSource::Script
+    } else {
+        ShownSource::Client(client)
+    };
+    if script::is_run_by(spec) {
+        monitor::show(node, source, spec, args, ctx);
+    }
+    let outer = node.clients.tracked.writer.replace(client);
+    let mut call =
+        CommandCall { node, ctx, client, args, spec, slot, in_exec, instead: Vec::new() };
+    let mut outcome = call.admit().map_or_else(CommandOutcome::from, |()| match spec.action {
+        Action::Answer(command) => command(&mut call).into(),
+        Action::InCluster(command) if call.node.in_cluster_mode() => {
+            cluster::ask_replicas(&mut call).unwrap_or_else(|| command(&mut call).into())
+        }
+        Action::InCluster(_) => CommandOutcome::Reply(CommandError::NO_CLUSTER.into()),
+        Action::Control(command) => command(&mut call),
+        // Refused before, by `check`.
+        Action::NotModelled => CommandOutcome::Replies(Vec::new()),
+    });
+    call.check_reply(&mut outcome);
+    let instead = call.instead;
+    node.clients.tracked.writer = outer;
+    if node.clients.tracked.is_used() && spec.traits.any(Traits::READONLY) {
+        node.clients.note_reads(client, spec.key_positions(args).map(|at| &args[at]));
+    }
+    if !script::is_run_by(spec) {
+        monitor::show(node, source, spec, args, ctx);
+    }
+    // What EXEC and scripts changed was propagated command by command.
+    let is_done = spec.name == "exec" || script::is_run_by(spec);
+    if node.server.storage.dirty > dirty && !is_done {
+        propagate::changed(node, ctx, slot, args, instead);
+    }
+    let failed = matches!(&outcome, CommandOutcome::Reply(reply) if reply.error().is_some());
+    node.server.stats.count_call(spec, failed);
+    let took = slowlog::slept(&ctx.out.effects[done..]);
+    slowlog::note(node, client, spec, args, took, ctx);
+    let written = node.replication.history.offset;
+    if let Some(slot) = slot.filter(|_| !in_exec) {
+        let cost = (took, written.saturating_sub(sent));
+        node.count_slot_output(ctx, (spec, slot), &outcome, done, cost);
+    }
+    if let Some(state) = node.clients.get_mut(client) {
+        state.written = written;
+    }
+    outcome
+}
+
+/// Refuses a command before it is carried out: a transaction that it was meant for will fail, and
+/// EXEC itself fails.
+fn reject(
+    node: &mut Node,
+    client: LinkId,
+    spec: Option<&'static Spec>,
+    error: CommandError,
+) -> CommandOutcome {
+    CommandOutcome::Reply(transaction::rejected(node, client, spec, error).into())
+}
+
+/// A client's state. It is there while its command is carried out.
+fn state<'n>(node: &'n mut Node, client: LinkId, ctx: &Ctx<'_>) -> &'n mut Client {
+    node.clients.enter(client, ctx.now.secs())
+}
+
+/// Ends the process as SIGTERM asked (Appendix B.1).
+pub fn shutdown(node: &mut Node, ctx: &mut Ctx<'_>) {
+    if node.hands_over_at_sigterm() {
+        // It may have to wait, and goes on in the meantime.
+        node.process.terminating = false;
+        return node.hand_over_and_exit(ctx, WhatToSave::Configured);
+    }
+    node.terminate(ctx);
+}
+
+/// What `serverCron` does for clients, keys and files (§0.1.4).
+pub fn cron(node: &mut Node, ctx: &mut Ctx<'_>) {
+    let now = ctx.now.millis();
+    blocking::redirect(node, ctx);
+    node.active_expire(ctx);
+    node.storage_cron(ctx);
+    node.clients.is_paused(now);
+    node.exit_if_ready(ctx);
+}
+
+/// What is due before the process sleeps: clients whose wait is over are answered, and the commands
+/// that a pause held back are carried out (§0.2).
+#[inline]
+pub fn before_sleep(node: &mut Node, ctx: &mut Ctx<'_>) {
+    if !node.clients.waiting.is_empty() {
+        wait::release(node, ctx);
+        // In all releases nodes.conf is saved before this, so what these commands change is saved in the next pass.
+        if node.config.version.has(Rule::MovedSlotsAreSynced) {
+            node.before_sleep(ctx);
+        }
+    }
+    if node.clients.tracked.is_used() {
+        node.invalidate(ctx);
+    }
+    if node.replication.acks_wanted {
+        node.ask_for_acks(ctx);
+    }
+    node.close_lost_channels(ctx);
+    node.forget_lost_slots();
+}

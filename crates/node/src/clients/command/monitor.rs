@@ -1,0 +1,113 @@
+//! MONITOR: a client that is shown what all others say.
+
+use std::fmt::Write as _;
+
+use crate::Node;
+use crate::clients::command::error::CommandResult;
+use crate::clients::command::{CommandCall, CommandError, Spec, Traits, client_address, state};
+use crate::effect::{Ctx, Effect, LinkId};
+use sim_store::resp::Reply;
+
+/// MONITOR
+pub(super) fn monitor(call: &mut CommandCall<'_, '_>) -> CommandResult {
+    if call.in_exec {
+        return Err(CommandError::err("MONITOR isn't allowed for DENY BLOCKING client"));
+    }
+    state(call.node, call.client, call.ctx).monitors = true;
+    if !call.node.clients.monitors.contains(&call.client) {
+        call.node.clients.monitors.push(call.client);
+    }
+    Ok(Reply::ok())
+}
+
+/// Where a command comes from.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum ShownSource {
+    Client(LinkId),
+    Script,
+}
+
+/// Shows a command to the clients that monitor.
+#[inline]
+pub(super) fn show(
+    node: &Node,
+    source: ShownSource,
+    spec: &Spec,
+    args: &[Vec<u8>],
+    ctx: &mut Ctx<'_>,
+) {
+    if !node.clients.monitors.is_empty() && !spec.traits.any(Traits::ADMIN) {
+        show_to_all(node, source, spec, args, ctx);
+    }
+}
+
+fn show_to_all(node: &Node, source: ShownSource, spec: &Spec, args: &[Vec<u8>], ctx: &mut Ctx<'_>) {
+    let micros = ctx.now.0;
+    let source = match source {
+        ShownSource::Client(link) => client_address(node, link),
+        ShownSource::Script => "lua".to_owned(),
+    };
+    let mut line = format!("{}.{:06} [0 {source}]", micros / 1_000_000, micros % 1_000_000);
+    for (at, word) in args.iter().enumerate() {
+        line.push(' ');
+        match at > 0 && spec.name == "auth" {
+            true => line.push_str("\"(redacted)\""),
+            false => quote(word, &mut line),
+        }
+        if at > 0 && spec.name == "auth" {
+            break;
+        }
+    }
+    for &link in &node.clients.monitors {
+        ctx.out.effects.push(Effect::Reply(link, Reply::Status(line.clone())));
+    }
+}
+
+fn quote(word: &[u8], line: &mut String) {
+    line.push('"');
+    for &byte in word {
+        match byte {
+            b'\\' | b'"' => line.extend(['\\', char::from(byte)]),
+            b'\n' => line.push_str("\\n"),
+            b'\r' => line.push_str("\\r"),
+            b'\t' => line.push_str("\\t"),
+            7 => line.push_str("\\a"),
+            8 => line.push_str("\\b"),
+            32..127 => line.push(char::from(byte)),
+            // Writing into a text cannot fail.
+            _ => drop(write!(line, "\\x{byte:02x}")),
+        }
+    }
+    line.push('"');
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::lab::{CLIENT, Lab};
+
+    #[test]
+    fn a_monitor_sees_commands_after_their_end_and_scripts_before() {
+        let mut lab = Lab::formed(1, 0, 15_000);
+        lab.run(3_000);
+        let watcher = LinkId(1_000_051);
+        assert_eq!(lab.ask_as(0, watcher, vec![b"MONITOR".to_vec()]), Reply::ok());
+        let mut seen = Vec::new();
+        for words in ["SET a \"b", "MULTI", "GET a", "EXEC", "CONFIG GET port", "AUTH me secret"] {
+            lab.ask_as(0, CLIENT, sim_store::resp::args(words.split(' ')));
+            seen.extend(lab.replies.iter().filter(|(_, to, _)| *to == watcher).cloned());
+        }
+        let words = seen.iter().map(|(.., reply)| {
+            let text = reply.as_ref().and_then(Reply::text).unwrap();
+            text.split_once("] ").unwrap().1.to_owned()
+        });
+        let expected = [
+            r#""SET" "a" "\"b""#,
+            r#""MULTI""#,
+            r#""GET" "a""#,
+            r#""EXEC""#,
+            r#""AUTH" "(redacted)""#,
+        ];
+        assert_eq!(words.collect::<Vec<_>>(), expected);
+    }
+}

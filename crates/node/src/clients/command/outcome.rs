@@ -1,0 +1,96 @@
+//! What comes of a command, and handing it to the client.
+
+use crate::Node;
+use crate::clients::client::{Block, ReplyMode};
+use crate::clients::command::CommandError;
+use crate::clients::command::migrate::PendingMigrate;
+use crate::effect::{Ctx, Effect, LinkId};
+use sim_store::resp::Reply;
+
+/// What comes of a command.
+pub(crate) enum CommandOutcome {
+    /// An answer.
+    Reply(Reply),
+    /// Several answers, or none at all.
+    Replies(Vec<Reply>),
+    /// An answer, then the connection is closed.
+    Farewell(Reply),
+    /// The client waits.
+    Blocked(Block),
+    /// The process waits for another server.
+    Awaits(Box<PendingMigrate>),
+}
+
+impl From<Result<Reply, CommandError>> for CommandOutcome {
+    fn from(answer: Result<Reply, CommandError>) -> CommandOutcome {
+        CommandOutcome::Reply(answer.unwrap_or_else(Reply::from))
+    }
+}
+
+impl From<CommandError> for CommandOutcome {
+    fn from(error: CommandError) -> CommandOutcome {
+        CommandOutcome::Reply(error.into())
+    }
+}
+
+/// Hands a command's outcome to the client. One that waits, be it only for the end of a pause, is not
+/// over.
+pub(super) fn conclude(
+    node: &mut Node,
+    client: LinkId,
+    outcome: CommandOutcome,
+    asking: bool,
+    ctx: &mut Ctx<'_>,
+) {
+    match outcome {
+        CommandOutcome::Reply(reply) => {
+            let wanted = finish(node, client, asking);
+            answer(node, client, reply, wanted, ctx);
+        }
+        CommandOutcome::Replies(replies) => {
+            let wanted = finish(node, client, asking);
+            for reply in replies {
+                answer(node, client, reply, wanted, ctx);
+            }
+        }
+        CommandOutcome::Farewell(reply) => {
+            let wanted = finish(node, client, asking);
+            answer(node, client, reply, wanted, ctx);
+            node.clients.leave(client);
+            ctx.out.effects.push(Effect::CloseClient(client));
+        }
+        CommandOutcome::Blocked(block) => node.clients.block(client, block),
+        CommandOutcome::Awaits(awaited) => node.clients.awaited = Some(awaited),
+    }
+}
+
+/// A command is over: what was said for it alone no longer holds. Says whether the client wants to hear
+/// what has come of it.
+fn finish(node: &mut Node, client: LinkId, asking: bool) -> bool {
+    let Some(state) = node.clients.get_mut(client) else { return true };
+    // ASKING holds for one command, or for a whole transaction (§11.11).
+    state.asking &= asking || state.transaction.is_some();
+    state.is_acknowledged = false;
+    if let Some(tracking) = &mut state.tracking
+        && state.transaction.is_none()
+    {
+        tracking.caching &= state.registration.last_command.starts_with("client");
+    }
+    let (wanted, next) = match state.replies {
+        ReplyMode::On => (true, ReplyMode::On),
+        ReplyMode::Off => (false, ReplyMode::Off),
+        ReplyMode::SkipNext => (true, ReplyMode::Skip),
+        ReplyMode::Skip => (false, ReplyMode::On),
+    };
+    state.replies = next;
+    wanted
+}
+
+fn answer(node: &mut Node, client: LinkId, reply: Reply, wanted: bool, ctx: &mut Ctx<'_>) {
+    if let Some(error) = reply.error() {
+        node.server.stats.count_error(error);
+    }
+    if wanted {
+        ctx.out.effects.push(Effect::Reply(client, reply));
+    }
+}

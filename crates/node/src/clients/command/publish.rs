@@ -1,0 +1,173 @@
+//! Channels: PUBLISH, SUBSCRIBE and the like (§4.7).
+
+use std::collections::BTreeSet;
+
+use crate::clients::command::error::CommandResult;
+use crate::clients::command::{CommandCall, CommandOutcome, Spec, help, state};
+use crate::clients::pubsub::{self, Listeners};
+use crate::effect::Effect;
+use sim_store::resp::Reply;
+use sim_store::text::glob;
+
+/// Whether a client that listens may say this.
+pub(super) fn may_be_said_while_listening(spec: &Spec) -> bool {
+    matches!(
+        spec.name,
+        "ping"
+            | "subscribe"
+            | "unsubscribe"
+            | "psubscribe"
+            | "punsubscribe"
+            | "ssubscribe"
+            | "sunsubscribe"
+            | "reset"
+    )
+}
+
+/// One confirmation: what was done, to what, and how many subscriptions the client has now.
+fn confirmation(call: &mut CommandCall<'_, '_>, done: &str, name: Option<&[u8]>) -> Reply {
+    confirmed(done, name, state(call.node, call.client, call.ctx).subscriptions())
+}
+
+pub(super) fn confirmed(done: &str, name: Option<&[u8]>, count: usize) -> Reply {
+    let name = name.map_or(Reply::Nil, Reply::bulk);
+    Reply::Array(vec![Reply::bulk(done), name, Reply::Int(count as i64)])
+}
+
+/// `SUBSCRIBE channel [channel …]`
+pub(super) fn subscribe(call: &mut CommandCall<'_, '_>) -> CommandOutcome {
+    let mut replies = Vec::new();
+    for channel in &call.args[1..] {
+        if state(call.node, call.client, call.ctx).channels.insert(channel.clone()) {
+            let channels = &mut call.node.clients.subscriptions.channels;
+            pubsub::add(channels, channel, call.client);
+        }
+        replies.push(confirmation(call, "subscribe", Some(channel)));
+    }
+    CommandOutcome::Replies(replies)
+}
+
+/// `PSUBSCRIBE pattern [pattern …]`
+pub(super) fn psubscribe(call: &mut CommandCall<'_, '_>) -> CommandOutcome {
+    let mut replies = Vec::new();
+    for pattern in &call.args[1..] {
+        let patterns = &mut state(call.node, call.client, call.ctx).patterns;
+        if !patterns.contains(pattern) {
+            patterns.push(pattern.clone());
+            let patterns = &mut call.node.clients.subscriptions.patterns;
+            pubsub::add(patterns, pattern, call.client);
+        }
+        replies.push(confirmation(call, "psubscribe", Some(pattern)));
+    }
+    CommandOutcome::Replies(replies)
+}
+
+/// `UNSUBSCRIBE [channel …]`
+pub(super) fn unsubscribe(call: &mut CommandCall<'_, '_>) -> CommandOutcome {
+    let channels: BTreeSet<Vec<u8>> = match &call.args[1..] {
+        [] => state(call.node, call.client, call.ctx).channels.clone(),
+        channels => channels.iter().cloned().collect(),
+    };
+    let mut replies = Vec::new();
+    for channel in &channels {
+        state(call.node, call.client, call.ctx).channels.remove(channel);
+        pubsub::remove(&mut call.node.clients.subscriptions.channels, channel, call.client);
+        replies.push(confirmation(call, "unsubscribe", Some(channel)));
+    }
+    if replies.is_empty() {
+        replies.push(confirmation(call, "unsubscribe", None));
+    }
+    CommandOutcome::Replies(replies)
+}
+
+/// `PUNSUBSCRIBE [pattern …]`
+pub(super) fn punsubscribe(call: &mut CommandCall<'_, '_>) -> CommandOutcome {
+    let patterns = match &call.args[1..] {
+        [] => state(call.node, call.client, call.ctx).patterns.clone(),
+        patterns => patterns.to_vec(),
+    };
+    let mut replies = Vec::new();
+    for pattern in &patterns {
+        state(call.node, call.client, call.ctx).patterns.retain(|other| other != pattern);
+        pubsub::remove(&mut call.node.clients.subscriptions.patterns, pattern, call.client);
+        replies.push(confirmation(call, "punsubscribe", Some(pattern)));
+    }
+    if replies.is_empty() {
+        replies.push(confirmation(call, "punsubscribe", None));
+    }
+    CommandOutcome::Replies(replies)
+}
+
+/// PUBLISH channel message: answers how many listen here, then tells the other nodes (§4.7). A plain
+/// server tells its replicas.
+pub(super) fn publish(call: &mut CommandCall<'_, '_>) -> CommandOutcome {
+    let (channel, message) = (call.word(1), call.word(2));
+    let before = call.ctx.out.effects.len();
+    let receivers = call.node.deliver(call.ctx, channel, message);
+    if call.node.in_cluster_mode() {
+        call.node.broadcast_publish(call.ctx, channel, message);
+    } else {
+        call.node.tell_replicas(call.ctx, call.args.to_vec());
+    }
+    published(call, receivers, before)
+}
+
+/// The answer to a client that has published something. One that listens to the same channel gets the message, too:
+/// since Redis 7.2 behind the answer. Messages were sent since there were so many effects.
+pub(super) fn published(
+    call: &mut CommandCall<'_, '_>,
+    receivers: usize,
+    before: usize,
+) -> CommandOutcome {
+    let mut replies = vec![Reply::Int(receivers as i64)];
+    if !call.release().is_before_7_2() && !call.in_exec {
+        let (effects, me) = (&mut call.ctx.out.effects, call.client);
+        let own = effects
+            .extract_if(before.., |effect| matches!(effect, Effect::Reply(link, _) if *link == me));
+        replies.extend(own.filter_map(|effect| match effect {
+            Effect::Reply(_, message) => Some(message),
+            _ => None,
+        }));
+    }
+    CommandOutcome::Replies(replies)
+}
+
+/// PUBSUB CHANNELS|NUMSUB|NUMPAT, and since Redis 7.0 SHARDCHANNELS|SHARDNUMSUB
+pub(super) fn pubsub(call: &mut CommandCall<'_, '_>) -> CommandResult {
+    let subscriptions = &call.node.clients.subscriptions;
+    match call.args {
+        [_, _] if call.is(1, "help") => Ok(help::pubsub(call.release())),
+        _ if call.comes_later() => Err(call.unknown_subcommand()),
+        [_, _, pattern @ ..] if call.is(1, "channels") && pattern.len() <= 1 => {
+            Ok(matching(&subscriptions.channels, pattern))
+        }
+        [_, _, pattern @ ..] if call.is(1, "shardchannels") && pattern.len() <= 1 => {
+            Ok(matching(&subscriptions.shard_channels, pattern))
+        }
+        [_, _, ..] if call.is(1, "channels") || call.is(1, "shardchannels") => {
+            Err(call.wrong_words())
+        }
+        [_, _, names @ ..] if call.is(1, "numsub") => Ok(counts(&subscriptions.channels, names)),
+        [_, _, names @ ..] if call.is(1, "shardnumsub") => {
+            Ok(counts(&subscriptions.shard_channels, names))
+        }
+        [_, _] if call.is(1, "numpat") => Ok(Reply::Int(subscriptions.patterns.len() as i64)),
+        _ => Err(call.unknown_subcommand()),
+    }
+}
+
+/// The channels that match a pattern.
+fn matching(channels: &Listeners, pattern: &[Vec<u8>]) -> Reply {
+    let pattern = pattern.first().map_or(b"*".as_slice(), Vec::as_slice);
+    let matching = channels.keys().filter(|channel| glob::matches(pattern, channel));
+    Reply::Array(matching.map(Reply::bulk).collect())
+}
+
+/// Channels, each with the number of its subscribers.
+fn counts(channels: &Listeners, names: &[Vec<u8>]) -> Reply {
+    let counts = names.iter().flat_map(|name| {
+        let count = channels.get(name).map_or(0, Vec::len);
+        [Reply::bulk(name), Reply::Int(count as i64)]
+    });
+    Reply::Array(counts.collect())
+}

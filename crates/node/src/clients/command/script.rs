@@ -1,0 +1,217 @@
+//! Scripts: EVAL, EVALSHA, SCRIPT.
+//!
+//! A node keeps the texts of scripts. The interpreter is made anew for each run, as a node has to be a value that can be
+//! copied. Builds without the feature `scripts` have none.
+
+mod busy;
+#[cfg(feature = "scripts")]
+mod engine;
+#[cfg(feature = "scripts")]
+mod host;
+mod library;
+#[cfg(not(feature = "scripts"))]
+mod missing;
+mod shebang;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+pub(super) use busy::{kill, refusal, running};
+pub(super) use library::{fcall, load as load_library};
+
+#[cfg(feature = "scripts")]
+use host::{functions_of, run};
+#[cfg(not(feature = "scripts"))]
+use missing::{check, functions_of, is_name, run};
+
+use crate::clients::command::error::{CommandResult, integer, text};
+use crate::clients::command::{CommandCall, CommandError, CommandOutcome, Spec, help};
+#[cfg(feature = "scripts")]
+use engine::{check, is_name};
+
+use sim_store::keys::footprint::{Footprint, MemoryTally};
+use sim_store::resp::Reply;
+use sim_store::rules::version::Release;
+
+/// The scripts that a node knows.
+#[derive(Debug, Clone)]
+pub(crate) struct ScriptCache {
+    /// The texts by their digests.
+    texts: BTreeMap<String, Arc<[u8]>>,
+    /// Where the generator behind `math.random` is.
+    #[cfg(feature = "scripts")]
+    random: u64,
+    /// A script is being carried out.
+    pub(super) is_running: bool,
+    /// A script that does not end by itself.
+    busy: Option<Box<busy::BusyScript>>,
+    /// What a script changes now is kept from the replicas.
+    pub(super) is_unreplicated: bool,
+}
+
+impl ScriptCache {
+    /// How many scripts it has.
+    pub(crate) fn count(&self) -> usize {
+        self.texts.len()
+    }
+
+    /// Whether a script goes on for ever, so that the process has no time for its cron.
+    #[inline]
+    pub(crate) fn are_busy(&self) -> bool {
+        self.busy.is_some()
+    }
+}
+
+impl Footprint for ScriptCache {
+    fn tally(&self, tally: &mut MemoryTally) {
+        tally.all(self.texts.values());
+    }
+}
+
+impl Default for ScriptCache {
+    fn default() -> ScriptCache {
+        ScriptCache {
+            texts: BTreeMap::new(),
+            // As each process begins.
+            #[cfg(feature = "scripts")]
+            random: 0x1234_ABCD_330E,
+            is_running: false,
+            busy: None,
+            is_unreplicated: false,
+        }
+    }
+}
+
+/// A script that a client wants to be carried out.
+pub(super) struct ScriptOrder {
+    text: Arc<[u8]>,
+    /// Its digest, or the name of the function.
+    digest: String,
+    /// The text is a library of functions.
+    is_function: bool,
+    flags: shebang::ScriptFlags,
+    /// How many of the words behind the script are keys.
+    keys: usize,
+}
+
+/// The digest by which scripts are called.
+pub(super) fn digest(text: &[u8]) -> String {
+    sha1_smol::Sha1::from(text).digest().to_string()
+}
+
+/// Whether a command replicates what it does, command by command.
+pub(super) fn is_run_by(spec: &Spec) -> bool {
+    matches!(spec.name, "eval" | "evalsha" | "eval_ro" | "evalsha_ro" | "fcall" | "fcall_ro")
+}
+
+/// `EVAL script numkeys [key …] [argument …]`
+pub(super) fn eval(call: &mut CommandCall<'_, '_>) -> CommandOutcome {
+    let text = call.word(1);
+    carry_out(call, digest(text), Some(text.into())).unwrap_or_else(CommandOutcome::from)
+}
+
+/// `EVALSHA digest numkeys [key …] [argument …]`
+pub(super) fn evalsha(call: &mut CommandCall<'_, '_>) -> CommandOutcome {
+    let digest = text(call.word(1)).to_ascii_lowercase();
+    carry_out(call, digest, None).unwrap_or_else(CommandOutcome::from)
+}
+
+fn carry_out(
+    call: &mut CommandCall<'_, '_>,
+    digest: String,
+    text: Option<Arc<[u8]>>,
+) -> Result<CommandOutcome, CommandError> {
+    const DIGEST_LENGTH: usize = 40;
+    if digest.len() != DIGEST_LENGTH {
+        return Err(unknown(call.release()));
+    }
+    let keys = integer(call.word(2))?;
+    if keys > call.args.len() as i64 - 3 {
+        return Err(CommandError::err("Number of keys can't be greater than number of args"));
+    }
+    let keys =
+        usize::try_from(keys).map_err(|_| CommandError::err("Number of keys can't be negative"))?;
+    let known = call.node.clients.scripts.texts.get(&digest).cloned();
+    let is_new = known.is_none();
+    let text = known.or(text).ok_or_else(|| unknown(call.release()))?;
+    let mut flags = shebang::read(&text, call.release())?;
+    if is_new {
+        compile(call, &text)?;
+        call.node.clients.scripts.texts.insert(digest.clone(), Arc::clone(&text));
+    }
+    flags.only_reads |= call.spec.name.ends_with("_ro");
+    run(call, &ScriptOrder { text, digest, is_function: false, flags, keys })
+}
+
+fn unknown(release: Release) -> CommandError {
+    CommandError::fixed(match release {
+        Release::Valkey(..) => "NOSCRIPT No matching script.",
+        Release::Redis(..) => "NOSCRIPT No matching script. Please use EVAL.",
+    })
+}
+
+/// Checks that a script fits into the script cache, and that its syntax is valid.
+fn compile(call: &mut CommandCall<'_, '_>, text: &[u8]) -> Result<(), CommandError> {
+    call.reserve(text.footprint())?;
+    let wrong = |mistake| {
+        CommandError::err(format_args!("Error compiling script (new function): {mistake}"))
+    };
+    check(shebang::without(text, call.release())).map_err(wrong)
+}
+
+/// `SCRIPT subcommand …`
+pub(super) fn script(call: &mut CommandCall<'_, '_>) -> CommandResult {
+    let subcommand = text(call.word(1)).to_ascii_lowercase();
+    match (subcommand.as_str(), call.args.len()) {
+        _ if call.comes_later() => Err(call.unknown_subcommand()),
+        ("help", 2) => Ok(help::script(call.release())),
+        ("load", 3) => load(call),
+        ("exists", 3..) => Ok(exists(call)),
+        ("exists", 2) if call.release().is_before_7() => Ok(Reply::Array(Vec::new())),
+        ("flush", _) => flush(call),
+        ("kill", 2) => kill(call),
+        ("show", 3) => {
+            let digest = text(call.word(2)).to_ascii_lowercase();
+            let script = call.node.clients.scripts.texts.get(&digest);
+            script.map(Reply::bulk).ok_or_else(|| unknown(call.release()))
+        }
+        ("debug", 3) if call.is(2, "no") => Ok(Reply::ok()),
+        ("debug", 3) if call.is(2, "yes") || call.is(2, "sync") => {
+            Err(CommandError::err("'script debug' is not modelled here"))
+        }
+        ("debug", 3) => Err(CommandError::err("Use SCRIPT DEBUG YES/SYNC/NO")),
+        _ => Err(call.unknown_subcommand()),
+    }
+}
+
+fn load(call: &mut CommandCall<'_, '_>) -> CommandResult {
+    let text = call.word(2);
+    shebang::read(text, call.release())?;
+    compile(call, text)?;
+    let digest = digest(text);
+    call.node.clients.scripts.texts.insert(digest.clone(), text.into());
+    tell_replicas(call);
+    Ok(Reply::bulk(digest))
+}
+
+fn exists(call: &CommandCall<'_, '_>) -> Reply {
+    let texts = &call.node.clients.scripts.texts;
+    let known = |digest: &Vec<u8>| texts.contains_key(&text(digest).to_ascii_lowercase());
+    Reply::Array(call.args[2..].iter().map(|digest| Reply::Int(known(digest).into())).collect())
+}
+
+fn flush(call: &mut CommandCall<'_, '_>) -> CommandResult {
+    if call.args.len() > 3 || call.args.len() == 3 && !call.is(2, "sync") && !call.is(2, "async") {
+        return Err(CommandError::err("SCRIPT FLUSH only support SYNC|ASYNC option"));
+    }
+    call.node.clients.scripts.texts.clear();
+    tell_replicas(call);
+    Ok(Reply::ok())
+}
+
+/// Replicas of Redis 6.2 know the scripts of their master.
+fn tell_replicas(call: &mut CommandCall<'_, '_>) {
+    if call.release().is_before_7() && call.node.replication.master.is_none() {
+        call.node.propagate(call.ctx, call.args.to_vec());
+    }
+}

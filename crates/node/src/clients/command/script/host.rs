@@ -1,0 +1,371 @@
+//! What a script may do at a node: commands under conditions of their own, and log lines.
+
+use std::cell::Cell;
+use std::sync::Arc;
+
+use super::engine::{self, ScriptCall, ScriptEnding, ScriptHost, ScriptRandom, TextUse};
+use super::{ScriptOrder, busy, shebang};
+use crate::Node;
+use crate::clients::command::spec::Action;
+use crate::clients::command::{
+    CommandCall, CommandError, CommandOutcome, Spec, Traits, acl, call, demand, later, propagate,
+    table,
+};
+use crate::clients::redirect::{self, Redirect};
+use crate::effect::{Ctx, LinkId};
+use sim_store::keys::library::LibraryFunction;
+use sim_store::resp::{Args, Reply};
+use sim_store::rules::version::Release;
+use sim_store::slot::Slot;
+use sim_store::text::log::Level;
+
+const READ_ONLY: &str = "-READONLY You can't write against a read only replica.";
+const NO_REPLICAS: &str = "-NOREPLICAS Not enough good replicas to write.";
+
+/// Carries out a script for a client.
+pub(super) fn run(
+    call: &mut CommandCall<'_, '_>,
+    order: &ScriptOrder,
+) -> Result<CommandOutcome, CommandError> {
+    let release = call.release();
+    check_flags(call, order)?;
+    let random = Cell::new(match release.is_before_7() {
+        // It draws the same numbers in each run.
+        true => ScriptRandom::seeded(0),
+        false => ScriptRandom(call.node.clients.scripts.random),
+    });
+    let (keys, arguments) = call.args[3..].split_at(order.keys);
+    let goal = if order.is_function { TextUse::Function } else { TextUse::Script };
+    let script = ScriptCall { keys, arguments, ..order.call(goal, release) };
+    let outer = propagate::begin(call.node);
+    let slot = keys.first().map(|key| Slot::of_key(key));
+    let changes = call.node.server.storage.dirty;
+    let (client, node) = (call.client, &mut *call.node);
+    let mut host = NodeHost::new(node, call.ctx, client, order, slot);
+    host.node.clients.scripts.is_running = true;
+    let (reply, ending) = engine::run(script, &mut host, &random);
+    let memory = host.finish(ending);
+    call.node.clients.scripts.is_running = false;
+    call.node.clients.scripts.random = random.get().0;
+    call.node.clients.scripts.is_unreplicated = false;
+    if outer == propagate::Transacting::No {
+        propagate::end(call.node, call.ctx);
+    }
+    memory?;
+    // The replies of a transaction come together: there the script just ends.
+    if ending == ScriptEnding::Endless && !call.in_exec {
+        let has_written = call.node.server.storage.dirty != changes;
+        return Ok(busy::begin(call, order, has_written, reply));
+    }
+    Ok(CommandOutcome::Reply(reply))
+}
+
+/// The functions that a library registers.
+pub(super) fn functions_of(
+    call: &mut CommandCall<'_, '_>,
+    order: &ScriptOrder,
+) -> Result<Vec<LibraryFunction>, CommandError> {
+    let library = order.call(TextUse::Library, call.release());
+    let (client, node) = (call.client, &mut *call.node);
+    let mut host = NodeHost::new(node, call.ctx, client, order, None);
+    let random = Cell::new(ScriptRandom::seeded(0));
+    let (functions, ending) = engine::functions_of(library, &mut host, &random);
+    host.finish(ending)?;
+    functions.map_err(CommandError::coded)
+}
+
+impl ScriptOrder {
+    /// The same for the interpreter, without keys and arguments.
+    fn call(&self, goal: TextUse, release: Release) -> ScriptCall<'_> {
+        ScriptCall {
+            goal,
+            text: shebang::without(&self.text, release),
+            digest: &self.digest,
+            keys: &[],
+            arguments: &[],
+            release,
+            work: engine::WORK_MAX,
+        }
+    }
+}
+
+/// A script that says what it does is refused as a whole.
+fn check_flags(call: &CommandCall<'_, '_>, order: &ScriptOrder) -> Result<(), CommandError> {
+    let flags = order.flags;
+    if flags.refuses_clusters && call.node.in_cluster_mode() {
+        return Err(CommandError::err("Can not run script on cluster, 'no-cluster' flag is set."));
+    }
+    if !flags.are_declared || flags.only_reads {
+        return Ok(());
+    }
+    let refused = |text: &'static str| Err(CommandError::fixed(&text[1..]));
+    match &call.node {
+        node if node.refuses_writes() => refused(READ_ONLY),
+        node if node.lacks_good_replicas() => refused(NO_REPLICAS),
+        _ => Ok(()),
+    }
+}
+
+impl Node {
+    /// Whether it is a replica that takes writes from its master only.
+    fn refuses_writes(&self) -> bool {
+        self.replication.master.is_some() && self.config.replica_read_only
+    }
+}
+
+/// A node as a script sees it.
+struct NodeHost<'a, 'c> {
+    node: &'a mut Node,
+    ctx: &'a mut Ctx<'c>,
+    client: LinkId,
+    order: &'a ScriptOrder,
+    /// The slot of all keys so far.
+    slot: Option<Slot>,
+    /// The memory budget's count of refusals when the script started.
+    refusals: u64,
+    processed_bytes: u64,
+}
+
+impl ScriptHost for NodeHost<'_, '_> {
+    fn call(&mut self, command: Args) -> Result<Reply, String> {
+        let release = self.node.config.version.release();
+        let Some(spec) = self.find(&command)? else {
+            return Ok(later::unknown(&command, release).into());
+        };
+        if matches!(spec.action, Action::NotModelled) || spec.name == "migrate" {
+            return Ok(CommandError::not_modelled(spec).into());
+        }
+        self.check(spec)?;
+        acl::check_in_script(self.node, self.client, spec, &command)?;
+        let slot = self.check_slot(spec, &command)?;
+        let args = Arc::new(command);
+        let scanned = demand::scanned_bytes(self.node, spec, &args);
+        let charged = self.ctx.out.memory.work();
+        let reply = match call(self.node, self.client, spec, &args, slot, true, self.ctx) {
+            CommandOutcome::Reply(reply) | CommandOutcome::Farewell(reply) => reply,
+            CommandOutcome::Replies(replies) => replies.into_iter().next().unwrap_or(Reply::Nil),
+            // No command waits within a script.
+            CommandOutcome::Blocked(_) | CommandOutcome::Awaits(_) => Reply::NilArray,
+        };
+        self.processed_bytes += scanned + self.ctx.out.memory.work().wrapping_sub(charged);
+        if let Some(error) = reply.error().filter(|_| release.is_before_7()) {
+            self.node.server.stats.count_error(error);
+        }
+        Ok(reply)
+    }
+
+    fn take_processed_bytes(&mut self) -> u64 {
+        std::mem::take(&mut self.processed_bytes)
+    }
+
+    fn heap_allowance(&mut self, heap: u64) -> u64 {
+        /// Small scripts run even if the budget is used up, so that they can delete keys.
+        const HEAP_MIN: u64 = 1 << 20;
+        self.ctx.out.memory.script_heap = heap;
+        if self.ctx.out.memory.is_census_due() {
+            self.node.recount_memory(self.ctx);
+        }
+        (heap + self.ctx.out.memory.available()).max(HEAP_MIN)
+    }
+
+    fn is_out_of_memory(&self) -> bool {
+        self.ctx.out.memory.refusals() > self.refusals
+    }
+
+    fn allows(&self, command: &Args) -> Result<bool, String> {
+        match self.find(command) {
+            Ok(Some(spec)) => {
+                Ok(acl::check_in_script(self.node, self.client, spec, command).is_ok())
+            }
+            _ => Err("ERR Invalid command passed to redis.acl_check_cmd()".to_owned()),
+        }
+    }
+
+    fn log(&mut self, level: Level, text: &[u8]) {
+        self.node.log(self.ctx, level, format_args!("{}", String::from_utf8_lossy(text)));
+    }
+
+    fn set_replication(&mut self, goes: bool) {
+        self.node.clients.scripts.is_unreplicated = !goes;
+    }
+}
+
+impl<'a, 'c> NodeHost<'a, 'c> {
+    fn new(
+        node: &'a mut Node,
+        ctx: &'a mut Ctx<'c>,
+        client: LinkId,
+        order: &'a ScriptOrder,
+        slot: Option<Slot>,
+    ) -> NodeHost<'a, 'c> {
+        let refusals = ctx.out.memory.refusals();
+        NodeHost { node, ctx, client, order, slot, refusals, processed_bytes: 0 }
+    }
+
+    /// Releases the Lua heap. Fails if the script has exceeded the memory budget.
+    fn finish(self, ending: ScriptEnding) -> Result<(), CommandError> {
+        self.ctx.out.memory.script_heap = 0;
+        match ending {
+            ScriptEnding::OutOfMemory => Err(self.ctx.out.memory.refuse().into()),
+            ScriptEnding::Finished | ScriptEnding::Endless => Ok(()),
+        }
+    }
+
+    /// The command that these words are. None that virtual nodes lack.
+    fn find(&self, command: &Args) -> Result<Option<&'static Spec>, String> {
+        let release = self.node.config.version.release();
+        let Some(spec) = table::find(&command[0]).filter(|spec| spec.since.is_in(release)) else {
+            if later::is_later_and_not_modelled(&command[..1]) {
+                return Ok(None);
+            }
+            return Err(match release {
+                Release::Redis(..7, ..) => "Unknown Redis command called from Lua script",
+                Release::Redis(..) => "Unknown Redis command called from script",
+                Release::Valkey(..) => "Unknown command called from script",
+            }
+            .to_owned());
+        };
+        if !spec.takes(command.len()) {
+            return Err(match release {
+                Release::Redis(..7, ..) => {
+                    "Wrong number of args calling Redis command From Lua script"
+                }
+                Release::Redis(..) => "Wrong number of args calling Redis command from script",
+                Release::Valkey(..) => "Wrong number of args calling command from script",
+            }
+            .to_owned());
+        }
+        Ok(Some(spec))
+    }
+
+    /// Whether a script may say a command.
+    fn check(&self, spec: &Spec) -> Result<(), String> {
+        let release = self.node.config.version.release();
+        // Since Redis 7.2 commands that could wait find nothing instead.
+        let may_wait = !release.is_before_7_2() && spec.categories.contains(&"blocking");
+        if spec.traits.any(Traits::NOSCRIPT) && !may_wait {
+            return Err(match release {
+                Release::Redis(..7, ..) => "This Redis command is not allowed from scripts",
+                Release::Valkey(9.., ..) => "This Valkey command is not allowed from script",
+                _ => "This Redis command is not allowed from script",
+            }
+            .to_owned());
+        }
+        let may_write = Traits::WRITE | Traits::MAY_REPLICATE;
+        let refusal = match spec.traits {
+            traits if self.order.flags.only_reads && traits.any(may_write) => {
+                "Write commands are not allowed from read-only scripts."
+            }
+            traits if !traits.any(Traits::WRITE) => return Ok(()),
+            _ if self.node.refuses_writes() => READ_ONLY,
+            _ if self.node.lacks_good_replicas() => NO_REPLICAS,
+            _ => return Ok(()),
+        };
+        Err(refusal.to_owned())
+    }
+
+    /// Whether the keys of a command are here; then their slot (§11.14).
+    fn check_slot(&mut self, spec: &'static Spec, command: &Args) -> Result<Option<Slot>, String> {
+        let standing = self.node.clients.get(self.client).map(|client| client.standing());
+        let standing = standing.unwrap_or_default();
+        let slot = redirect::check(self.node, self.client, standing, spec, command, self.ctx)
+            .map_err(|redirect| self.refusal(spec, redirect))?;
+        let flags = self.order.flags;
+        if flags.are_declared && !flags.crosses_slots && slot.is_some() {
+            if self.slot.is_some_and(|first| Some(first) != slot) {
+                return Err(
+                    "Script attempted to access keys that do not hash to the same slot".to_owned()
+                );
+            }
+            self.slot = slot;
+        }
+        Ok(slot)
+    }
+
+    fn refusal(&self, spec: &Spec, redirect: Redirect) -> String {
+        let (release, name) = (self.node.config.version.release(), spec.name);
+        if let Release::Valkey(9.., ..) = release {
+            return match redirect {
+                Redirect::Down => {
+                    format!("Can not execute a command '{name}' while the cluster is down")
+                }
+                Redirect::DownForWrites => format!(
+                    "Can not execute a write command '{name}' while the cluster is down and readonly"
+                ),
+                _ => "Attempted to access a non local key in a cluster node".to_owned(),
+            };
+        }
+        let script = if release.is_before_7() { "Lua script" } else { "Script" };
+        let is_exact = !release.is_before_7_2();
+        match redirect {
+            Redirect::Down => {
+                format!("{script} attempted to execute a command while the cluster is down")
+            }
+            Redirect::DownForWrites => format!(
+                "{script} attempted to execute a write command while the cluster is down and readonly"
+            ),
+            Redirect::NotServed if is_exact => {
+                "Script attempted to access a slot not served".to_owned()
+            }
+            Redirect::CrossSlot if is_exact => format!(
+                "Command '{name}' in script attempted to access keys that don't hash to the same slot"
+            ),
+            _ => format!("{script} attempted to access a non local key in a cluster node"),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::lab::Lab;
+    use sim_store::resp::{Args, Reply, args};
+
+    fn eval(script: &str) -> Args {
+        args(["EVAL", script, "1", "{b}"])
+    }
+
+    #[test]
+    fn what_a_script_writes_goes_to_the_replicas() {
+        let mut lab = Lab::formed(3, 3, 15_000);
+        lab.run(4_000);
+        let client = crate::lab::CLIENT;
+        let script = "redis.call('set', KEYS[1], 1) return redis.call('incr', KEYS[1])";
+        assert_eq!(lab.ask_as(0, client, eval(script)), Reply::Int(2));
+        lab.ask(3, "READONLY");
+        assert_eq!(lab.ask(3, "GET {b}"), Reply::bulk("2"));
+        let hidden = "redis.set_repl(redis.REPL_NONE) return redis.call('incr', KEYS[1])";
+        assert_eq!(lab.ask_as(0, client, eval(hidden)), Reply::Int(3));
+        assert_eq!(lab.ask(3, "GET {b}"), Reply::bulk("2"));
+        let offsets = |lab: &mut Lab| [0, 3].map(|node| lab.node(node).replication.history.offset);
+        let [master, replica] = offsets(&mut lab);
+        assert_eq!(master, replica);
+        let refused = lab.ask_as(3, client, eval("return redis.call('incr', KEYS[1])"));
+        let reason = "-READONLY You can't write against a read only replica.";
+        assert!(refused.error().is_some_and(|error| error.ends_with(reason)), "{refused:?}");
+    }
+
+    #[test]
+    fn a_script_is_not_redirected_but_fails_11_14() {
+        let mut lab = Lab::formed(3, 0, 15_000);
+        lab.run(4_000);
+        let client = crate::lab::CLIENT;
+        // `{b}` belongs to the first master, `{a}` to the third.
+        let reply = lab.ask_as(0, client, eval("return redis.call('get', '{a}')"));
+        let reason = "Lua script attempted to access a non local key in a cluster node";
+        assert!(reply.error().is_some_and(|error| error.ends_with(reason)), "{reply:?}");
+        let moved = lab.ask_as(1, client, eval("return redis.call('get', KEYS[1])"));
+        assert_eq!(moved, Reply::Error("MOVED 3300 10.0.0.1:7000".to_owned()));
+    }
+
+    #[test]
+    fn replicas_of_6_2_know_the_scripts_of_their_master() {
+        let mut lab = Lab::formed(3, 3, 15_000);
+        lab.run(4_000);
+        let load = args(["SCRIPT", "LOAD", "return 5"]);
+        let digest = lab.ask_as(0, crate::lab::CLIENT, load);
+        let digest = digest.text().unwrap().to_owned();
+        assert_eq!(lab.ask(3, &format!("EVALSHA {digest} 0")), Reply::Int(5));
+        lab.ask(0, "SCRIPT FLUSH");
+        assert!(lab.ask(3, &format!("EVALSHA {digest} 0")).error().is_some());
+    }
+}

@@ -1,0 +1,96 @@
+//! Functions: FCALL, and what FUNCTION LOAD makes of a text.
+
+use std::sync::Arc;
+
+use super::{ScriptOrder, functions_of, is_name, run, shebang};
+use crate::clients::command::error::{integer, text};
+use crate::clients::command::{CommandCall, CommandError, CommandOutcome};
+use sim_store::keys::library::{Library, LibraryFunction};
+use sim_store::text::split_args::split_args;
+
+const BAD_NAME: &str = "ERR Library names can only contain letters, numbers, or underscores(_) and must be at \
+                        least one character long";
+
+/// `FCALL function numkeys [key …] [argument …]`
+pub(in super::super) fn fcall(call: &mut CommandCall<'_, '_>) -> CommandOutcome {
+    call_function(call).unwrap_or_else(CommandOutcome::from)
+}
+
+fn call_function(call: &mut CommandCall<'_, '_>) -> Result<CommandOutcome, CommandError> {
+    let libraries = Arc::clone(&call.node.keys.libraries);
+    let name = text(call.word(1));
+    let Some((library, function)) = libraries.find(&name) else {
+        return Err(CommandError::err("Function not found"));
+    };
+    let keys =
+        integer(call.word(2)).map_err(|_| CommandError::err("Bad number of keys provided"))?;
+    if keys > call.args.len() as i64 - 3 {
+        return Err(CommandError::err("Number of keys can't be greater than number of args"));
+    }
+    let keys =
+        usize::try_from(keys).map_err(|_| CommandError::err("Number of keys can't be negative"))?;
+    let flags = shebang::of_function(function);
+    if call.spec.name.ends_with("_ro") && !flags.only_reads {
+        let text = "Can not execute a script with write flag using *_ro command.";
+        return Err(CommandError::err(text));
+    }
+    let order = ScriptOrder {
+        text: Arc::clone(&library.code),
+        digest: function.name.clone(),
+        is_function: true,
+        flags,
+        keys,
+    };
+    run(call, &order)
+}
+
+/// Reads a library: its name, and what it registers.
+pub(in super::super) fn load(
+    call: &mut CommandCall<'_, '_>,
+    code: &[u8],
+) -> Result<(String, Library), CommandError> {
+    let name = name_of(code)?;
+    let order = ScriptOrder {
+        text: code.into(),
+        digest: String::new(),
+        is_function: true,
+        flags: shebang::ScriptFlags::default(),
+        keys: 0,
+    };
+    let functions: Vec<LibraryFunction> = functions_of(call, &order)?;
+    if functions.is_empty() {
+        return Err(CommandError::err("No functions registered"));
+    }
+    Ok((name, Library { code: order.text, functions }))
+}
+
+/// The name in the first line: `#!lua name=mylib`.
+fn name_of(code: &[u8]) -> Result<String, CommandError> {
+    if !code.starts_with(b"#!") {
+        return Err(CommandError::err("Missing library metadata"));
+    }
+    let end = code.iter().position(|byte| *byte == b'\n');
+    let line = text(&code[..end.ok_or(CommandError::err("Invalid library metadata"))?]);
+    let words = split_args(line.as_bytes());
+    let words = words.ok_or(CommandError::err("Invalid library metadata"))?;
+    let words: Vec<String> = words.iter().map(|word| text(word).into_owned()).collect();
+    let engine = words.first().map_or("", |word| &word[2..]);
+    let mut name = None;
+    for word in &words[1..] {
+        let Some(given) = word.strip_prefix("name=") else {
+            return Err(CommandError::err(format_args!("Invalid metadata value given: {word}")));
+        };
+        if name.replace(given.to_owned()).is_some() {
+            let text = "Invalid metadata value, name argument was given multiple times";
+            return Err(CommandError::err(text));
+        }
+    }
+    let name = name.ok_or(CommandError::err("Library name was not given"))?;
+    if !is_name(&name) {
+        return Err(CommandError::fixed(BAD_NAME));
+    }
+    if !engine.eq_ignore_ascii_case("lua") {
+        return Err(CommandError::err(format_args!("Engine '{engine}' not found")));
+    }
+    Ok(name)
+}

@@ -1,0 +1,83 @@
+//! The first line of a script, by which Redis 7 and later learn what it may do: `#!lua flags=no-writes`.
+
+use crate::clients::command::CommandError;
+use crate::clients::command::error::text;
+use sim_store::keys::library::LibraryFunction;
+use sim_store::rules::version::Release;
+
+/// What a script may do.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub(super) struct ScriptFlags {
+    /// It says so itself. One that says nothing is looked at command by command.
+    pub(super) are_declared: bool,
+    pub(super) only_reads: bool,
+    /// Its keys may be in several slots.
+    pub(super) crosses_slots: bool,
+    pub(super) allows_stale: bool,
+    pub(super) refuses_clusters: bool,
+}
+
+/// What a function may do that has said this of itself.
+pub(super) fn of_function(function: &LibraryFunction) -> ScriptFlags {
+    let has = |flag: &str| function.flags.contains(&flag);
+    ScriptFlags {
+        are_declared: true,
+        only_reads: has("no-writes"),
+        crosses_slots: has("allow-cross-slot-keys"),
+        allows_stale: has("allow-stale"),
+        refuses_clusters: has("no-cluster"),
+    }
+}
+
+/// Reads the first line.
+pub(super) fn read(script: &[u8], release: Release) -> Result<ScriptFlags, CommandError> {
+    let mut flags = ScriptFlags::default();
+    if release.is_before_7() || !script.starts_with(b"#!") {
+        return Ok(flags);
+    }
+    let end = script.iter().position(|byte| *byte == b'\n');
+    let line = text(&script[..end.ok_or(CommandError::fixed("ERR Invalid script shebang"))?]);
+    let mut words = line.split_ascii_whitespace();
+    let engine = words.next().unwrap_or_default();
+    if !engine.eq_ignore_ascii_case("#!lua") {
+        return Err(match release {
+            Release::Valkey(..) => CommandError::err(format_args!(
+                "Could not find scripting engine '{}'",
+                &engine[2..]
+            )),
+            Release::Redis(..) => {
+                CommandError::err(format_args!("Unexpected engine in script shebang: {engine}"))
+            }
+        });
+    }
+    flags.are_declared = true;
+    for word in words {
+        let Some(names) = word.strip_prefix("flags=") else {
+            return Err(CommandError::err(format_args!("Unknown lua shebang option: {word}")));
+        };
+        for name in names.split(',') {
+            match name {
+                "no-writes" => flags.only_reads = true,
+                "allow-cross-slot-keys" => flags.crosses_slots = true,
+                "allow-stale" => flags.allows_stale = true,
+                "no-cluster" => flags.refuses_clusters = true,
+                "allow-oom" | "" => {}
+                _ => {
+                    let text =
+                        format_args!("Unexpected flag in script shebang: {name}").to_string();
+                    return Err(CommandError::err(text));
+                }
+            }
+        }
+    }
+    Ok(flags)
+}
+
+/// A script as the interpreter can read it. Lines keep their numbers.
+pub(super) fn without(script: &[u8], release: Release) -> &[u8] {
+    if release.is_before_7() || !script.starts_with(b"#!") {
+        return script;
+    }
+    let end = script.iter().position(|byte| *byte == b'\n').unwrap_or(script.len());
+    &script[end..]
+}

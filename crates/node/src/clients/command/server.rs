@@ -1,0 +1,316 @@
+//! The server as a whole: INFO, CONFIG, COMMAND, saving, and what a cluster node
+//! refuses (§11.15).
+
+use crate::clients::command::error::{CommandResult, text};
+use crate::clients::command::spec::Traits;
+use crate::clients::command::{CommandCall, CommandError, Spec, catalog, help, table};
+use crate::clients::info;
+use crate::clients::stats::ServerCounters;
+use crate::config::{self, ConfigError, setting::Mismatch};
+use crate::persistence::child::Started;
+use sim_store::resp::Reply;
+use sim_store::rules::Since;
+use sim_store::rules::version::Release;
+use sim_store::text::log::Level;
+
+/// The smallest size to which CONFIG SET brings the backlog, in bytes.
+const SMALLEST_BACKLOG: u64 = 16 << 10;
+
+/// TIME
+pub(super) fn time(call: &mut CommandCall<'_, '_>) -> CommandResult {
+    let now = call.ctx.now.0;
+    let parts = [now / 1_000_000, now % 1_000_000];
+    Ok(Reply::Array(parts.iter().map(|part| Reply::bulk(part.to_string())).collect()))
+}
+
+/// `INFO [section]`
+pub(super) fn info(call: &mut CommandCall<'_, '_>) -> CommandResult {
+    match call.args {
+        [_] => Ok(Reply::bulk(info::text(call.node, call.ctx, "default"))),
+        [_, section] => Ok(Reply::bulk(info::text(call.node, call.ctx, &text(section)))),
+        [_, sections @ ..] if !call.release().is_before_7() => {
+            let sections: Vec<_> = sections.iter().map(|section| text(section)).collect();
+            let sections: Vec<&str> = sections.iter().map(AsRef::as_ref).collect();
+            Ok(Reply::bulk(info::text_of(call.node, call.ctx, &sections)))
+        }
+        _ => Err(CommandError::SYNTAX),
+    }
+}
+
+/// CONFIG GET|SET|RESETSTAT|REWRITE
+pub(super) fn config(call: &mut CommandCall<'_, '_>) -> CommandResult {
+    match call.args {
+        [_, _] if call.is(1, "help") => Ok(help::config(call.release())),
+        [_, _, pattern] if call.is(1, "get") => Ok(config_get(call, pattern)),
+        [_, _, name, value] if call.is(1, "set") => config_set(call, &text(name), &text(value)),
+        [_, _] if call.is(1, "resetstat") => {
+            call.node.server.stats = ServerCounters::since(call.now());
+            call.node.clients.slot_traffic.clear();
+            Ok(Reply::ok())
+        }
+        [_, _] if call.is(1, "rewrite") => {
+            call.node.config.lines = call.node.config.rewritten();
+            call.node.server.config_file = call.node.config.clone();
+            let done = format_args!("CONFIG REWRITE executed with success.");
+            call.node.log(call.ctx, Level::Warning, done);
+            Ok(Reply::ok())
+        }
+        _ => Err(call.unknown_subcommand()),
+    }
+}
+
+fn config_get(call: &CommandCall<'_, '_>, pattern: &[u8]) -> Reply {
+    let pairs = call.node.config.matching(pattern);
+    let both = pairs.iter().any(|(name, _)| *name == "slaveof");
+    let pairs = pairs.into_iter().filter(|(name, _)| !(both && *name == "replicaof"));
+    let pairs = pairs.flat_map(|(name, value)| {
+        // It is not configured in a cluster, but it is shown (A.5).
+        let master =
+            call.node.replication.master.filter(|_| matches!(name, "slaveof" | "replicaof"));
+        let value = master.map_or(value, |to| format!("{} {}", to.ip_text(), to.port));
+        [Reply::bulk(name), Reply::bulk(value)]
+    });
+    Reply::Array(pairs.collect())
+}
+
+fn config_set(call: &mut CommandCall<'_, '_>, name: &str, value: &str) -> CommandResult {
+    let release = call.node.config.version.release();
+    let later = config::later(name).filter(|later| later.since.is_in(release)).map(|it| it.name);
+    let known = config::find(name).filter(|it| !it.fixed).map(|it| it.name);
+    let Some(directive) = known.or(later) else {
+        return Err(CommandError::err(match release.is_before_7() {
+            true => format!("Unsupported CONFIG parameter: {name}"),
+            false => format!("Unknown option or number of arguments for CONFIG SET - '{name}'"),
+        }));
+    };
+    let invalid = |reason: &str| {
+        CommandError::err(match release.is_before_7() {
+            true => format!("Invalid argument '{value}' for CONFIG SET '{name}'{reason}"),
+            false => {
+                format!("CONFIG SET failed (possibly related to argument '{name}'){reason}")
+            }
+        })
+    };
+    let mut changed = call.node.config.clone();
+    changed.set(directive, value).map_err(|error| match error {
+        ConfigError::Value { mismatch: Mismatch::Said(reason), .. } => {
+            invalid(&format!(" - {reason}"))
+        }
+        _ => invalid(""),
+    })?;
+    if directive == "dir" && changed.get("dir") != call.node.config.get("dir") {
+        return Err(CommandError::fixed("ERR Changing directory: No such file or directory"));
+    }
+    let wants_memory = directive == "cluster-slot-stats-enabled" && value == "yes";
+    if wants_memory && matches!(release, Release::Redis(8, 4.., _)) {
+        return Err(invalid(" - memory tracking cannot be enabled at runtime"));
+    }
+    if changed.port != call.node.config.port {
+        return Err(invalid(" - Unable to listen on this port. Check server logs."));
+    }
+    let appending = changed.appendonly && !call.node.config.appendonly;
+    if changed.repl_backlog_size != call.node.config.repl_backlog_size {
+        // The configuration file may ask for less (§1.2).
+        changed.repl_backlog_size = changed.repl_backlog_size.max(SMALLEST_BACKLOG);
+    }
+    if changed.repl_backlog_size != call.node.config.repl_backlog_size {
+        call.node.replication.history.resize(changed.repl_backlog_size);
+    }
+    call.node.config = changed;
+    if directive == "requirepass" {
+        call.node.clients.acl.set_password(value);
+    }
+    call.node.raise_open_files(call.ctx);
+    if appending {
+        call.node.rewrite_append_only_file(call.ctx);
+    }
+    Ok(Reply::ok())
+}
+
+/// `COMMAND [COUNT|INFO name …|GETKEYS command …]`
+pub(super) fn command(call: &mut CommandCall<'_, '_>) -> CommandResult {
+    match call.args {
+        [_] => Ok(catalog::all(call.release())),
+        [_, _] if call.is(1, "help") => Ok(help::command(call.release())),
+        [_, _] if call.is(1, "count") => Ok(catalog::count(call.release())),
+        _ if call.comes_later() => Err(call.unknown_subcommand()),
+        [_, _, ..] if call.is(1, "list") => catalog::list(call),
+        [_, _, ..] if call.is(1, "info") => Ok(catalog::info(call)),
+        [_, _, ..] if call.is(1, "docs") => Ok(catalog::docs(call)),
+        [_, _, _] if call.is(1, "getkeysandflags") && call.release().is_before_7_2() => {
+            Err(CommandError::arity("command|getkeysandflags"))
+        }
+        [_, _, command @ ..] if call.is(1, "getkeysandflags") && !command.is_empty() => {
+            catalog::keys_and_flags(call.release(), command)
+        }
+        [_, _, command @ ..] if call.is(1, "getkeys") && !command.is_empty() => keys_of(command),
+        _ => Err(call.unknown_subcommand()),
+    }
+}
+
+pub(super) fn describe(spec: &Spec) -> Reply {
+    let flags = Traits::NAMES.iter().filter(|(flag, _)| spec.traits.any(*flag));
+    let flags = flags.map(|(_, name)| Reply::Status((*name).to_owned()));
+    let keys = spec.keys;
+    Reply::Array(vec![
+        Reply::bulk(spec.name),
+        Reply::Int(spec.arity.into()),
+        Reply::Array(flags.collect()),
+        Reply::Int(keys.first.into()),
+        Reply::Int(keys.last.into()),
+        Reply::Int(keys.step.into()),
+        Reply::Array(categories(spec)),
+    ])
+}
+
+/// The names of all ACL categories of Redis 6.2, in its order.
+const CATEGORIES: [&str; 21] = [
+    "keyspace",
+    "read",
+    "write",
+    "set",
+    "sortedset",
+    "list",
+    "hash",
+    "string",
+    "bitmap",
+    "hyperloglog",
+    "geo",
+    "stream",
+    "pubsub",
+    "admin",
+    "fast",
+    "slow",
+    "blocking",
+    "dangerous",
+    "connection",
+    "transaction",
+    "scripting",
+];
+
+/// The names of all ACL categories of a release.
+pub(super) fn categories_of(release: Release) -> impl Iterator<Item = &'static str> {
+    let (before, after) = CATEGORIES.split_at(8);
+    let has_arrays = Since::redis(8, 8).is_in(release);
+    before.iter().copied().chain(has_arrays.then_some("array")).chain(after.iter().copied())
+}
+
+/// Whether a command belongs to an ACL category: by itself, or because its traits imply that.
+pub(super) fn is_in_category(spec: &Spec, category: &str) -> bool {
+    let implied = match category {
+        "read" => spec.traits.any(Traits::READONLY),
+        "write" => spec.traits.any(Traits::WRITE),
+        "pubsub" => spec.traits.any(Traits::PUBSUB),
+        "admin" | "dangerous" => spec.traits.any(Traits::ADMIN),
+        "fast" => spec.traits.any(Traits::FAST),
+        "slow" => !spec.traits.any(Traits::FAST),
+        _ => false,
+    };
+    implied || spec.categories.contains(&category)
+}
+
+/// A command's ACL categories.
+fn categories(spec: &Spec) -> Vec<Reply> {
+    let own = CATEGORIES.iter().filter(|category| is_in_category(spec, category));
+    own.map(|category| Reply::Status(format!("@{category}"))).collect()
+}
+
+pub(super) fn keys_of(command: &[Vec<u8>]) -> CommandResult {
+    let spec =
+        table::find(&command[0]).ok_or(CommandError::fixed("ERR Invalid command specified"))?;
+    if !spec.may_have_keys() {
+        return Err(CommandError::fixed("ERR The command has no key arguments"));
+    }
+    if !spec.takes(command.len()) {
+        return Err(CommandError::fixed("ERR Invalid number of arguments specified for command"));
+    }
+    let positions = spec.key_positions(command);
+    if positions.len() == 0 {
+        return Err(CommandError::fixed("ERR Invalid arguments specified for command"));
+    }
+    Ok(Reply::Array(positions.map(|at| Reply::bulk(&command[at])).collect()))
+}
+
+/// SAVE
+pub(super) fn save(call: &mut CommandCall<'_, '_>) -> CommandResult {
+    if call.node.server.storage.is_saving() {
+        return Err(CommandError::fixed("ERR Background save already in progress"));
+    }
+    call.node.save(call.ctx);
+    Ok(Reply::ok())
+}
+
+/// `BGSAVE [SCHEDULE]`
+pub(super) fn bgsave(call: &mut CommandCall<'_, '_>) -> CommandResult {
+    let schedule = match call.args {
+        [_] => false,
+        [_, word] if word.eq_ignore_ascii_case(b"schedule") => true,
+        _ => return Err(CommandError::SYNTAX),
+    };
+    if call.node.server.storage.is_saving() {
+        return Err(CommandError::fixed("ERR Background save already in progress"));
+    }
+    let said = match call.node.save_in_background(call.ctx, schedule) {
+        Started::Now => "Background saving started",
+        Started::Later => "Background saving scheduled",
+        Started::Not => {
+            return Err(CommandError::fixed(
+                "ERR Another child process is active (AOF?): can't BGSAVE right now. Use BGSAVE \
+                 SCHEDULE in order to schedule a BGSAVE whenever possible.",
+            ));
+        }
+    };
+    Ok(Reply::Status(said.to_owned()))
+}
+
+/// BGREWRITEAOF
+pub(super) fn bgrewriteaof(call: &mut CommandCall<'_, '_>) -> CommandResult {
+    let said = match call.node.rewrite_append_only_file(call.ctx) {
+        Started::Now => "Background append only file rewriting started",
+        Started::Later => "Background append only file rewriting scheduled",
+        Started::Not => {
+            return Err(CommandError::fixed(
+                "ERR Background append only file rewriting already in progress",
+            ));
+        }
+    };
+    Ok(Reply::Status(said.to_owned()))
+}
+
+/// LASTSAVE
+pub(super) fn lastsave(call: &mut CommandCall<'_, '_>) -> CommandResult {
+    Ok(Reply::Int(call.node.server.storage.last_save))
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::lab::Lab;
+    use sim_store::resp::Reply;
+
+    fn get(lab: &mut Lab, node: usize, pattern: &str) -> Vec<String> {
+        let Reply::Array(pairs) = lab.ask(node, &format!("CONFIG GET {pattern}")) else {
+            panic!("an array")
+        };
+        pairs.iter().map(|word| word.text().unwrap().to_owned()).collect()
+    }
+
+    #[test]
+    fn config_set_knows_a_smallest_backlog_1_2() {
+        let mut lab = Lab::alone(1);
+        lab.ask(0, "CONFIG SET repl-backlog-size 100");
+        assert_eq!(get(&mut lab, 0, "repl-backlog-size")[1], "16384");
+        lab.ask(0, "CONFIG SET repl-backlog-size 20kb");
+        assert_eq!(get(&mut lab, 0, "repl-backlog-size")[1], "20480");
+    }
+
+    #[test]
+    fn config_get_shows_whom_a_replica_follows_by_either_name_a5() {
+        let mut lab = Lab::formed(1, 1, 2_000);
+        lab.run(2_000);
+        for name in ["replicaof", "slaveof"] {
+            assert_eq!(get(&mut lab, 1, name), [name, "10.0.0.1 7000"]);
+        }
+        let all = get(&mut lab, 1, "*");
+        assert!(all.contains(&"slaveof".to_owned()) && !all.contains(&"replicaof".to_owned()));
+    }
+}

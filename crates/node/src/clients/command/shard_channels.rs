@@ -1,0 +1,124 @@
+//! Channels that belong to a shard: SPUBLISH, SSUBSCRIBE, SUNSUBSCRIBE (since Redis 7.0). Each has a slot, as keys have.
+
+use std::collections::BTreeSet;
+
+use crate::Node;
+use crate::clients::command::publish::{confirmed, published};
+use crate::clients::command::{CommandCall, CommandError, CommandOutcome, Spec, state};
+use crate::clients::pubsub;
+use crate::effect::{Ctx, Effect, LinkId};
+use sim_store::resp::Reply;
+use sim_store::slot::Slot;
+
+/// Whether a command names channels of a shard in the place of keys.
+pub(crate) fn is_about_them(spec: &Spec) -> bool {
+    matches!(spec.name, "spublish" | "ssubscribe" | "sunsubscribe")
+}
+
+/// `SSUBSCRIBE channel [channel …]`
+pub(super) fn ssubscribe(call: &mut CommandCall<'_, '_>) -> CommandOutcome {
+    if call.in_exec {
+        let text = "ERR SSUBSCRIBE isn't allowed for a DENY BLOCKING client";
+        return CommandOutcome::Reply(CommandError::fixed(text).into());
+    }
+    let mut replies = Vec::new();
+    for channel in &call.args[1..] {
+        let channels = &mut state(call.node, call.client, call.ctx).shard_channels;
+        if channels.insert(channel.clone()) {
+            let channels = &mut call.node.clients.subscriptions.shard_channels;
+            pubsub::add(channels, channel, call.client);
+        }
+        let count = state(call.node, call.client, call.ctx).shard_channels.len();
+        replies.push(confirmed("ssubscribe", Some(channel), count));
+    }
+    CommandOutcome::Replies(replies)
+}
+
+/// `SUNSUBSCRIBE [channel …]`
+pub(super) fn sunsubscribe(call: &mut CommandCall<'_, '_>) -> CommandOutcome {
+    let channels: BTreeSet<Vec<u8>> = match &call.args[1..] {
+        [] => state(call.node, call.client, call.ctx).shard_channels.clone(),
+        channels => channels.iter().cloned().collect(),
+    };
+    let mut replies: Vec<Reply> =
+        channels.iter().map(|channel| call.node.leave_channel(call.client, channel)).collect();
+    if replies.is_empty() {
+        replies.push(confirmed("sunsubscribe", None, 0));
+    }
+    CommandOutcome::Replies(replies)
+}
+
+/// SPUBLISH channel message: answers how many listen here, then tells the other nodes of the shard. A plain server tells
+/// its replicas.
+pub(super) fn spublish(call: &mut CommandCall<'_, '_>) -> CommandOutcome {
+    let (channel, message) = (call.word(1), call.word(2));
+    let before = call.ctx.out.effects.len();
+    let receivers = call.node.deliver_in_shard(call.ctx, channel, message);
+    if call.node.in_cluster_mode() {
+        call.node.publish_in_shard(call.ctx, channel, message);
+    } else {
+        call.node.tell_replicas(call.ctx, call.args.to_vec());
+    }
+    published(call, receivers, before)
+}
+
+impl Node {
+    /// A client does not listen to a channel of the shard any more. Returns what it is told.
+    fn leave_channel(&mut self, link: LinkId, channel: &[u8]) -> Reply {
+        pubsub::remove(&mut self.clients.subscriptions.shard_channels, channel, link);
+        let left = self.clients.get_mut(link).map_or(0, |client| {
+            client.shard_channels.remove(channel);
+            client.shard_channels.len()
+        });
+        confirmed("sunsubscribe", Some(channel), left)
+    }
+
+    /// Channels whose slots have left my shard lose their subscribers, and these are told so.
+    pub(super) fn close_lost_channels(&mut self, ctx: &mut Ctx<'_>) {
+        let channels = &self.clients.subscriptions.shard_channels;
+        if channels.is_empty() || !self.in_cluster_mode() {
+            return;
+        }
+        let is_lost = |channel: &&Vec<u8>| {
+            let owner = self.bus.slots.owner(Slot::of_key(channel));
+            owner
+                .is_none_or(|owner| owner != self.bus.myself && Some(owner) != self.bus.my_master())
+        };
+        let lost: Vec<Vec<u8>> = channels.keys().filter(is_lost).cloned().collect();
+        for channel in lost {
+            let listeners = self.clients.subscriptions.shard_channels.get(&channel).cloned();
+            for link in listeners.into_iter().flatten() {
+                let told = self.leave_channel(link, &channel);
+                ctx.out.effects.push(Effect::Reply(link, told));
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::effect::{Input, LinkId};
+    use crate::lab::{CLIENT, Lab};
+    use crate::wire::packet::MessageType;
+    use sim_store::resp::{Reply, args};
+    use sim_store::rules::Version;
+
+    #[test]
+    fn a_message_stays_in_the_shard_of_its_channel() {
+        let mut lab = Lab::formed(2, 2, 3_000);
+        lab.follow_version(Version::named("redis-7.0").unwrap());
+        lab.run(4_000);
+        for node in 0..4 {
+            lab.input(node, Input::Command(CLIENT, args(["SSUBSCRIBE", "b"]).into()));
+        }
+        let publisher = LinkId(1_000_005);
+        lab.forget_records();
+        let receivers = lab.ask_as(0, publisher, args(["SPUBLISH", "b", "hi"]));
+        assert_eq!(receivers, Reply::Int(1));
+        let heard = Some(Reply::Array(["smessage", "b", "hi"].map(Reply::bulk).to_vec()));
+        let hears = |node| lab.replies.contains(&(node, CLIENT, heard.clone()));
+        assert_eq!([0, 1, 2, 3].map(hears), [true, false, true, false]);
+        let told = |node| lab.count(0, node, MessageType::Module);
+        assert_eq!([1, 2, 3].map(told), [0, 1, 0]);
+    }
+}

@@ -1,0 +1,97 @@
+//! SHUTDOWN (Appendix B.1).
+
+use crate::clients::command::{CommandCall, CommandError, CommandOutcome};
+use crate::effect::{Effect, Exit};
+use crate::persistence::storage::WhatToSave;
+use sim_store::rules::Since;
+
+/// What SHUTDOWN is told.
+#[derive(Default)]
+struct ShutdownWords {
+    save: bool,
+    nosave: bool,
+    abort: bool,
+    /// A master with slots does not exit.
+    safe: bool,
+    /// A master hands over first.
+    failover: bool,
+    /// NOW or FORCE: without a replica that is waited for, they change nothing.
+    others: bool,
+}
+
+/// `SHUTDOWN [NOSAVE|SAVE]`, since Redis 7.0 with `[NOW] [FORCE] [ABORT]`, since Valkey 9.0 with `[SAFE] [FAILOVER]`
+pub(super) fn shutdown(call: &mut CommandCall<'_, '_>) -> CommandOutcome {
+    let Some(words) = read(call) else { return refuse(CommandError::SYNTAX) };
+    if words.abort {
+        return refuse(CommandError::fixed("ERR No shutdown in progress."));
+    }
+    let bus = &call.node.bus;
+    if words.safe && bus.is_master() && bus.owns_slots(bus.myself) {
+        return refuse(CommandError::fixed("ERR Errors trying to SHUTDOWN. Check logs."));
+    }
+    let what = match words {
+        ShutdownWords { nosave: true, .. } => WhatToSave::Nothing,
+        ShutdownWords { save: true, .. } => WhatToSave::Everything,
+        _ => WhatToSave::Configured,
+    };
+    if words.failover && call.node.in_cluster_mode() {
+        call.node.hand_over_and_exit(call.ctx, what);
+    } else {
+        call.node.prepare_for_shutdown(call.ctx, what);
+        call.ctx.out.effects.push(Effect::Exit(Exit::Shutdown));
+    }
+    CommandOutcome::Replies(Vec::new())
+}
+
+fn refuse(error: CommandError) -> CommandOutcome {
+    CommandOutcome::Reply(error.into())
+}
+
+/// The words, if they are right and may stand together.
+fn read(call: &CommandCall<'_, '_>) -> Option<ShutdownWords> {
+    let has = |since: Since| since.is_in(call.release());
+    let mut words = ShutdownWords::default();
+    for at in 1..call.args.len() {
+        let word = match () {
+            () if call.is(at, "nosave") => &mut words.nosave,
+            () if call.is(at, "save") => &mut words.save,
+            () if call.is(at, "abort") && has(Since::redis(7, 0)) => &mut words.abort,
+            () if (call.is(at, "now") || call.is(at, "force")) && has(Since::redis(7, 0)) => {
+                &mut words.others
+            }
+            () if call.is(at, "safe") && has(Since::valkey(9, 0)) => &mut words.safe,
+            () if call.is(at, "failover") && has(Since::valkey(9, 0)) => &mut words.failover,
+            () => return None,
+        };
+        *word = true;
+    }
+    let aborts_more = words.abort && call.args.len() > 2;
+    let is_old_and_long = call.args.len() > 2 && !has(Since::redis(7, 0));
+    let is_wrong = aborts_more || is_old_and_long || (words.save && words.nosave);
+    (!is_wrong).then_some(words)
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::lab::Lab;
+    use sim_store::rules::Version;
+
+    #[test]
+    fn each_release_understands_its_own_words() {
+        const SYNTAX: &str = "ERR syntax error";
+        for (version, words, expected) in [
+            ("6.2.3", "NOSAVE SAVE", SYNTAX),
+            ("6.2.3", "ABORT", SYNTAX),
+            ("redis-8.2", "ABORT", "ERR No shutdown in progress."),
+            ("redis-8.2", "ABORT NOW", SYNTAX),
+            ("redis-8.2", "FAILOVER", SYNTAX),
+            ("valkey-8.1", "SAFE", SYNTAX),
+            ("valkey-9.1", "SAFE", "ERR Errors trying to SHUTDOWN. Check logs."),
+        ] {
+            let mut lab = Lab::formed(1, 0, 3_000);
+            lab.follow_version(Version::named(version).unwrap());
+            let reply = lab.ask(0, &format!("SHUTDOWN {words}"));
+            assert_eq!(reply.error(), Some(expected), "{version} {words}");
+        }
+    }
+}

@@ -1,0 +1,272 @@
+//! Fields of INFO that came after Redis 6.2, as later servers show them.
+
+use std::fmt::Write as _;
+
+use crate::Node;
+use crate::clients::client::Client;
+use crate::clients::info::memory;
+use sim_store::rules::Since;
+
+const SEVEN: Since = Since::redis(7, 0);
+const EIGHT: Since = Since::redis(7, 4).and_valkey(8, 0);
+const REDIS_8: Since = Since::redis(7, 4);
+const REDIS_8_10: Since = Since::redis(8, 10);
+const VALKEY: Since = Since::valkey(7, 2);
+const VALKEY_9: Since = Since::valkey(9, 0);
+const NEWEST: Since = Since::redis(8, 10).and_valkey(9, 1);
+
+/// The first releases that have them, the old field that they stand before, and their names. Without such a field they
+/// stand at the end of their section, of which the first field is named then.
+const FIELDS: &[(Since, &str, &[&str])] = &[
+    (VALKEY, "redis_git_sha1", &["server_name", "valkey_version", "valkey_release_stage"]),
+    (VALKEY, "lru_clock", &["clients_hz"]),
+    (VALKEY, "redis_version$", &["availability_zone"]),
+    (SEVEN, "multiplexing_api", &["monotonic_clock"]),
+    (EIGHT, "redis_version$", &["listener0"]),
+    (REDIS_8, "used_memory_peak_perc", &["used_memory_peak_time"]),
+    (EIGHT, "total_system_memory", &["allocator_muzzy"]),
+    (SEVEN, "used_memory_lua_human", &["used_memory_vm_eval"]),
+    (SEVEN, "number_of_cached_scripts", &["used_memory_scripts_eval"]),
+    (
+        SEVEN,
+        "used_memory_scripts",
+        &[
+            "number_of_functions",
+            "number_of_libraries",
+            "used_memory_vm_functions",
+            "used_memory_vm_total",
+            "used_memory_vm_total_human",
+            "used_memory_functions",
+        ],
+    ),
+    (REDIS_8_10, "used_memory_scripts", &["used_memory_hash_templates"]),
+    (SEVEN, "mem_clients_slaves", &["mem_total_replication_buffers"]),
+    (REDIS_8, "mem_clients_slaves", &["mem_replica_full_sync_buffer"]),
+    (VALKEY_9, "mem_clients_slaves", &["mem_replicas_repl_buffer"]),
+    (
+        REDIS_8_10,
+        "mem_aof_buffer",
+        &[
+            "mem_clients_normal_shared",
+            "mem_clients_normal_unshared",
+            "mem_cluster_slot_migration_output_buffer",
+            "mem_cluster_slot_migration_input_buffer",
+            "mem_cluster_slot_migration_input_buffer_peak",
+        ],
+    ),
+    (SEVEN, "mem_aof_buffer", &["mem_cluster_links"]),
+    (VALKEY_9, "mem_aof_buffer", &["mem_cluster_slot_import", "mem_cluster_slot_export"]),
+    (EIGHT, "active_defrag_running", &["mem_overhead_db_hashtable_rehashing"]),
+    (EIGHT, "clients_in_timeout_table", &["pubsub_clients", "watching_clients"]),
+    (REDIS_8_10, "connected_clients$", &["active_clients"]),
+    (
+        EIGHT,
+        "connected_clients$",
+        &["total_watched_keys", "total_blocking_keys", "total_blocking_keys_on_nokey"],
+    ),
+    (
+        VALKEY,
+        "connected_clients$",
+        &["paused_reason", "paused_actions", "paused_timeout_milliseconds"],
+    ),
+    (SEVEN, "current_cow_size", &["async_loading", "current_cow_peak"]),
+    (SEVEN, "rdb_last_cow_size", &["rdb_saves"]),
+    (REDIS_8_10, "rdb_last_cow_size", &["rdb_saves_consecutive_failures"]),
+    (SEVEN, "aof_enabled", &["rdb_last_load_keys_expired", "rdb_last_load_keys_loaded"]),
+    (SEVEN, "aof_last_write_status", &["aof_rewrites", "aof_rewrites_consecutive_failures"]),
+    (REDIS_8_10, "module_fork_in_progress", &["backup_in_progress"]),
+    (VALKEY_9, "loading$", &["slot_migration_fork_in_progress"]),
+    (
+        SEVEN,
+        "instantaneous_input_kbps",
+        &["total_net_repl_input_bytes", "total_net_repl_output_bytes"],
+    ),
+    (
+        VALKEY_9,
+        "instantaneous_input_kbps",
+        &["total_net_cluster_slot_import_bytes", "total_net_cluster_slot_export_bytes"],
+    ),
+    (
+        SEVEN,
+        "rejected_connections",
+        &["instantaneous_input_repl_kbps", "instantaneous_output_repl_kbps"],
+    ),
+    (REDIS_8, "expired_keys", &["expired_subkeys"]),
+    (REDIS_8_10, "expired_keys", &["expired_subkeys_active"]),
+    (REDIS_8_10, "expired_stale_perc", &["expired_keys_active"]),
+    (VALKEY_9, "expired_stale_perc", &["expired_fields"]),
+    (VALKEY_9, "expired_time_cap_reached_count", &["expired_keys_with_volatile_items_stale_perc"]),
+    (SEVEN, "keyspace_hits", &["evicted_clients"]),
+    (EIGHT, "keyspace_hits", &["evicted_scripts"]),
+    (SEVEN, "keyspace_hits", &["total_eviction_exceeded_time", "current_eviction_exceeded_time"]),
+    (SEVEN, "latest_fork_usec", &["pubsubshard_channels"]),
+    (SEVEN, "tracking_total_keys", &["total_active_defrag_time", "current_active_defrag_time"]),
+    (
+        VALKEY,
+        "total_connections_received$",
+        &[
+            "io_threaded_freed_objects",
+            "io_threaded_accept_processed",
+            "io_threaded_poll_processed",
+        ],
+    ),
+    (
+        EIGHT,
+        "total_connections_received$",
+        &[
+            "io_threaded_total_prefetch_batches",
+            "io_threaded_total_prefetch_entries",
+            "client_query_buffer_limit_disconnections",
+            "client_output_buffer_limit_disconnections",
+        ],
+    ),
+    (SEVEN, "total_connections_received$", &["reply_buffer_shrinks", "reply_buffer_expands"]),
+    (
+        EIGHT,
+        "total_connections_received$",
+        &[
+            "eventloop_cycles",
+            "eventloop_duration_sum",
+            "eventloop_duration_cmd_sum",
+            "instantaneous_eventloop_cycles_per_sec",
+            "instantaneous_eventloop_duration_usec",
+        ],
+    ),
+    (
+        REDIS_8_10,
+        "total_connections_received$",
+        &[
+            "eventloop_cycles_with_clients_processing",
+            "total_client_processing_events",
+            "avg_pipeline_length_sum",
+            "avg_pipeline_length_cnt",
+            "avg_pipeline_length",
+            "slowlog_commands_count",
+            "slowlog_commands_time_ms_max",
+            "slowlog_commands_time_ms_sum",
+            "hash_templates",
+            "hash_template_keys",
+        ],
+    ),
+    (
+        EIGHT,
+        "total_connections_received$",
+        &[
+            "acl_access_denied_auth",
+            "acl_access_denied_cmd",
+            "acl_access_denied_key",
+            "acl_access_denied_channel",
+        ],
+    ),
+    (NEWEST, "total_connections_received$", &["acl_access_denied_tls_cert"]),
+    (VALKEY_9, "total_connections_received$", &["acl_access_denied_db"]),
+    (VALKEY, "master_failover_state", &["replicas_waiting_psync"]),
+    (VALKEY_9, "used_cpu_sys$", &["used_active_time_main_thread"]),
+];
+
+/// Adds to a section of INFO what a later release tells, too.
+pub(super) fn add(node: &Node, section: &str) -> String {
+    let release = node.config.version.release();
+    let mut text = String::new();
+    let mut write = |place: &str| {
+        for (_, _, names) in
+            FIELDS.iter().filter(|(since, at, _)| *at == place && since.is_in(release))
+        {
+            for name in *names {
+                let _ = write!(text, "{name}:{}\r\n", value(node, name));
+            }
+        }
+        std::mem::take(&mut text)
+    };
+    let mut whole = String::new();
+    for line in section.split_inclusive("\r\n") {
+        let name = line.split(':').next().unwrap_or_default();
+        whole.push_str(&write(name));
+        match node.config.version.is_valkey() {
+            true if name == "atomicvar_api" => {}
+            true if name == "redis_mode" => {
+                whole.push_str(&line.replace("redis_mode", "server_mode"))
+            }
+            _ => whole.push_str(line),
+        }
+    }
+    let first = section.split(':').next().unwrap_or_default();
+    whole + &write(&format!("{first}$"))
+}
+
+/// What a field says. Most of them are about things that a virtual process does not have.
+fn value(node: &Node, name: &str) -> String {
+    let clients = &node.clients;
+    let count = |is: fn(&Client) -> bool| clients.iter().filter(|(_, client)| is(client)).count();
+    let number = match name {
+        "server_name" => return "valkey".to_owned(),
+        "valkey_version" => return node.config.version.to_string(),
+        "valkey_release_stage" => return "ga".to_owned(),
+        "availability_zone" => {
+            return node.config.get(name.replace('_', "-").as_str()).unwrap_or_default();
+        }
+        "listener0" => {
+            return format!("name=tcp,bind={},port={}", node.process.ip, node.config.port);
+        }
+        "monotonic_clock" => return "POSIX clock_gettime".to_owned(),
+        "used_memory_peak_time" => node.process.started.0 as usize / 1_000,
+        "used_memory_vm_eval" | "used_memory_vm_functions" => memory::INTERPRETER,
+        "used_memory_vm_total" => 2 * memory::INTERPRETER,
+        "used_memory_vm_total_human" => return memory::human(2 * memory::INTERPRETER as u64),
+        "paused_reason" | "paused_actions" => return "none".to_owned(),
+        "clients_hz" => node.config.hz as usize,
+        "pubsub_clients" => count(Client::listens),
+        "watching_clients" => count(|client| !client.watched.is_empty()),
+        "total_watched_keys" => clients.watched_keys().len(),
+        "pubsubshard_channels" => clients.subscriptions.shard_channels.len(),
+        _ => 0,
+    };
+    number.to_string()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+    use std::path::Path;
+
+    use crate::lab::Lab;
+    use sim_store::rules::Version;
+
+    /// The names that a section of INFO has, in order.
+    fn names(version: &str, section: &str) -> Vec<String> {
+        let mut lab = Lab::alone(1);
+        lab.follow_version(Version::named(version).unwrap());
+        let reply = lab.ask(0, &format!("INFO {section}"));
+        let lines = reply.text().unwrap().lines().skip(1);
+        lines.filter_map(|line| line.split_once(':')).map(|(name, _)| name.to_owned()).collect()
+    }
+
+    #[test]
+    fn clients_find_out_which_server_it_is() {
+        assert_eq!(
+            names("valkey-9.1", "server")[..3],
+            ["redis_version", "server_name", "valkey_version"]
+        );
+        assert_eq!(names("redis-7.0", "server")[..2], ["redis_version", "redis_git_sha1"]);
+        assert_eq!(names("redis-8.2", "server").last().unwrap(), "listener0");
+        assert!(names("valkey-8.1", "server").contains(&"availability_zone".to_owned()));
+    }
+
+    /// `tests/data/info` has the sections and fields of real servers that have just been started.
+    #[test]
+    fn later_sections_and_fields_stand_where_they_stand_on_a_real_server() {
+        let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data/info");
+        for version in ["redis-7.0", "redis-8.2", "redis-8.10", "valkey-8.1", "valkey-9.1"] {
+            let mut lab = Lab::alone(1);
+            lab.follow_version(Version::named(version).unwrap());
+            let reply = lab.ask(0, "INFO everything");
+            let names = reply.text().unwrap().lines().filter(|line| !line.is_empty());
+            let names = names.filter_map(|line| line.split(':').next());
+            let changes = ["cmdstat_", "errorstat_", "latency_percentiles_"];
+            let names = names.filter(|name| !changes.iter().any(|change| name.starts_with(change)));
+            let real = fs::read_to_string(folder.join(format!("{version}.txt"))).unwrap();
+            assert_eq!(names.collect::<Vec<_>>(), real.lines().collect::<Vec<_>>(), "{version}");
+        }
+        assert_eq!(names("6.2.3", "persistence")[..2], ["loading", "current_cow_size"]);
+    }
+}

@@ -1,0 +1,96 @@
+//! Sections of INFO that came after Redis 6.2.
+
+use std::fmt::{self, Write as _};
+
+use crate::Node;
+use crate::clients::info::lines;
+use crate::effect::Ctx;
+use sim_store::keys::keyspace::Value;
+use sim_store::rules::Since;
+use sim_store::rules::version::Release;
+
+/// There is no encryption here.
+pub(super) fn tls(out: &mut String, _: &Node, _: &Ctx<'_>) -> fmt::Result {
+    ["server", "client", "ca"].into_iter().try_for_each(|certificate| {
+        write!(out, "tls_{certificate}_cert_serial:none\r\n")?;
+        write!(out, "tls_{certificate}_cert_expires_in_seconds:0\r\n")
+    })
+}
+
+/// One thread serves all clients.
+pub(super) fn threads(out: &mut String, node: &Node, _: &Ctx<'_>) -> fmt::Result {
+    let (clients, commands) = (node.connected_clients(), node.server.stats.commands);
+    write!(out, "io_thread_0:clients={clients},reads={commands},writes={commands}\r\n")
+}
+
+/// What is part of the server and calls itself a module.
+pub(super) fn modules(out: &mut String, node: &Node, _: &Ctx<'_>) -> fmt::Result {
+    let release = node.config.version.release();
+    let (name, options) = match release {
+        Release::Valkey(..) if Since::valkey(9, 1).is_in(release) => {
+            ("lua", "handle-repl-async-load|handle-atomic-slot-migration")
+        }
+        Release::Redis(8.., ..) => ("vectorset", "handle-io-errors|handle-repl-async-load"),
+        _ => return Ok(()),
+    };
+    write!(
+        out,
+        "module:name={name},ver=1,api=1,filters=0,usedby=[],using=[],options=[{options}]\r\n"
+    )
+}
+
+/// Commands take no time here. The least that a server counts is a nanosecond.
+pub(super) fn latency(out: &mut String, node: &Node, _: &Ctx<'_>) -> fmt::Result {
+    let carried_out = node.server.stats.of_commands().filter(|(_, stats)| stats.calls > 0);
+    carried_out.map(|(name, _)| name).into_iter().try_for_each(|name| {
+        write!(out, "latency_percentiles_usec_{name}:p50=0.001,p99=0.001,p99.9=0.001\r\n")
+    })
+}
+
+/// What CLUSTER INFO tells (§10.1).
+pub(super) fn cluster_info(out: &mut String, node: &Node, _: &Ctx<'_>) -> fmt::Result {
+    if node.in_cluster_mode() { out.write_str(&node.cluster_info_text()) } else { Ok(()) }
+}
+
+/// The interpreter of scripts.
+pub(super) fn engines(out: &mut String, _: &Node, _: &Ctx<'_>) -> fmt::Result {
+    lines!(out,
+        "engines_count": 1,
+        "engines_total_used_memory": 75_776,
+        "engines_total_memory_overhead": 56,
+        "engine_0": "name=LUA,module=lua,abi_version=4,used_memory=75776,memory_overhead=56",
+    )
+}
+
+/// How many keys are how long. Sizes count together with those below the next power of two.
+pub(super) fn key_sizes(out: &mut String, node: &Node, _: &Ctx<'_>) -> fmt::Result {
+    const KINDS: [&str; 5] =
+        ["strings_sizes", "lists_items", "sets_items", "zsets_items", "hashes_items"];
+    /// Sizes are below 2^63: one place for each power of two, and one for empty strings.
+    const PLACES: usize = 64;
+    let mut counts = [[0_u64; PLACES]; KINDS.len()];
+    for (_, entry) in node.keys.iter() {
+        let (kind, size) = match &entry.value {
+            Value::String(bytes) => (0, bytes.len()),
+            Value::List(list) => (1, list.len()),
+            Value::Set(set) => (2, set.len()),
+            Value::SortedSet(set) => (3, set.len()),
+            Value::Hash(hash) => (4, hash.fields.len()),
+            Value::Stream(_) => continue,
+        };
+        counts[kind][size.checked_ilog2().map_or(0, |power| power as usize + 1)] += 1;
+    }
+    for (name, counts) in KINDS.iter().zip(counts) {
+        let used = counts.iter().enumerate().filter(|(_, count)| **count > 0);
+        let texts: Vec<String> = used.map(|(at, count)| format!("{}={count}", lower(at))).collect();
+        if !texts.is_empty() {
+            write!(out, "db0_distrib_{name}:{}\r\n", texts.join(","))?;
+        }
+    }
+    Ok(())
+}
+
+/// The smallest size that counts at a place.
+const fn lower(place: usize) -> u64 {
+    if place == 0 { 0 } else { 1 << (place - 1) }
+}

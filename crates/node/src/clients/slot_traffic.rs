@@ -1,0 +1,118 @@
+//! What passes for the keys of each slot (CLUSTER SLOT-STATS), as Redis 8.2 and Valkey 8.0 count it.
+
+use std::collections::BTreeMap;
+
+use crate::Node;
+use crate::clients::command::{CommandOutcome, Spec};
+use crate::clients::traffic::reply_bytes;
+use crate::effect::{Ctx, Effect, LinkId};
+use crate::wire::replication::command_bytes;
+use sim_store::resp::{Args, Reply, args};
+use sim_store::slot::Slot;
+use sim_store::time::Span;
+
+/// What has passed for a slot since it came to this node.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct SlotTraffic {
+    /// How long its commands took, in microseconds.
+    pub micros: u64,
+    /// Bytes of commands.
+    pub input: u64,
+    /// Bytes of replies, and of what replicas were sent.
+    pub output: u64,
+}
+
+/// The slots for which something has passed. Nothing is counted unless `cluster-slot-stats-enabled` is on.
+pub type SlotTraffics = BTreeMap<Slot, SlotTraffic>;
+
+impl Node {
+    /// Counts a command that was accepted, be it only for a transaction.
+    pub(super) fn count_slot_input(&mut self, spec: &Spec, command: &Args, slot: Slot) {
+        if !self.config.counts_slots() {
+            return;
+        }
+        let bytes = |command: &Args| command_bytes(command.iter().map(Vec::len));
+        // MULTI counts when its slot is known.
+        let multi = if spec.name == "exec" { bytes(&args(["MULTI"])) } else { 0 };
+        self.clients.slot_traffic.entry(slot).or_default().input += bytes(command) + multi;
+    }
+
+    /// Remembers how long a command is that has to wait. It counts if it gets what it waits for.
+    pub(super) fn note_waiting(&mut self, client: LinkId, command: &Args) {
+        if self.config.counts_slots()
+            && let Some(client) = self.clients.get_mut(client)
+        {
+            client.waiting_bytes = command_bytes(command.iter().map(Vec::len));
+        }
+    }
+
+    /// Counts a command that has got what it was waiting for.
+    pub(super) fn count_slot_wait(&mut self, client: LinkId, key: &[u8], reply: &Reply) {
+        if !self.config.counts_slots() {
+            return;
+        }
+        let input = self.clients.get(client).map_or(0, |client| client.waiting_bytes);
+        let traffic = self.clients.slot_traffic.entry(Slot::of_key(key)).or_default();
+        traffic.input += input;
+        traffic.output += reply_bytes(reply);
+    }
+
+    /// Counts what a command has come to: its outcome, the messages that it sent, how long it took, and how much of it
+    /// went to the replicas.
+    pub(super) fn count_slot_output(
+        &mut self,
+        ctx: &Ctx<'_>,
+        (spec, slot): (&Spec, Slot),
+        outcome: &CommandOutcome,
+        since: usize,
+        (took, written): (Span, u64),
+    ) {
+        if !self.config.counts_slots() {
+            return;
+        }
+        let mut output = match outcome {
+            CommandOutcome::Reply(Reply::Array(replies)) if spec.name == "exec" => {
+                transaction_bytes(replies)
+            }
+            CommandOutcome::Reply(reply) | CommandOutcome::Farewell(reply) => reply_bytes(reply),
+            CommandOutcome::Replies(replies) => replies.iter().map(reply_bytes).sum(),
+            CommandOutcome::Blocked(_) | CommandOutcome::Awaits(_) => 0,
+        };
+        if spec.name == "spublish" {
+            output += ctx.out.effects[since..]
+                .iter()
+                .map(|effect| match effect {
+                    Effect::Reply(_, message) => reply_bytes(message),
+                    _ => 0,
+                })
+                .sum::<u64>();
+        }
+        let replicas = self.replication.replicas.len() as u64;
+        let traffic = self.clients.slot_traffic.entry(slot).or_default();
+        traffic.output += output + written * replicas;
+        traffic.micros += took.as_micros();
+    }
+
+    /// What has passed for slots that are another node's now is forgotten.
+    pub(super) fn forget_lost_slots(&mut self) {
+        if self.clients.slot_traffic.is_empty() {
+            return;
+        }
+        let bus = &self.bus;
+        let me = bus.slot_speaker(bus.myself).unwrap_or(bus.myself);
+        self.clients.slot_traffic.retain(|slot, _| bus.slots.owner(*slot) == Some(me));
+    }
+}
+
+/// The replies of a transaction count each time that a further one is there, and once more at the end.
+fn transaction_bytes(replies: &[Reply]) -> u64 {
+    let head = reply_bytes(&Reply::Array(Vec::new())) - 1;
+    let head = head + replies.len().to_string().len() as u64;
+    let mut so_far = head;
+    let mut counted = 0;
+    for reply in replies {
+        so_far += reply_bytes(reply);
+        counted += so_far;
+    }
+    counted + so_far
+}

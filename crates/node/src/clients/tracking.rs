@@ -1,0 +1,187 @@
+//! Client side caching: which clients may have which keys in memory, and telling them that these have changed.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::Node;
+use crate::clients::client::{Client, Clients};
+use crate::effect::{Ctx, Effect, LinkId};
+use sim_store::keys::footprint::{Footprint, MemoryTally};
+use sim_store::resp::Reply;
+
+/// Which of the keys that a client reads are remembered.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub(crate) enum TrackedReads {
+    #[default]
+    All,
+    /// Those of a command after CLIENT CACHING YES.
+    OptIn,
+    /// All but those of a command after CLIENT CACHING NO.
+    OptOut,
+}
+
+/// What a client has said with CLIENT TRACKING.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub(crate) struct ClientTracking {
+    /// It hears of all keys that begin so, whether it has read them or not.
+    pub(crate) prefixes: Option<BTreeSet<Vec<u8>>>,
+    pub(crate) reads: TrackedReads,
+    /// It does not hear of what it changes itself.
+    pub(crate) no_loop: bool,
+    /// The id of the client that hears of it instead.
+    pub(crate) redirect: Option<u64>,
+    /// That client was gone when there was something to tell.
+    pub(crate) is_broken: bool,
+    /// CLIENT CACHING was said: it holds for the next command.
+    pub(crate) caching: bool,
+}
+
+/// The keys that clients have read, and what has happened to keys since messages were last sent.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct TrackedKeys {
+    /// How many clients use it.
+    pub(crate) clients: usize,
+    readers: BTreeMap<Vec<u8>, BTreeSet<LinkId>>,
+    /// The client whose command is being carried out.
+    pub(crate) writer: Option<LinkId>,
+    changed: Vec<(Vec<u8>, Option<LinkId>)>,
+    /// All keys were deleted.
+    is_flushed: bool,
+}
+
+impl TrackedKeys {
+    pub(crate) fn is_used(&self) -> bool {
+        self.clients > 0
+    }
+
+    /// A key was changed.
+    pub(crate) fn note(&mut self, key: &[u8]) {
+        self.changed.push((key.to_vec(), self.writer));
+    }
+
+    /// All keys were deleted.
+    pub(crate) fn note_flush(&mut self) {
+        self.is_flushed = self.is_used();
+    }
+}
+
+impl Clients {
+    /// A client has read keys.
+    pub(crate) fn note_reads<'k>(&mut self, link: LinkId, keys: impl Iterator<Item = &'k Vec<u8>>) {
+        let Some(tracking) = self.get(link).and_then(|client| client.tracking.as_ref()) else {
+            return;
+        };
+        let is_remembered = match tracking.reads {
+            _ if tracking.prefixes.is_some() => false,
+            TrackedReads::All => true,
+            TrackedReads::OptIn => tracking.caching,
+            TrackedReads::OptOut => !tracking.caching,
+        };
+        if is_remembered {
+            for key in keys {
+                self.tracked.readers.entry(key.clone()).or_default().insert(link);
+            }
+        }
+    }
+
+    fn find(&self, id: u64) -> Option<(LinkId, &Client)> {
+        self.iter().find(|(_, client)| client.registration.id == id)
+    }
+}
+
+impl Node {
+    /// Tells clients of the keys that have changed.
+    pub(crate) fn invalidate(&mut self, ctx: &mut Ctx<'_>) {
+        if std::mem::take(&mut self.clients.tracked.is_flushed) {
+            self.clients.tracked.readers.clear();
+            self.clients.tracked.changed.clear();
+            for link in self.tracking_clients() {
+                self.tell_invalid(ctx, link, Reply::Nil);
+            }
+        }
+        if self.clients.tracked.changed.is_empty() {
+            return;
+        }
+        let changed = std::mem::take(&mut self.clients.tracked.changed);
+        for (key, writer) in &changed {
+            for link in self.clients.tracked.readers.remove(key).unwrap_or_default() {
+                if self.hears_of(link, *writer) {
+                    self.tell_invalid(ctx, link, Reply::Array(vec![Reply::bulk(key)]));
+                }
+            }
+        }
+        for link in self.tracking_clients() {
+            self.tell_of_prefixes(ctx, link, &changed);
+        }
+    }
+
+    fn tracking_clients(&self) -> Vec<LinkId> {
+        let tracks = |(_, client): &(LinkId, &Client)| client.tracking.is_some();
+        self.clients.iter().filter(tracks).map(|(link, _)| link).collect()
+    }
+
+    /// Whether a client wants to hear of what this one has changed.
+    fn hears_of(&self, link: LinkId, writer: Option<LinkId>) -> bool {
+        let tracking = self.clients.get(link).and_then(|client| client.tracking.as_ref());
+        tracking.is_some_and(|tracking| !(tracking.no_loop && writer == Some(link)))
+    }
+
+    /// One message for each prefix of a client, with all keys that begin so.
+    fn tell_of_prefixes(
+        &mut self,
+        ctx: &mut Ctx<'_>,
+        link: LinkId,
+        changed: &[(Vec<u8>, Option<LinkId>)],
+    ) {
+        let tracking = self.clients.get(link).and_then(|client| client.tracking.as_ref());
+        let Some(prefixes) = tracking.and_then(|tracking| tracking.prefixes.clone()) else {
+            return;
+        };
+        for prefix in prefixes {
+            let fits = |(key, writer): &&(Vec<u8>, Option<LinkId>)| {
+                key.starts_with(&prefix) && self.hears_of(link, *writer)
+            };
+            let keys: BTreeSet<&Vec<u8>> =
+                changed.iter().filter(fits).map(|(key, _)| key).collect();
+            if !keys.is_empty() {
+                let keys = Reply::Array(keys.into_iter().map(Reply::bulk).collect());
+                self.tell_invalid(ctx, link, keys);
+            }
+        }
+    }
+
+    /// Sends a message about keys to a client, or to the one that listens for it.
+    fn tell_invalid(&mut self, ctx: &mut Ctx<'_>, link: LinkId, keys: Reply) {
+        const CHANNEL: &str = "__redis__:invalidate";
+        let Some(client) = self.clients.get(link) else { return };
+        let redirect = client.tracking.as_ref().and_then(|tracking| tracking.redirect);
+        let receiver = match redirect {
+            None => Some((link, client)),
+            Some(id) => self.clients.find(id),
+        };
+        let Some((to, receiver)) = receiver else {
+            let speaks_resp3 = client.speaks_resp3;
+            if let Some(tracking) = self.clients.get_mut(link).and_then(|it| it.tracking.as_mut()) {
+                tracking.is_broken = true;
+            }
+            if speaks_resp3 && let Some(id) = redirect {
+                let parts = vec![Reply::bulk("tracking-redir-broken"), Reply::Int(id as i64)];
+                ctx.out.effects.push(Effect::Reply(link, Reply::Array(parts)));
+            }
+            return;
+        };
+        let message = match receiver.speaks_resp3 {
+            true => vec![Reply::bulk("invalidate"), keys],
+            false if redirect.is_some() && receiver.listens() => {
+                vec![Reply::bulk("message"), Reply::bulk(CHANNEL), keys]
+            }
+            false => return,
+        };
+        ctx.out.effects.push(Effect::Reply(to, Reply::Array(message)));
+    }
+}
+
+impl Footprint for TrackedKeys {
+    fn tally(&self, tally: &mut MemoryTally) {
+        tally.all(self.readers.keys());
+    }
+}

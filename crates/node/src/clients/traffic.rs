@@ -1,0 +1,190 @@
+//! How many bytes clients, replicas and the master send and are sent, and how fast that and the commands
+//! come (INFO stats). The cluster bus does not count.
+
+use crate::Node;
+use crate::effect::{Ctx, Effect, Input, LinkId};
+use crate::wire::replication::{ReplMessage, command_bytes, digits, line_bytes};
+use sim_store::resp::Reply;
+use sim_store::time::Millis;
+
+/// How many samples the rates are the mean of.
+const SAMPLES: usize = 16;
+
+/// How long a sample lasts.
+const PERIOD_MS: i64 = 100;
+
+/// What has passed since the start or since CONFIG RESETSTAT, and how fast it did lately.
+///
+/// Samples are taken when something passes: in between there was nothing.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Traffic {
+    /// Bytes that were read.
+    pub input: u64,
+    /// Bytes that were written.
+    pub output: u64,
+    /// What had passed when the present sample began, and when that was.
+    sampled: Totals,
+    sampled_at: Millis,
+    samples: [Totals; SAMPLES],
+    next: usize,
+}
+
+/// Something for commands, input and output.
+type Totals = [u64; 3];
+
+impl Traffic {
+    /// Nothing has passed yet.
+    #[must_use]
+    pub fn since(now: Millis) -> Traffic {
+        Traffic { sampled_at: now, ..Traffic::default() }
+    }
+
+    /// Ends the samples that are over, after so many commands.
+    #[inline]
+    fn catch_up(&mut self, now: Millis, commands: u64) {
+        if !(0..PERIOD_MS).contains(&(now - self.sampled_at).0) {
+            self.end_samples(now, commands);
+        }
+    }
+
+    fn end_samples(&mut self, now: Millis, commands: u64) {
+        let elapsed = (now - self.sampled_at).0;
+        let totals = [commands, self.input, self.output];
+        let passed = |kind: usize| totals[kind].saturating_sub(self.sampled[kind]);
+        let in_a_second = 1_000 / PERIOD_MS as u64;
+        self.end_sample([0, 1, 2].map(|kind| passed(kind) * in_a_second));
+        // All that has passed did so in the first of them.
+        let over = usize::try_from(elapsed / PERIOD_MS).unwrap_or(1);
+        for _ in 1..over.min(SAMPLES + 1) {
+            self.end_sample(Totals::default());
+        }
+        self.sampled = totals;
+        self.sampled_at = Millis(now.0 - elapsed.max(0) % PERIOD_MS);
+    }
+
+    fn end_sample(&mut self, sample: Totals) {
+        self.samples[self.next] = sample;
+        self.next = (self.next + 1) % SAMPLES;
+    }
+
+    /// Commands, input and output in a second.
+    #[must_use]
+    pub fn rates(&self) -> Totals {
+        let mean = |kind: usize| {
+            self.samples.iter().map(|sample| sample[kind]).sum::<u64>() / SAMPLES as u64
+        };
+        [mean(0), mean(1), mean(2)]
+    }
+}
+
+impl Node {
+    /// Counts what has come in.
+    #[inline]
+    pub(crate) fn count_input(&mut self, ctx: &Ctx<'_>, input: &Input<'_>) {
+        let bytes = match input {
+            Input::Command(_, args) => command_bytes(args.iter().map(Vec::len)),
+            Input::ReplMessage(end, message) if counts(end.id, message) => message.wire_bytes(),
+            _ => return,
+        };
+        let stats = &mut self.server.stats;
+        stats.traffic.catch_up(ctx.now.millis(), stats.commands);
+        stats.traffic.input += bytes;
+    }
+
+    /// Counts what a pass has sent: the effects from this one on.
+    #[inline]
+    pub(crate) fn count_output(&mut self, ctx: &Ctx<'_>, from: usize) {
+        for effect in ctx.out.effects.get(from..).unwrap_or_default() {
+            let bytes = match effect {
+                Effect::Reply(_, reply) => reply_bytes(reply),
+                Effect::ReplSend(link, message) if counts(*link, message) => message.wire_bytes(),
+                _ => continue,
+            };
+            let stats = &mut self.server.stats;
+            stats.traffic.catch_up(ctx.now.millis(), stats.commands);
+            stats.traffic.output += bytes;
+        }
+    }
+}
+
+/// Whether a message counts. What a replica says and hears before it follows the stream passes by the
+/// counters.
+fn counts(link: LinkId, message: &ReplMessage) -> bool {
+    use ReplMessage::{Ack, Command, DumpPart};
+    !link.is_opener() || matches!(message, Ack(_) | Command(_) | DumpPart(..))
+}
+
+/// The exact length of a reply on the wire.
+#[inline]
+pub(super) fn reply_bytes(reply: &Reply) -> u64 {
+    match reply {
+        Reply::Status(text) | Reply::Error(text) => line_bytes(text.len()),
+        Reply::Int(number) => {
+            line_bytes(digits(number.unsigned_abs()) + usize::from(number.is_negative()))
+        }
+        Reply::Bulk(bytes) => line_bytes(digits(bytes.len() as u64)) + bytes.len() as u64 + 2,
+        Reply::Nil | Reply::NilArray => line_bytes("-1".len()),
+        Reply::Array(parts) => array_bytes(parts),
+    }
+}
+
+/// Only arrays cost a call: the reply to COMMAND has thousands of parts.
+#[inline(never)]
+fn array_bytes(parts: &[Reply]) -> u64 {
+    line_bytes(digits(parts.len() as u64)) + parts.iter().map(reply_bytes).sum::<u64>()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::lab::Lab;
+
+    fn rate(lab: &mut Lab, name: &str) -> String {
+        let info = lab.ask(0, "INFO stats");
+        let mut lines = info.text().unwrap().lines();
+        let line = lines.find_map(|line| line.strip_prefix(name)?.strip_prefix(':'));
+        line.unwrap_or_default().to_owned()
+    }
+
+    #[test]
+    fn replies_have_their_length_on_the_wire() {
+        for (reply, text) in [
+            (Reply::ok(), "+OK\r\n"),
+            (Reply::Int(-10), ":-10\r\n"),
+            (Reply::bulk("hello, world"), "$12\r\nhello, world\r\n"),
+            (Reply::Nil, "$-1\r\n"),
+            (Reply::Array(vec![Reply::Int(1), Reply::NilArray]), "*2\r\n:1\r\n*-1\r\n"),
+        ] {
+            assert_eq!(reply_bytes(&reply), text.len() as u64, "{text:?}");
+        }
+    }
+
+    #[test]
+    fn what_clients_say_and_hear_is_counted_and_the_bus_is_not() {
+        let mut lab = Lab::formed(3, 0, 15_000);
+        lab.run(5_000);
+        lab.ask(0, "CONFIG RESETSTAT");
+        lab.run(5_000);
+        assert_eq!(rate(&mut lab, "total_net_output_bytes"), "5", "the OK of RESETSTAT");
+        let asked = "*2\r\n$4\r\nINFO\r\n$5\r\nstats\r\n".len();
+        assert_eq!(rate(&mut lab, "total_net_input_bytes"), (2 * asked).to_string());
+    }
+
+    #[test]
+    fn rates_are_the_mean_of_16_samples() {
+        let mut lab = Lab::formed(3, 0, 15_000);
+        lab.run(3_000);
+        for _ in 0..32 {
+            for _ in 0..5 {
+                lab.ask(0, "PING");
+            }
+            lab.run(100);
+        }
+        assert_eq!(rate(&mut lab, "instantaneous_ops_per_sec"), "50");
+        // 14 bytes there and 7 back, 50 times a second.
+        assert_eq!(rate(&mut lab, "instantaneous_input_kbps"), "0.68");
+        assert_eq!(rate(&mut lab, "instantaneous_output_kbps"), "0.34");
+        lab.run(5_000);
+        assert_eq!(rate(&mut lab, "instantaneous_ops_per_sec"), "0");
+    }
+}

@@ -1,0 +1,210 @@
+//! The memory budget that all nodes of a run share.
+//!
+//! Exact bookkeeping would slow down every write. Instead the ledger keeps an upper bound: the result of the last
+//! census, which walks all data, plus estimates of everything allocated since. Frees are found by the next census. A
+//! census is rare unless the bound approaches the limit.
+
+use std::fmt;
+
+use crate::effect::Effect;
+use sim_store::keys::footprint::{Footprint, MemoryTally};
+
+/// The default budget. It holds two strings of Redis's maximum size.
+pub const DEFAULT_MEMORY_BUDGET: u64 = 1536 << 20;
+
+/// A size in the notation of redis.conf, in the largest unit that divides it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct ByteSize(pub u64);
+
+impl fmt::Display for ByteSize {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let units = [(30, "gb"), (20, "mb"), (10, "kb")];
+        match units.into_iter().find(|(shift, _)| self.0.trailing_zeros() >= *shift) {
+            Some((shift, unit)) => write!(f, "{}{unit}", self.0 >> shift),
+            None => write!(f, "{} bytes", self.0),
+        }
+    }
+}
+
+/// An allocation does not fit into the memory budget.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+#[error("the simulated nodes need more memory than their budget of {budget}")]
+pub struct MemoryExceeded {
+    /// The budget.
+    pub budget: ByteSize,
+}
+
+impl MemoryExceeded {
+    /// Returns the error reply for a refused command.
+    pub fn reply_text(self) -> String {
+        format!("OOM {self}; raise `memory-budget` in the scenario")
+    }
+}
+
+/// The accounts of the memory budget.
+#[derive(Debug, Clone)]
+pub struct MemoryLedger {
+    limit: u64,
+    /// The result of the last census.
+    counted: MemoryTally,
+    /// The estimated allocations since then.
+    charged: u64,
+    work: u64,
+    /// The number of commands since the last census.
+    commands: u64,
+    /// The next command is preceded by a census.
+    wants_census: bool,
+    /// An allocation was refused since the last census, or that census exceeded the limit.
+    is_tight: bool,
+    refusals: u64,
+    /// The heap of the running script, which no census can see.
+    pub(crate) script_heap: u64,
+    /// The replies of the running transaction, which no census can see.
+    pub(crate) transaction_replies: u64,
+}
+
+impl Default for MemoryLedger {
+    fn default() -> MemoryLedger {
+        MemoryLedger::new(DEFAULT_MEMORY_BUDGET)
+    }
+}
+
+impl MemoryLedger {
+    /// Creates an empty ledger with a budget of `limit` bytes.
+    pub fn new(limit: u64) -> MemoryLedger {
+        MemoryLedger {
+            limit,
+            counted: MemoryTally::default(),
+            charged: 0,
+            work: 0,
+            commands: 0,
+            wants_census: false,
+            is_tight: false,
+            refusals: 0,
+            script_heap: 0,
+            transaction_replies: 0,
+        }
+    }
+
+    /// Returns an upper bound of the memory in use.
+    #[inline]
+    pub fn used(&self) -> u64 {
+        self.counted.bytes + self.charged + self.script_heap + self.transaction_replies
+    }
+
+    /// Returns the bytes left in the budget.
+    #[inline]
+    pub fn available(&self) -> u64 {
+        self.limit.saturating_sub(self.used())
+    }
+
+    /// The amount by which small allocations may overshoot the limit. Without it, a nearly full budget would need a
+    /// census for each command.
+    #[inline]
+    pub fn slack(&self) -> u64 {
+        self.limit / 32
+    }
+
+    #[inline]
+    pub(crate) fn admits(&self, bytes: u64) -> bool {
+        bytes <= self.available()
+            || self.used() - self.charged <= self.limit
+                && self.charged.saturating_add(bytes) <= self.slack()
+    }
+
+    /// Records an allocation without checking the budget.
+    #[inline]
+    pub fn charge(&mut self, bytes: u64) {
+        self.charged += bytes;
+        self.note_work(bytes);
+    }
+
+    /// Records work that is equivalent to allocating this many bytes.
+    #[inline]
+    pub(crate) fn note_work(&mut self, bytes: u64) {
+        self.work = self.work.wrapping_add(bytes);
+    }
+
+    /// Returns the wrapping sum of all charges and other work. Scripts pay for its growth.
+    #[cfg(feature = "scripts")]
+    pub(crate) fn work(&self) -> u64 {
+        self.work
+    }
+
+    /// Records that an allocation does not fit.
+    #[cold]
+    pub fn refuse(&mut self) -> MemoryExceeded {
+        self.refusals += 1;
+        self.is_tight = true;
+        self.exceeded()
+    }
+
+    /// Returns the error for exceeding this budget.
+    pub fn exceeded(&self) -> MemoryExceeded {
+        MemoryExceeded { budget: ByteSize(self.limit) }
+    }
+
+    /// Returns how many reservations were refused.
+    #[inline]
+    pub fn refusals(&self) -> u64 {
+        self.refusals
+    }
+
+    /// Records a write, which may have freed memory that refused commands are waiting for.
+    #[inline]
+    pub(crate) fn note_write(&mut self) {
+        self.wants_census |= self.is_tight;
+    }
+
+    /// Records that a large part of the data may have been copied or freed.
+    pub(crate) fn note_bulk_change(&mut self) {
+        self.wants_census |= self.used() > self.slack();
+    }
+
+    /// Returns true if the estimates have grown so large that a census has to replace them.
+    #[inline]
+    pub fn is_census_due(&self) -> bool {
+        self.charged > self.slack() && (self.charged > self.limit / 8 || self.available() == 0)
+    }
+
+    /// Counts a command, and returns true if a census should precede it.
+    #[inline]
+    pub fn begin_command(&mut self) -> bool {
+        /// The amortized cost of a census for each command, in objects.
+        const OBJECTS_PER_COMMAND: u64 = 4;
+        self.commands += 1;
+        self.wants_census
+            || self.used() > self.limit / 4
+                && self.commands * OBJECTS_PER_COMMAND + 1_000 >= self.counted.objects
+    }
+
+    /// Replaces one node's part of the bound with its exact size.
+    pub(crate) fn correct(&mut self, estimate: u64, exact: u64) {
+        self.counted.bytes = (self.counted.bytes + self.charged).saturating_sub(estimate) + exact;
+        self.charged = 0;
+        self.wants_census = true;
+    }
+
+    /// Replaces the bound with the result of a census, and records a refusal if that exceeds the limit.
+    pub fn settle(&mut self, counted: MemoryTally) {
+        // Large charges are often for messages in flight, which are gone by the next command.
+        self.wants_census = self.charged > self.slack();
+        (self.counted, self.charged, self.commands, self.is_tight) = (counted, 0, 0, false);
+        if counted.bytes > self.limit {
+            self.refuse();
+        }
+    }
+}
+
+impl Footprint for Effect {
+    fn tally(&self, tally: &mut MemoryTally) {
+        match self {
+            Effect::Send(_, packet) => packet.tally(tally),
+            Effect::ReplSend(_, message) => message.tally(tally),
+            Effect::Reply(_, reply) => reply.tally(tally),
+            Effect::Call { requests, .. } => tally.all(requests),
+            // Log lines and notices exist only for observers, which must not affect the run.
+            _ => {}
+        }
+    }
+}

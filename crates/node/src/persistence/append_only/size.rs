@@ -1,0 +1,128 @@
+//! How large the append-only file is (INFO persistence).
+
+use crate::wire::replication::{StreamCommand, Write, command_bytes, digits};
+use sim_store::keys::dump::Dump;
+use sim_store::text::number;
+use sim_store::time::Millis;
+
+/// How large the file is, in bytes.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) struct Size {
+    /// What it has now.
+    pub(crate) current: u64,
+    /// What it had when it was read or rewritten.
+    pub(crate) base: u64,
+    /// Whether a write need not be preceded by SELECT.
+    selected: bool,
+    /// The size of the keys that a child is writing, and that of the file when it began to.
+    rewriting: Option<(u64, u64)>,
+}
+
+impl Size {
+    /// That of a file of which only the keys are known: as if it had just been rewritten.
+    pub(crate) fn found(dump: &Dump) -> Size {
+        let is_new = dump.keys.is_empty() && dump.keys.saved_at.is_none();
+        let bytes = if is_new { 0 } else { dump.bytes_of_keys() };
+        Size { current: bytes, base: bytes, ..Size::default() }
+    }
+
+    /// A write was appended.
+    pub(crate) fn grow(&mut self, write: &Write, now: Millis) {
+        if !std::mem::replace(&mut self.selected, true) {
+            self.current += StreamCommand::Select.wire_bytes();
+        }
+        self.current += bytes_in_file(write, now);
+    }
+
+    /// A child begins to write the file anew.
+    pub(crate) fn begin_rewrite(&mut self, dump: &Dump) {
+        self.rewriting = Some((dump.bytes_of_keys(), self.current));
+    }
+
+    /// Its file has taken the place of the old one, with what came meanwhile.
+    pub(crate) fn end_rewrite(&mut self) {
+        if let Some((keys, before)) = self.rewriting {
+            let size = keys + self.current.saturating_sub(before);
+            *self = Size { current: size, base: size, ..Size::default() };
+        }
+    }
+}
+
+/// How long a write is in the file, where every time to die is a date in milliseconds.
+fn bytes_in_file(write: &Write, now: Millis) -> u64 {
+    let is = |word: &[u8], name: &str| word.eq_ignore_ascii_case(name.as_bytes());
+    let date_bytes = |number: &[u8], unit: i64, from: Millis| {
+        let span = number::parse(number).unwrap_or_default().saturating_mul(unit);
+        digits(from.0.saturating_add(span).unsigned_abs())
+    };
+    match write.args().as_slice() {
+        [set, key, value, px, span] if is(set, "set") && is(px, "px") => {
+            let date = date_bytes(span, 1, now);
+            command_bytes([set.len(), key.len(), value.len(), "PXAT".len(), date])
+        }
+        [name, key, number] => {
+            let date = match () {
+                () if is(name, "expire") => date_bytes(number, 1_000, now),
+                () if is(name, "pexpire") => date_bytes(number, 1, now),
+                () if is(name, "expireat") => date_bytes(number, 1_000, Millis(0)),
+                () => return write.wire_bytes(),
+            };
+            command_bytes(["PEXPIREAT".len(), key.len(), date])
+        }
+        _ => write.wire_bytes(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::config::Config;
+    use crate::lab::Lab;
+    use crate::process::Disk;
+    use sim_store::resp::args;
+
+    #[test]
+    fn times_to_die_are_dates_in_the_file() {
+        let now = Millis(1_622_073_600_000);
+        for (said, written) in [
+            ("SET b 1 PX 100000", "SET b 1 PXAT 1622073700000"),
+            ("EXPIRE b 100", "PEXPIREAT b 1622073700000"),
+            ("PEXPIRE b 100000", "PEXPIREAT b 1622073700000"),
+            ("EXPIREAT b 1622073700", "PEXPIREAT b 1622073700000"),
+            ("SET b 1", "SET b 1"),
+            ("DEL b", "DEL b"),
+        ] {
+            let write = |words: &str| Write::new(args(words.split(' ')), None);
+            assert_eq!(bytes_in_file(&write(said), now), write(written).wire_bytes(), "{said}");
+        }
+    }
+
+    #[test]
+    fn info_tells_how_large_the_file_is() {
+        let mut config = Config::default();
+        config.set("appendonly", "yes").unwrap();
+        let mut lab = Lab::start(1, |_| Disk::default(), config);
+        let slots: Vec<String> = (0..16_384).map(|slot| slot.to_string()).collect();
+        lab.ask(0, &format!("CLUSTER ADDSLOTS {}", slots.join(" ")));
+        lab.run(3_000);
+        let size = |lab: &mut Lab| {
+            let info = lab.ask(0, "INFO persistence");
+            let lines = info.text().unwrap().lines();
+            let sizes = lines.filter_map(|line| line.strip_prefix("aof_")?.split_once("_size:"));
+            sizes.map(|(_, size)| size.parse().unwrap()).collect::<Vec<u64>>()
+        };
+        assert_eq!(size(&mut lab), [0, 0, 0], "aof_last_cow_size comes first");
+        lab.ask(0, "SET a 1");
+        assert_eq!(size(&mut lab), [0, 50, 0]);
+        lab.ask(0, "SET b 1");
+        assert_eq!(size(&mut lab), [0, 77, 0]);
+        lab.ask(0, "BGREWRITEAOF");
+        lab.run(1_500);
+        let [_, rewritten, base] = size(&mut lab)[..] else { panic!("three sizes") };
+        assert_eq!(rewritten, base);
+        lab.ask(0, "SET c 1");
+        assert_eq!(size(&mut lab), [0, base + 50, base]);
+        lab.ask(0, "CONFIG SET appendonly no");
+        assert_eq!(size(&mut lab).len(), 1);
+    }
+}

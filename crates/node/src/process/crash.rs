@@ -1,0 +1,107 @@
+//! Crashes: what a server dies of by its own fault, and what it says then (Appendix B.3).
+//!
+//! Redis checks at many places what it believes to be true, and at others it does not and follows a
+//! null pointer. Where an administrator's command, a file or a message can bring that about, the rule
+//! calls `Node::crash` and returns: this one process dies, the others go on.
+
+use std::fmt::Arguments;
+
+use crate::Node;
+use crate::effect::end::Bug;
+use crate::effect::{Ctx, Effect, Exit};
+use crate::process::BootStage;
+use sim_store::text::log::{Level, Role};
+
+impl Node {
+    /// Dies of a fault, with the first lines of the report. What the same pass of the event loop does
+    /// after this does not happen.
+    pub(crate) fn crash(&mut self, ctx: &mut Ctx<'_>, fault: Bug) {
+        if self.process.stage == BootStage::Ended {
+            return;
+        }
+        if self.logs(ctx, Level::Warning) {
+            let text = "=== REDIS BUG REPORT START: Cut & paste starting from here ===".to_owned();
+            ctx.out.effects.push(Effect::Log { level: Level::Warning, role: Role::Nobody, text });
+        }
+        self.report_fault(ctx, &fault);
+        if self.process.stage == BootStage::ReadingNodesConf {
+            // The report goes on with what is to be known of the clients, and there are none yet.
+            self.report_fault(ctx, &Bug::Segfault(0x48));
+        }
+        self.process.stage = BootStage::Ended;
+        ctx.out.effects.push(Effect::Exit(Exit::Crash));
+    }
+
+    /// Crashes like a server whose allocation has failed.
+    pub(crate) fn die_out_of_memory(&mut self, ctx: &mut Ctx<'_>, bytes: u64) {
+        self.log(ctx, Level::Warning, format_args!("Out Of Memory allocating {bytes} bytes!"));
+        let text = format!("Redis aborting for OUT OF MEMORY. Allocating {bytes} bytes!");
+        self.crash(ctx, Bug::Panic(text.into(), "server.c:5959"));
+    }
+
+    /// Of a pass in which the process has died, leaves what has happened: nothing after its end, and
+    /// nothing that was yet to be sent (§0.1.2).
+    pub(crate) fn cut_off(ctx: &mut Ctx<'_>) {
+        let effects = &mut ctx.out.effects;
+        let end = effects.iter().position(|effect| matches!(effect, Effect::Exit(_)));
+        effects.truncate(end.map_or(0, |end| end + 1));
+        let ended = effects.iter().rposition(|effect| matches!(effect, Effect::PassEnds));
+        let pass = effects.split_off(ended.map_or(0, |at| at + 1));
+        effects.extend(pass.into_iter().filter(|effect| !effect.leaves_the_process()));
+    }
+
+    fn report_fault(&self, ctx: &mut Ctx<'_>, fault: &Bug) {
+        let mut warn = |text: Arguments<'_>| self.log(ctx, Level::Warning, text);
+        match fault {
+            Bug::Assertion(..) => {
+                warn(format_args!("=== ASSERTION FAILED ==="));
+                warn(format_args!("{fault}"));
+            }
+            Bug::Panic(..) => {
+                warn(format_args!("------------------------------------------------"));
+                warn(format_args!("!!! Software Failure. Press left mouse button to continue"));
+                warn(format_args!("{fault}"));
+            }
+            Bug::Segfault(_) => {
+                let version = self.config.version;
+                warn(format_args!("Redis {version} crashed by signal: 11, si_code: 1"));
+                warn(format_args!("{fault}"));
+                warn(format_args!("Crashed running the instruction at: 0x55d0c0a0d1e0"));
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::config::{Config, Mode};
+    use crate::effect::{Exit, Input};
+    use crate::lab::{CLIENT, Lab};
+    use crate::process::Disk;
+    use sim_store::resp::args;
+
+    #[test]
+    fn what_a_real_server_dies_of_is_said_in_its_report_b_3() {
+        for (words, said) in [
+            ("DEBUG ASSERT", "==> debug.c:496 '1 == 2' is not true"),
+            (
+                "DEBUG PANIC",
+                "Guru Meditation: DEBUG PANIC called at Unix time 1700000000 #debug.c:476",
+            ),
+            ("DEBUG OOM", "Out Of Memory allocating 18446744073709551615 bytes!"),
+            (
+                "SRANDMEMBER set -9223372036854775808",
+                "==> networking.c:739 'length >= 0' is not true",
+            ),
+        ] {
+            let config = Config { mode: Mode::Standalone, ..Config::default() };
+            let mut lab = Lab::start(1, |_| Disk::default(), config);
+            lab.ask(0, "SADD set a");
+            lab.replies.clear();
+            lab.input(0, Input::Command(CLIENT, args(words.split(' ')).into()));
+            assert!(lab.logged(0, said), "{words}: {:?}", lab.lines);
+            assert_eq!(lab.exits, [(0, Exit::Crash)], "{words}");
+            assert!(lab.replies.is_empty(), "{words}");
+        }
+    }
+}

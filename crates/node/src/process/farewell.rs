@@ -1,0 +1,112 @@
+//! SHUTDOWN FAILOVER: a master hands over to its best replica before it exits (since Valkey 9.0).
+
+use crate::Node;
+use crate::effect::{Ctx, Effect, Exit};
+use crate::persistence::storage::WhatToSave;
+use crate::table::PeerIx;
+use sim_store::resp::args;
+use sim_store::rules::Since;
+use sim_store::text::log::Level;
+use sim_store::time::Millis;
+
+/// A shutdown that hands over.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Farewell {
+    /// Until when it waits for the replicas.
+    until: Millis,
+    /// What is saved then.
+    what: WhatToSave,
+}
+
+impl Node {
+    /// Whether SIGTERM makes this process hand over.
+    pub(crate) fn hands_over_at_sigterm(&self) -> bool {
+        let how = self.config.kept.get("shutdown-on-sigterm").map_or("", String::as_str);
+        let is_told = how.split_whitespace().any(|word| word.eq_ignore_ascii_case("failover"));
+        is_told
+            && self.in_cluster_mode()
+            && Since::valkey(9, 0).is_in(self.config.version.release())
+    }
+
+    /// Exits as soon as the replicas have all that was written, and lets the best of them take over.
+    pub(crate) fn hand_over_and_exit(&mut self, ctx: &mut Ctx<'_>, what: WhatToSave) {
+        let seconds = self.config.get("shutdown-timeout").and_then(|text| text.parse().ok());
+        let now = ctx.now.millis();
+        let until = now + Millis(1_000 * seconds.unwrap_or(10));
+        self.server.farewell = Some(Farewell { until, what });
+        if !self.exit_if_ready(ctx) {
+            self.log(
+                ctx,
+                Level::Notice,
+                format_args!("Waiting for replicas before shutting down."),
+            );
+            self.pause_writes(until);
+            self.replication.acks_wanted = true;
+        }
+    }
+
+    /// Exits if a shutdown waits and need not wait any longer; says whether it does.
+    pub(crate) fn exit_if_ready(&mut self, ctx: &mut Ctx<'_>) -> bool {
+        let Some(Farewell { until, what }) = self.server.farewell else { return false };
+        let written = self.replication.history.offset;
+        let lags = self.replication.online().any(|replica| replica.acknowledged < written);
+        if lags && ctx.now.millis() < until {
+            return false;
+        }
+        self.prepare_for_shutdown(ctx, what);
+        ctx.out.effects.push(Effect::Exit(Exit::Shutdown));
+        true
+    }
+
+    /// Tells the best replica to take over, if this is a master that is to hand over.
+    pub(crate) fn appoint_successor(&mut self, ctx: &mut Ctx<'_>) {
+        if self.server.farewell.is_none() || !self.bus.is_master() {
+            return;
+        }
+        let Some(successor) = self.best_replica(ctx) else {
+            let text = "Unable to find a replica to perform an auto failover on shutdown.";
+            return self.log(ctx, Level::Warning, format_args!("{text}"));
+        };
+        let id = self.bus.id_of(ctx.ids, successor).to_string();
+        let words = ["CLUSTER", "FAILOVER", "FORCE", "REPLICAID", &id];
+        self.tell_replicas(ctx, args(words));
+        let text = format_args!("Perform auto failover to replica {id} on shutdown.");
+        self.log(ctx, Level::Notice, text);
+    }
+
+    /// The first replica that has acknowledged everything.
+    fn best_replica(&self, ctx: &Ctx<'_>) -> Option<PeerIx> {
+        let written = self.replication.history.offset;
+        let replicas = self.bus.table.replicas(self.bus.myself);
+        let mut in_sync = self.replication.online().filter(|one| one.acknowledged == written);
+        in_sync.find_map(|one| {
+            let is_it = |&&ix: &&PeerIx| {
+                let at = ctx.ids.endpoint(self.bus.table.endpoint(ix));
+                at.ip == Some(one.ip) && at.port == one.port
+            };
+            replicas.iter().find(is_it).copied()
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::effect::Input;
+    use crate::lab::{CLIENT, Lab};
+    use sim_store::resp::args;
+    use sim_store::rules::Version;
+
+    #[test]
+    fn a_master_hands_over_before_it_exits() {
+        let mut lab = Lab::formed(3, 1, 5_000);
+        lab.follow_version(Version::named("valkey-9.1").unwrap());
+        lab.run(12_000);
+        lab.ask(0, "SET {b} v");
+        lab.input(0, Input::Command(CLIENT, args(["SHUTDOWN", "FAILOVER"]).into()));
+        let taken = lab.run_until(1_000, |lab| lab.node(3).bus.is_master());
+        assert!(taken < 500, "{taken} ms");
+        assert!(lab.lines.iter().any(|line| line.text.starts_with("Perform auto failover to")));
+        let accepted = "Forced failover primary request accepted (primary request from";
+        assert!(lab.lines.iter().any(|line| line.text.starts_with(accepted)));
+    }
+}

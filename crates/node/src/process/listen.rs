@@ -1,0 +1,142 @@
+//! `bind`: at which of its machine's addresses a process listens (§1.2).
+
+use std::net::IpAddr;
+
+use crate::Node;
+use crate::config::Config;
+use crate::effect::Ctx;
+use sim_store::text::log::Level;
+
+/// One address of the list.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Bound {
+    /// All of one kind: `*`, `0.0.0.0`, `::*`, `::`.
+    Any {
+        v6: bool,
+    },
+    One(IpAddr),
+}
+
+impl Bound {
+    fn parse(word: &str) -> Option<Bound> {
+        Some(match word {
+            "*" => Bound::Any { v6: false },
+            "::*" => Bound::Any { v6: true },
+            "localhost" => Bound::One(IpAddr::from([127, 0, 0, 1])),
+            _ => match word.parse().ok()? {
+                ip if IpAddr::is_unspecified(&ip) => Bound::Any { v6: ip.is_ipv6() },
+                ip => Bound::One(ip),
+            },
+        })
+    }
+
+    fn holds(self, ip: IpAddr) -> bool {
+        match self {
+            Bound::Any { v6 } => ip.is_ipv6() == v6,
+            Bound::One(one) => one == ip,
+        }
+    }
+}
+
+impl Config {
+    /// Whether a process listens at this address of its machine. Without `bind` it does at all.
+    #[must_use]
+    pub fn binds(&self, ip: IpAddr) -> bool {
+        let bind = self.get("bind").unwrap_or_default();
+        let mut words = bind.split_whitespace().peekable();
+        words.peek().is_none()
+            || words.any(|word| Bound::parse(optional(word).0).is_some_and(|bound| bound.holds(ip)))
+    }
+
+    /// The addresses at which a process is to listen and cannot, because its machine, which has this
+    /// address, has another one; and for each whether it may be missing, as `-` in front of it says.
+    pub(crate) fn foreign_addresses(&self, machine: IpAddr) -> Vec<(IpAddr, bool)> {
+        let bind = self.get("bind").unwrap_or_default();
+        let foreign = bind.split_whitespace().filter_map(|word| {
+            let (address, may_be_missing) = optional(word);
+            match Bound::parse(address)? {
+                Bound::One(ip) if ip != machine && !ip.is_loopback() => Some((ip, may_be_missing)),
+                _ => None,
+            }
+        });
+        foreign.collect()
+    }
+}
+
+impl Node {
+    /// Whether the process can listen where it has to. What is missing is logged.
+    pub(crate) fn can_listen(&self, ctx: &mut Ctx<'_>) -> bool {
+        let port = self.config.port;
+        for (address, may_be_missing) in self.config.foreign_addresses(self.process.ip) {
+            let text = format_args!(
+                "Warning: Could not create server TCP listening socket {address}:{port}: bind: \
+                 Cannot assign requested address"
+            );
+            self.log(ctx, Level::Warning, text);
+            if !may_be_missing {
+                let text = format_args!("Failed listening on port {port} (TCP), aborting.");
+                self.log(ctx, Level::Warning, text);
+                return false;
+            }
+        }
+        true
+    }
+}
+
+/// An address, and whether there is `-` in front of it.
+fn optional(word: &str) -> (&str, bool) {
+    word.strip_prefix('-').map_or((word, false), |address| (address, true))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::effect::Exit;
+    use crate::lab::Lab;
+    use crate::process::Disk;
+
+    fn config(bind: &str) -> Config {
+        let mut config = Config::default();
+        config.set("bind", bind).unwrap();
+        config
+    }
+
+    #[test]
+    fn a_process_listens_where_it_is_told_to_1_2() {
+        let here: IpAddr = "192.168.0.1".parse().unwrap();
+        assert!(Config::default().binds(here));
+        for open in ["*", "* -::*", "0.0.0.0", "127.0.0.1 192.168.0.1", "-::1 192.168.0.1"] {
+            assert!(config(open).binds(here), "{open}");
+        }
+        for closed in ["127.0.0.1", "127.0.0.1 -::1", "localhost", "::*", "10.0.0.9"] {
+            assert!(!config(closed).binds(here), "{closed}");
+        }
+        assert!(config("127.0.0.1 -::1").binds("::1".parse().unwrap()));
+    }
+
+    #[test]
+    fn an_address_of_another_machine_cannot_be_bound_1_2() {
+        let here = "192.168.0.1".parse().unwrap();
+        let foreign = "10.0.0.9".parse().unwrap();
+        let missing = |bind| config(bind).foreign_addresses(here);
+        assert_eq!(missing("192.168.0.1 10.0.0.9 *"), [(foreign, false)]);
+        assert_eq!(missing("-10.0.0.9 127.0.0.1 -::1"), [(foreign, true)]);
+    }
+
+    #[test]
+    fn an_address_that_the_machine_does_not_have_is_fatal_1_2() {
+        let start = |bind| {
+            let mut config = Config::default();
+            config.set("bind", bind).unwrap();
+            Lab::start(1, |_| Disk::default(), config)
+        };
+        let warning = "Warning: Could not create server TCP listening socket 10.9.9.9:7000: bind: \
+                       Cannot assign requested address";
+        let lab = start("127.0.0.1 10.9.9.9");
+        assert!(lab.logged(0, warning));
+        assert!(lab.logged(0, "Failed listening on port 7000 (TCP), aborting."));
+        assert_eq!(lab.exits, [(0, Exit::Fatal)]);
+        let lab = start("127.0.0.1 -10.9.9.9");
+        assert!(lab.logged(0, warning) && lab.exits.is_empty());
+    }
+}

@@ -1,0 +1,109 @@
+//! A node's part in the [memory budget](crate::effect::memory).
+
+use std::sync::Arc;
+
+use crate::Node;
+use crate::effect::Ctx;
+use crate::effect::memory::MemoryExceeded;
+use crate::process::BootStage;
+use sim_store::keys::footprint::{Footprint, MemoryTally};
+use sim_store::text::log::Level;
+
+/// Temporary buffers below this size are never refused, so that a full node still answers.
+const SMALL_BUFFER: u64 = 64 << 10;
+
+/// A node's part of the ledger's upper bound.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct MemoryShare {
+    bytes: u64,
+    /// Nothing was charged since the node was last counted.
+    is_exact: bool,
+}
+
+impl Node {
+    /// Counts this node's data for a census.
+    pub fn count_memory(&mut self) -> MemoryTally {
+        let mut tally = MemoryTally::default();
+        self.keys.tally(&mut tally);
+        self.clients.tally(&mut tally);
+        self.replication.tally(&mut tally);
+        self.slot_migration.tally(&mut tally);
+        let storage = &self.server.storage;
+        let saving = storage.child.as_ref().and_then(|child| child.dump.as_ref());
+        let loading = self.loading.as_ref().map(|loading| loading.data());
+        let mut dumps: Vec<_> =
+            storage.file.iter().chain(saving).chain(loading.map(|(dump, _)| dump)).collect();
+        dumps.dedup_by(|one, other| Arc::ptr_eq(one, other));
+        tally.all(dumps.into_iter().map(|dump| &dump.keys));
+        tally.all(loading.map(|(_, replaced)| replaced));
+        self.memory = MemoryShare { bytes: tally.bytes, is_exact: true };
+        tally
+    }
+
+    /// Replaces this node's estimates with its exact size. Other nodes cannot be counted while an input is handled.
+    #[cold]
+    pub(crate) fn recount_memory(&mut self, ctx: &mut Ctx<'_>) {
+        let estimate = self.memory.bytes;
+        let mut tally = self.count_memory();
+        tally.all(&ctx.out.effects);
+        self.memory.bytes = tally.bytes;
+        ctx.out.memory.correct(estimate, tally.bytes);
+    }
+
+    /// Records an allocation that cannot be refused.
+    #[inline]
+    pub(crate) fn charge_memory(&mut self, ctx: &mut Ctx<'_>, bytes: u64) {
+        self.memory = MemoryShare { bytes: self.memory.bytes + bytes, is_exact: false };
+        ctx.out.memory.charge(bytes);
+    }
+
+    /// Records an allocation before it is made, or refuses it.
+    #[inline]
+    pub(crate) fn reserve_memory(
+        &mut self,
+        ctx: &mut Ctx<'_>,
+        bytes: u64,
+    ) -> Result<(), MemoryExceeded> {
+        self.admit(ctx, bytes).map(|()| self.charge_memory(ctx, bytes))
+    }
+
+    /// Checks that a temporary buffer fits.
+    #[inline]
+    pub(crate) fn check_buffer(
+        &mut self,
+        ctx: &mut Ctx<'_>,
+        bytes: u64,
+    ) -> Result<(), MemoryExceeded> {
+        if bytes < SMALL_BUFFER { Ok(()) } else { self.admit(ctx, bytes) }
+    }
+
+    #[inline]
+    fn admit(&mut self, ctx: &mut Ctx<'_>, bytes: u64) -> Result<(), MemoryExceeded> {
+        if !ctx.out.memory.admits(bytes) && !self.memory.is_exact {
+            self.recount_memory(ctx);
+        }
+        if ctx.out.memory.admits(bytes) { Ok(()) } else { Err(ctx.out.memory.refuse()) }
+    }
+
+    /// Records an allocation for replicated or loaded data, and returns whether it fits. There is no client to refuse,
+    /// and skipping the data would corrupt the node silently, so the process dies if it does not.
+    #[inline]
+    pub(crate) fn reserve_or_die(&mut self, ctx: &mut Ctx<'_>, bytes: u64) -> bool {
+        // Masters stop accepting small writes in time.
+        if bytes <= ctx.out.memory.slack() {
+            self.charge_memory(ctx, bytes);
+        } else if self.reserve_memory(ctx, bytes).is_err() {
+            self.die_of_memory_budget(ctx, bytes);
+        }
+        self.process.stage != BootStage::Ended
+    }
+
+    #[cold]
+    pub(crate) fn die_of_memory_budget(&mut self, ctx: &mut Ctx<'_>, bytes: u64) {
+        if self.process.stage != BootStage::Ended {
+            let text = ctx.out.memory.exceeded().reply_text();
+            self.log(ctx, Level::Warning, format_args!("{text}"));
+            self.die_out_of_memory(ctx, bytes);
+        }
+    }
+}

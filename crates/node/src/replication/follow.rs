@@ -1,0 +1,181 @@
+//! The stream of commands that comes from a master, as its replica carries it out (A.3).
+//!
+//! What a master sends is a command as any other, and a pause of the clients holds it back as any other
+//! (§8.5.3). All that comes later waits behind it. The one that is held back counts in the offset already
+//! and has been passed on, although it was not carried out; and a link that ends in this state leaves
+//! nothing to go on from (§8.5.3b).
+
+use std::collections::VecDeque;
+
+use crate::Node;
+use crate::clients::command::{self, Spec, Traits};
+use crate::effect::{Ctx, Effect, LinkId};
+use crate::replication::upstream::Upstream;
+use crate::wire::replication::{ReplMessage, StreamCommand};
+use sim_store::keys::footprint::{Footprint, MemoryTally};
+
+/// What has come from my master and is not carried out yet.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct StreamBuffer {
+    /// A transaction of which the end is missing: what is cut short has not happened.
+    transaction: Vec<ReceivedCommand>,
+    /// What a pause holds back, and what has come behind that.
+    held_back: VecDeque<ReceivedCommand>,
+}
+
+/// A command of the stream.
+#[derive(Debug, Clone)]
+struct ReceivedCommand {
+    command: StreamCommand,
+    spec: Option<&'static Spec>,
+    /// Whether the offset includes it.
+    counted: bool,
+}
+
+impl ReceivedCommand {
+    fn new(command: StreamCommand) -> ReceivedCommand {
+        let spec = match &command {
+            StreamCommand::Ping => Some(command::known("ping")),
+            StreamCommand::Select => Some(command::known("select")),
+            StreamCommand::GetAck => Some(command::known("replconf")),
+            StreamCommand::Write(write) => command::spec_of(write.args()),
+        };
+        ReceivedCommand { command, spec, counted: false }
+    }
+
+    fn is(&self, name: &str) -> bool {
+        self.spec.is_some_and(|spec| spec.name == name)
+    }
+
+    fn traits(&self) -> Traits {
+        self.spec.map_or(Traits(0), |spec| spec.traits)
+    }
+}
+
+impl StreamBuffer {
+    /// Whether a pause holds the stream back.
+    pub(crate) fn is_held_back(&self) -> bool {
+        !self.held_back.is_empty()
+    }
+
+    /// How many commands of a transaction have come, if its end is missing.
+    pub(crate) fn queued(&self) -> Option<usize> {
+        self.transaction.len().checked_sub(1)
+    }
+
+    /// What a command does: EXEC does what was queued.
+    fn traits(&self, arrived: &ReceivedCommand) -> Traits {
+        let queued = if arrived.is("exec") { self.transaction.as_slice() } else { &[] };
+        queued.iter().fold(arrived.traits(), |traits, queued| traits | queued.traits())
+    }
+}
+
+impl Node {
+    /// A command of my master's stream.
+    pub(super) fn follow_stream(
+        &mut self,
+        ctx: &mut Ctx<'_>,
+        link: LinkId,
+        command: StreamCommand,
+    ) {
+        let arrived = ReceivedCommand::new(command);
+        let incoming = &mut self.replication.incoming;
+        if incoming.is_held_back() {
+            incoming.held_back.push_back(arrived);
+        } else {
+            self.apply_or_hold_back(ctx, link, arrived);
+        }
+    }
+
+    /// Goes on with what a pause held back, as far as that is over.
+    pub(super) fn follow_on(&mut self, ctx: &mut Ctx<'_>, link: LinkId) {
+        while let Some(arrived) = self.replication.incoming.held_back.pop_front() {
+            if !self.apply_or_hold_back(ctx, link, arrived) {
+                break;
+            }
+        }
+    }
+
+    /// Carries a command out, or keeps it until its transaction is complete. Says whether a pause lets it
+    /// through.
+    fn apply_or_hold_back(
+        &mut self,
+        ctx: &mut Ctx<'_>,
+        link: LinkId,
+        mut arrived: ReceivedCommand,
+    ) -> bool {
+        if let Some(spec) = arrived.spec {
+            self.replication.master_client.last_command = spec.name;
+        }
+        let in_transaction = self.replication.incoming.queued().is_some();
+        if self.clients.held_back().is_some()
+            && self.holds_back(link, self.replication.incoming.traits(&arrived))
+        {
+            if !in_transaction && !std::mem::replace(&mut arrived.counted, true) {
+                self.count_in(ctx, arrived.command.clone());
+            }
+            self.replication.incoming.held_back.push_front(arrived);
+            self.clients.waiting.push(link);
+            return false;
+        }
+        if !in_transaction && !arrived.is("multi") {
+            self.carry_out(ctx, link, arrived);
+            return true;
+        }
+        let ends = arrived.is("exec");
+        self.replication.incoming.transaction.push(arrived);
+        if ends {
+            for arrived in std::mem::take(&mut self.replication.incoming.transaction) {
+                self.carry_out(ctx, link, arrived);
+            }
+        }
+        true
+    }
+
+    fn carry_out(&mut self, ctx: &mut Ctx<'_>, link: LinkId, arrived: ReceivedCommand) {
+        if let Some(spec) = arrived.spec {
+            self.count_command(ctx, spec, false);
+        }
+        let dirty = self.server.storage.dirty;
+        match (&arrived.command, arrived.spec) {
+            (StreamCommand::GetAck, _) => self.acknowledge(ctx, link),
+            (StreamCommand::Write(write), Some(spec))
+                if !arrived.is("multi") && !arrived.is("exec") =>
+            {
+                self.apply_from_master(ctx, link, spec, write);
+            }
+            (StreamCommand::Write(write), None) => self.trim_as_told(ctx, write.args()),
+            _ => {}
+        }
+        let frames = arrived.is("multi") || arrived.is("exec");
+        if let StreamCommand::Write(write) = &arrived.command
+            && self.config.appendonly
+            && (frames || self.server.storage.dirty > dirty)
+        {
+            self.server.storage.append_only_size.grow(write, ctx.now.millis());
+        }
+        if !arrived.counted {
+            self.count_in(ctx, arrived.command);
+        }
+    }
+
+    /// Adds a command to what I know of my master's history, and passes it on to my own replicas.
+    fn count_in(&mut self, ctx: &mut Ctx<'_>, command: StreamCommand) {
+        if let Upstream::Connected { known, .. } = &mut self.replication.upstream {
+            known.offset += command.wire_bytes();
+        }
+        self.feed(ctx, command);
+    }
+
+    /// Tells the master how far I am.
+    pub(crate) fn acknowledge(&self, ctx: &mut Ctx<'_>, link: LinkId) {
+        let Upstream::Connected { known, .. } = self.replication.upstream else { return };
+        ctx.out.effects.push(Effect::ReplSend(link, ReplMessage::Ack(known.offset)));
+    }
+}
+
+impl Footprint for StreamBuffer {
+    fn tally(&self, tally: &mut MemoryTally) {
+        tally.all(self.transaction.iter().chain(&self.held_back).map(|received| &received.command));
+    }
+}

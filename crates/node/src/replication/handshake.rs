@@ -1,0 +1,345 @@
+//! How a replica and its master agree on where to start (A.7, A.8), from the replica's side: PING,
+//! two REPLCONFs, PSYNC, each answered by one line.
+
+use std::sync::Arc;
+
+use crate::Node;
+use crate::clients::command::NOT_AUTHENTICATED;
+use crate::config::Config;
+use crate::effect::{Ctx, Effect, LinkId, LinkLoss};
+use crate::replication::downstream::ANOTHER_NODE;
+use crate::replication::upstream::{HandshakeStep, Upstream, loss_text};
+use crate::wire::replication::{Position, ReplMessage};
+use sim_store::keys::position::ReplicationId;
+use sim_store::rules::Rule;
+use sim_store::rules::version::Release::{Redis, Valkey};
+use sim_store::text::log::Level;
+
+/// Whether the answer to PING comes from a master, be it one that wants a password.
+fn is_from_a_master(answer: &ReplMessage) -> bool {
+    match answer {
+        ReplMessage::Fine(_) => true,
+        ReplMessage::Refused(error) => *error == NOT_AUTHENTICATED,
+        _ => false,
+    }
+}
+
+impl Config {
+    /// The port, and the address if there is one to announce, that a replica tells its master.
+    pub(super) fn announced_as_replica(&self) -> (u16, Option<Arc<str>>) {
+        let port = match self.replica_announce_port {
+            0 => self.port,
+            announced => announced,
+        };
+        let address = self.replica_announce_ip.as_str();
+        (port, (!address.is_empty()).then(|| address.into()))
+    }
+}
+
+impl Node {
+    /// The connection was lost in the middle of the handshake. Redis takes the error for the answer
+    /// that it waits for, and goes on until an error matters.
+    pub(super) fn handshake_cut(
+        &mut self,
+        ctx: &mut Ctx<'_>,
+        awaits: HandshakeStep,
+        loss: LinkLoss,
+    ) {
+        let why = loss_text(loss);
+        self.replication.upstream = Upstream::Waiting;
+        if !matches!(self.config.version.release(), Redis(..=6, ..)) {
+            return self.answer_missing(ctx, awaits, loss);
+        }
+        match awaits {
+            HandshakeStep::Login => {
+                let text = format_args!("Unable to AUTH to MASTER: -Reading from master: {why}");
+                self.log(ctx, Level::Warning, text);
+            }
+            HandshakeStep::Ping => self.log(
+                ctx,
+                Level::Warning,
+                format_args!("Error reply to PING from master: '-Reading from master: {why}'"),
+            ),
+            HandshakeStep::ListeningPort => {
+                self.replconf_cut(ctx, "listening-port", why);
+                if !self.config.replica_announce_ip.is_empty() {
+                    self.replconf_cut(ctx, "ip-address", why);
+                }
+                self.capabilities_cut(ctx, loss);
+            }
+            HandshakeStep::Address => {
+                self.replconf_cut(ctx, "ip-address", why);
+                self.capabilities_cut(ctx, loss);
+            }
+            HandshakeStep::Capabilities => self.capabilities_cut(ctx, loss),
+            HandshakeStep::Psync | HandshakeStep::RdbChannel => self.psync_cut(ctx, loss, 1),
+        }
+    }
+
+    /// The same since Redis 7.0, which knows that there is no answer and tries again a second later.
+    fn answer_missing(&mut self, ctx: &mut Ctx<'_>, awaits: HandshakeStep, loss: LinkLoss) {
+        let why = if loss == LinkLoss::Closed { "Success" } else { loss_text(loss) };
+        let text = format_args!("Failed to read response from the server: {why}");
+        self.log(ctx, Level::Warning, text);
+        let then = match awaits {
+            HandshakeStep::Psync | HandshakeStep::RdbChannel => {
+                "Master did not reply to PSYNC, will try later"
+            }
+            _ if matches!(self.config.version.release(), Valkey(9.., ..)) => return,
+            _ => "Master did not respond to command during SYNC handshake",
+        };
+        self.log(ctx, Level::Warning, format_args!("{then}"));
+    }
+
+    fn replconf_cut(&self, ctx: &mut Ctx<'_>, option: &str, why: &str) {
+        self.replconf_refused(ctx, option, &format!("Reading from master: {why}"));
+    }
+
+    fn replconf_refused(&self, ctx: &mut Ctx<'_>, option: &str, error: &str) {
+        let text =
+            format_args!("(Non critical) Master does not understand REPLCONF {option}: -{error}");
+        self.log(ctx, Level::Notice, text);
+    }
+
+    fn capabilities_cut(&mut self, ctx: &mut Ctx<'_>, loss: LinkLoss) {
+        self.replconf_cut(ctx, "capa", loss_text(loss));
+        self.log_request(ctx);
+        if loss != LinkLoss::Reset {
+            // The kernel takes what is written to an end that the other side has closed, once.
+            return self.psync_cut(ctx, loss, 0);
+        }
+        for text in [
+            "Unable to send PSYNC to master: -Writing to master: Success",
+            "Sending command to master in replication handshake: Write error sending the PSYNC \
+             command.",
+        ] {
+            self.log(ctx, Level::Warning, format_args!("{text}"));
+        }
+    }
+
+    /// The error is the answer to PSYNC. Of what is still written to a closed connection, the kernel
+    /// takes so many requests before it refuses; to one that was reset, none.
+    fn psync_cut(&mut self, ctx: &mut Ctx<'_>, loss: LinkLoss, writes_left: u32) {
+        let why = loss_text(loss);
+        self.log(
+            ctx,
+            Level::Warning,
+            format_args!("Unexpected reply to PSYNC from master: -Reading from master: {why}"),
+        );
+        self.discard_cached_master(ctx);
+        self.void_history(ctx);
+        self.log(ctx, Level::Notice, format_args!("Retrying with SYNC..."));
+        if loss == LinkLoss::Reset || writes_left == 0 {
+            let text = format_args!("I/O error writing to MASTER: Broken pipe");
+            self.log(ctx, Level::Warning, text);
+        } else {
+            self.transfer_cut(ctx, loss);
+        }
+    }
+
+    pub(super) fn handshake_message(
+        &mut self,
+        ctx: &mut Ctx<'_>,
+        link: LinkId,
+        awaits: HandshakeStep,
+        message: ReplMessage,
+    ) {
+        let option = match awaits {
+            HandshakeStep::ListeningPort => Some("listening-port"),
+            HandshakeStep::Address => Some("ip-address"),
+            HandshakeStep::Capabilities => Some("capa"),
+            _ => None,
+        };
+        let message = match (option, message) {
+            (_, ReplMessage::Refused(ANOTHER_NODE)) => {
+                let text = format_args!("Another node answers at the address of my master");
+                self.log(ctx, Level::Warning, text);
+                return self.close_upstream(ctx);
+            }
+            (Some(option), ReplMessage::Refused(error)) => {
+                self.replconf_refused(ctx, option, error);
+                ReplMessage::Fine("")
+            }
+            (_, message) => message,
+        };
+        let next = match (awaits, message) {
+            (HandshakeStep::Ping, answer) if is_from_a_master(&answer) => {
+                self.log(
+                    ctx,
+                    Level::Notice,
+                    format_args!("Master replied to PING, replication can continue..."),
+                );
+                match self.introduce_myself(ctx, link) {
+                    true => HandshakeStep::Login,
+                    false => HandshakeStep::ListeningPort,
+                }
+            }
+            (HandshakeStep::Login, ReplMessage::Fine(_)) => HandshakeStep::ListeningPort,
+            (HandshakeStep::Login, ReplMessage::Refused(error)) => {
+                self.log(ctx, Level::Warning, format_args!("Unable to AUTH to MASTER: -{error}"));
+                return self.close_upstream(ctx);
+            }
+            (HandshakeStep::ListeningPort, ReplMessage::Fine(_))
+                if !self.config.replica_announce_ip.is_empty() =>
+            {
+                HandshakeStep::Address
+            }
+            (HandshakeStep::ListeningPort | HandshakeStep::Address, ReplMessage::Fine(_)) => {
+                HandshakeStep::Capabilities
+            }
+            (HandshakeStep::Capabilities, ReplMessage::Fine(_)) => {
+                self.ask_for_sync(ctx, link);
+                HandshakeStep::Psync
+            }
+            (HandshakeStep::Psync, ReplMessage::Fine(_))
+                if self.config.version.release().has_rdb_channel() =>
+            {
+                let text = format_args!("PSYNC is not possible, initialize RDB channel.");
+                self.log(ctx, Level::Notice, text);
+                HandshakeStep::RdbChannel
+            }
+            (HandshakeStep::Psync | HandshakeStep::RdbChannel, answer) => {
+                return self.psync_answered(ctx, link, answer, awaits);
+            }
+            (_, ReplMessage::Refused(error)) => {
+                self.log(
+                    ctx,
+                    Level::Warning,
+                    format_args!("Error reply to PING from master: '-{error}'"),
+                );
+                return self.close_upstream(ctx);
+            }
+            _ => return,
+        };
+        if let Upstream::Handshake { awaits, .. } = &mut self.replication.upstream {
+            *awaits = next;
+        }
+    }
+
+    /// Says what a master wants to know of a replica. Returns whether a password is among that.
+    fn introduce_myself(&self, ctx: &mut Ctx<'_>, link: LinkId) -> bool {
+        let (port, address) = self.config.announced_as_replica();
+        let mut send = |message| ctx.out.effects.push(Effect::ReplSend(link, message));
+        let secret = |name| {
+            let text = self.config.get(name).filter(|text| !text.is_empty());
+            text.map(|text| Arc::<str>::from(text.as_str()))
+        };
+        let password = secret("masterauth");
+        let has_password = password.is_some();
+        if let Some(password) = password {
+            send(ReplMessage::Login(secret("masteruser"), password));
+        }
+        send(ReplMessage::ListeningPort(port));
+        if let Some(address) = address {
+            send(ReplMessage::Address(address));
+        }
+        let names_master =
+            self.in_cluster_mode() && self.config.version.has(Rule::ReplicasKnowTheirMaster);
+        let master = if names_master { self.bus.my_master() } else { None };
+        send(match master {
+            Some(master) => ReplMessage::CapabilitiesFor(self.bus.table.node(master)),
+            None => ReplMessage::Capabilities,
+        });
+        has_password
+    }
+
+    fn ask_for_sync(&mut self, ctx: &mut Ctx<'_>, link: LinkId) {
+        self.log_request(ctx);
+        let known = self.replication.cached_master;
+        ctx.out.effects.push(Effect::ReplSend(link, ReplMessage::Psync(known)));
+    }
+
+    fn log_request(&self, ctx: &mut Ctx<'_>) {
+        match self.replication.cached_master {
+            Some(Position { id, offset }) => self.log(
+                ctx,
+                Level::Notice,
+                format_args!("Trying a partial resynchronization (request {id}:{}).", offset + 1),
+            ),
+            None => self.log(
+                ctx,
+                Level::Notice,
+                format_args!("Partial resynchronization not possible (no cached master)"),
+            ),
+        }
+    }
+
+    fn psync_answered(
+        &mut self,
+        ctx: &mut Ctx<'_>,
+        link: LinkId,
+        answer: ReplMessage,
+        awaits: HandshakeStep,
+    ) {
+        match answer {
+            ReplMessage::FullResync(goal) => {
+                let has_channel = awaits == HandshakeStep::RdbChannel;
+                if has_channel {
+                    let text = "Starting to receive RDB and replication stream in parallel.";
+                    self.log(ctx, Level::Notice, format_args!("{text}"));
+                } else {
+                    let text = format_args!("Full resync from master: {}:{}", goal.id, goal.offset);
+                    self.log(ctx, Level::Notice, text);
+                }
+                if !self.config.version.release().keeps_history_while_syncing() {
+                    self.discard_cached_master(ctx);
+                    self.void_history(ctx);
+                }
+                let last_io = self.unix_now();
+                self.replication.upstream =
+                    Upstream::Transfer { link, last_io, goal, size: None, read: 0, has_channel };
+            }
+            ReplMessage::Continue(id) => self.continue_stream(ctx, link, id),
+            ReplMessage::Refused(NOT_AUTHENTICATED) => {
+                let (warning, error) = (Level::Warning, NOT_AUTHENTICATED);
+                let text = format_args!("Unexpected reply to PSYNC from master: -{error}");
+                self.log(ctx, warning, text);
+                self.log(ctx, Level::Notice, format_args!("Retrying with SYNC..."));
+                let text = format_args!("MASTER aborted replication with an error: {error}");
+                self.log(ctx, warning, text);
+                self.close_upstream(ctx);
+            }
+            ReplMessage::Refused(error) => {
+                self.log(
+                    ctx,
+                    Level::Notice,
+                    format_args!(
+                        "Master is currently unable to PSYNC but should be in the future: -{error}"
+                    ),
+                );
+                self.close_upstream(ctx);
+            }
+            _ => {}
+        }
+    }
+
+    /// The master gives me only what I miss (A.8).
+    fn continue_stream(&mut self, ctx: &mut Ctx<'_>, link: LinkId, id: ReplicationId) {
+        let Some(mut known) = self.replication.cached_master.take() else { return };
+        self.log(
+            ctx,
+            Level::Notice,
+            format_args!("Successful partial resynchronization with master."),
+        );
+        if id != known.id {
+            self.log(ctx, Level::Warning, format_args!("Master replication ID changed to {id}"));
+            let history = &mut self.replication.history;
+            history.former = Some((known.id, history.offset + 1));
+            history.id = id;
+            known.id = id;
+            self.drop_replicas(ctx);
+        }
+        let last_io = self.unix_now();
+        let size = self.config.repl_backlog_size;
+        self.replication.upstream = Upstream::Connected { link, last_io, known };
+        self.replication.has_synced = true;
+        self.replication.has_old_offset = false;
+        self.replication.down_since = 0;
+        self.replication.history.remember(size);
+        self.log(
+            ctx,
+            Level::Notice,
+            format_args!("MASTER <-> REPLICA sync: Master accepted a Partial Resynchronization."),
+        );
+    }
+}

@@ -1,0 +1,140 @@
+//! A master's part in a full synchronization without a file (`repl-diskless-sync`): a child writes the
+//! data set, and the master passes it on to the replicas as it comes (A.9).
+//!
+//! How long the data set will be is not known when it begins, so its end is marked. Nothing may follow
+//! the mark before the replica has found it, which it says by its first acknowledgement.
+
+use std::sync::Arc;
+
+use crate::Node;
+use crate::effect::{Ctx, Effect, LinkId};
+use crate::persistence::child::ChildTask;
+use crate::persistence::loading::key_delay;
+use crate::replication::downstream::{Replica, ReplicaStage};
+use crate::wire::replication::ReplMessage;
+use sim_store::keys::dump::{self, Dump, Mark};
+use sim_store::text::log::Level;
+use sim_store::time::Span;
+
+/// What a child has written of a data set.
+#[derive(Debug, Clone)]
+pub(crate) struct Streaming {
+    /// The transfer that is under way.
+    number: u32,
+    /// The part that is being written; none before the first block.
+    part: Option<usize>,
+}
+
+impl Node {
+    /// A child begins to write; it takes some time to start.
+    pub(crate) fn begin_stream(&mut self, ctx: &mut Ctx<'_>, starts_in: Span) {
+        let Some(dump) = self.streamed() else { return };
+        let takes = starts_in + self.writing_takes(dump.first_block());
+        self.write_next(ctx, None, takes);
+    }
+
+    /// The data set that a child is writing to replicas.
+    fn streamed(&self) -> Option<Arc<Dump>> {
+        let child = self.server.storage.child.as_ref();
+        child.filter(|child| child.task == ChildTask::Stream && child.runs())?.dump.clone()
+    }
+
+    fn writing_takes(&self, what: Mark) -> Span {
+        let delay = key_delay(what.keys, self.config.rdb_key_save_delay);
+        delay + dump::handling_time(what.bytes)
+    }
+
+    fn write_next(&mut self, ctx: &mut Ctx<'_>, part: Option<usize>, takes: Span) {
+        self.replication.transfers += 1;
+        let number = self.replication.transfers;
+        self.replication.streaming = Some(Streaming { number, part });
+        ctx.out.effects.push(Effect::Transfer { number, takes });
+    }
+
+    /// The child has written the next part: pass it on.
+    pub(super) fn stream_on(&mut self, ctx: &mut Ctx<'_>, number: u32) {
+        let part = match self.replication.streaming {
+            Some(Streaming { number: mine, part }) if mine == number => part,
+            _ => return,
+        };
+        let Some(dump) = self.streamed() else { return };
+        let links: Vec<LinkId> = self.streamed_to().map(|replica| replica.link).collect();
+        if links.is_empty() {
+            let text = "Diskless rdb transfer, last replica dropped, killing fork child.";
+            self.log(ctx, Level::Warning, format_args!("{text}"));
+            return self.kill_save();
+        }
+        for link in &links {
+            let message = match part {
+                None => ReplMessage::DumpBegins(Arc::clone(&dump)),
+                Some(part) => ReplMessage::DumpPart(Arc::clone(&dump), part),
+            };
+            ctx.out.effects.push(Effect::ReplSend(*link, message));
+        }
+        let next = part.map_or(0, |part| part + 1);
+        if next < dump.marks().len() {
+            let mut what = dump.part(next);
+            if part.is_none() {
+                let written = dump.first_block();
+                what = Mark { bytes: what.bytes - written.bytes, keys: what.keys - written.keys };
+            }
+            return self.write_next(ctx, Some(next), self.writing_takes(what));
+        }
+        self.replication.streaming = None;
+        self.release_stream(ctx);
+        if self.config.version.release().has_rdb_channel() {
+            // The child writes to the replicas itself.
+            return;
+        }
+        let up = links.len();
+        let text =
+            format_args!("Diskless rdb transfer, done reading from pipe, {up} replicas still up.");
+        self.log(ctx, Level::Warning, text);
+    }
+
+    fn streamed_to(&self) -> impl Iterator<Item = &Replica> {
+        let waits = |replica: &&Replica| matches!(replica.stage, ReplicaStage::Saving(_));
+        self.replication.replicas.iter().filter(waits)
+    }
+
+    /// The child has ended: its replicas will say when they have found the end of the data set.
+    pub(crate) fn await_acks_of_streamed(&mut self, ctx: &mut Ctx<'_>) {
+        let unix_now = self.unix_now();
+        let links: Vec<LinkId> = self.streamed_to().map(|replica| replica.link).collect();
+        for link in links {
+            let Some(replica) = self.replication.replica_mut(link) else { continue };
+            replica.stage = ReplicaStage::Streamed;
+            replica.ack_time = unix_now;
+            if self.config.version.release().has_rdb_channel() {
+                continue;
+            }
+            let text = format!(
+                "Streamed RDB transfer with replica {replica} succeeded (socket). Waiting for \
+                 REPLCONF ACK from slave to enable streaming"
+            );
+            self.log(ctx, Level::Notice, format_args!("{text}"));
+        }
+    }
+
+    /// A replica acknowledges: if it was sent a data set by a child, it has all of it. The child may have ended,
+    /// which was not noticed yet.
+    pub(super) fn streamed_all(&mut self, ctx: &mut Ctx<'_>, link: LinkId) {
+        let has_channel = self.config.version.release().has_rdb_channel();
+        let stage = self.replication.replica(link).map(|replica| replica.stage);
+        if matches!(stage, Some(ReplicaStage::Saving(_))) && !has_channel {
+            self.reap_child(ctx);
+        }
+        let streamed = |replica: &Replica| {
+            let is_sent = matches!(replica.stage, ReplicaStage::Saving(_)) && has_channel;
+            replica.link == link && (replica.stage == ReplicaStage::Streamed || is_sent)
+        };
+        if let Some(at) = self.replication.replicas.iter().position(streamed) {
+            if has_channel {
+                let replica = &self.replication.replicas[at];
+                let text = format_args!("Connection with replica (rdbchannel) {replica} lost.");
+                self.log(ctx, Level::Notice, text);
+            }
+            self.put_online(ctx, at);
+        }
+    }
+}

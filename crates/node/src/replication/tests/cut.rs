@@ -1,0 +1,155 @@
+//! A link to the master that is lost before the stream runs (A.7, A.10).
+
+use crate::effect::{Input, LinkEnd, LinkLoss};
+use crate::lab::{Lab, endpoint, ip};
+use crate::replication::upstream::{HandshakeStep, Upstream};
+use crate::wire::replication::ReplMessage;
+use sim_store::rules::Version;
+
+use super::{masked, told};
+
+/// What a replica says whose link is lost in this way while it awaits this answer.
+fn cut(awaits: HandshakeStep, loss: LinkLoss) -> (Vec<String>, Upstream) {
+    cut_in(Version::default(), awaits, loss)
+}
+
+/// The same with a replica of this version.
+fn cut_in(version: Version, awaits: HandshakeStep, loss: LinkLoss) -> (Vec<String>, Upstream) {
+    let mut lab = Lab::formed(3, 0, 2_000);
+    lab.follow_version(version);
+    lab.run(3_000);
+    // The master is out of reach, so that nothing but what is said by hand is heard.
+    lab.isolate(1);
+    if awaits == HandshakeStep::Address {
+        lab.ask(1, "CONFIG SET replica-announce-ip 10.0.0.99");
+    }
+    lab.act(1, |node, ctx| node.follow(ctx, endpoint(0)));
+    let link = lab.node(1).replication.upstream.link().unwrap();
+    let end =
+        LinkEnd { id: link, peer: None, local_ip: ip(1), remote_ip: ip(0), remote_port: 7_000 };
+    lab.input(1, Input::ReplUp(end));
+    let answers = match awaits {
+        HandshakeStep::Ping | HandshakeStep::Login => 0,
+        HandshakeStep::ListeningPort => 1,
+        HandshakeStep::Capabilities | HandshakeStep::Address => 2,
+        HandshakeStep::Psync => 3,
+        HandshakeStep::RdbChannel => 4,
+    };
+    for answer in ["PONG", "OK", "OK", "RDBCHANNELSYNC"].into_iter().take(answers) {
+        lab.input(1, Input::ReplMessage(end, ReplMessage::Fine(answer)));
+    }
+    let from = lab.lines.len();
+    lab.input(1, Input::ReplLost(end, loss));
+    (masked(&told(&lab, 1, from)), lab.node(1).replication.upstream.clone())
+}
+
+const PORT: &str = "S (Non critical) Master does not understand REPLCONF listening-port: -Reading \
+                    from master: ";
+const ADDRESS: &str =
+    "S (Non critical) Master does not understand REPLCONF ip-address: -Reading from master: ";
+const CAPA: &str =
+    "S (Non critical) Master does not understand REPLCONF capa: -Reading from master: ";
+const TRIES: &str = "S Trying a partial resynchronization (request ID:1).";
+const UNEXPECTED: &str = "S Unexpected reply to PSYNC from master: -Reading from master: ";
+const RESET: &str = "Connection reset by peer";
+const NO_ERROR: &str = "Resource temporarily unavailable";
+
+#[test]
+fn an_error_counts_as_the_answer_to_replconf_a7() {
+    for (awaits, first) in [
+        (HandshakeStep::ListeningPort, Some(PORT)),
+        (HandshakeStep::Address, Some(ADDRESS)),
+        (HandshakeStep::Capabilities, None),
+    ] {
+        let (lines, upstream) = cut(awaits, LinkLoss::Reset);
+        let first = first.map(|line| format!("{line}{RESET}"));
+        let rest = [
+            format!("{CAPA}{RESET}"),
+            TRIES.to_owned(),
+            "S Unable to send PSYNC to master: -Writing to master: Success".to_owned(),
+            "S Sending command to master in replication handshake: Write error sending the PSYNC \
+             command."
+                .to_owned(),
+        ];
+        assert_eq!(lines, first.into_iter().chain(rest).collect::<Vec<_>>());
+        assert_eq!(upstream, Upstream::Waiting);
+    }
+}
+
+#[test]
+fn a_request_is_still_written_to_a_link_that_was_closed_in_good_order_a7() {
+    let (lines, upstream) = cut(HandshakeStep::ListeningPort, LinkLoss::Closed);
+    assert_eq!(
+        lines,
+        [
+            format!("{PORT}{NO_ERROR}"),
+            format!("{CAPA}{NO_ERROR}"),
+            TRIES.to_owned(),
+            format!("{UNEXPECTED}{NO_ERROR}"),
+            "S Discarding previously cached master state.".to_owned(),
+            "S Retrying with SYNC...".to_owned(),
+            "S I/O error writing to MASTER: Broken pipe".to_owned(),
+        ]
+    );
+    assert_eq!(upstream, Upstream::Waiting, "the next replication cron tries again");
+}
+
+#[test]
+fn a_link_that_is_closed_instead_of_an_answer_to_psync_is_dialled_anew_at_once_a10() {
+    let (lines, upstream) = cut(HandshakeStep::Psync, LinkLoss::Closed);
+    assert_eq!(
+        lines,
+        [
+            format!("{UNEXPECTED}{NO_ERROR}"),
+            "S Discarding previously cached master state.".to_owned(),
+            "S Retrying with SYNC...".to_owned(),
+            format!("S I/O error reading bulk count from MASTER: {NO_ERROR}"),
+            "S Reconnecting to MASTER 10.0.0.1:7000 after failure".to_owned(),
+            "S MASTER <-> REPLICA sync started".to_owned(),
+        ]
+    );
+    assert!(matches!(upstream, Upstream::Connecting { .. }));
+    let (lines, upstream) = cut(HandshakeStep::Psync, LinkLoss::Reset);
+    assert_eq!(lines.last().unwrap(), "S I/O error writing to MASTER: Broken pipe");
+    assert_eq!(upstream, Upstream::Waiting);
+}
+
+#[test]
+fn a_replica_that_changes_its_master_remembers_since_when_it_has_none_8_2_2() {
+    const YEAR: i64 = 365 * 24 * 3_600;
+    let mut lab = Lab::formed(2, 2, 2_000);
+    lab.run(4_000);
+    let age = lab.act(2, |node, ctx| {
+        node.follow(ctx, endpoint(1));
+        node.replication.silence(node.unix_now())
+    });
+    assert!(age < YEAR, "{age}");
+}
+
+#[test]
+fn a_lost_answer_to_ping_ends_the_attempt_a7() {
+    let (lines, upstream) = cut(HandshakeStep::Ping, LinkLoss::Reset);
+    let line = format!("S Error reply to PING from master: '-Reading from master: {RESET}'");
+    assert_eq!((lines, upstream), (vec![line], Upstream::Waiting));
+}
+
+#[test]
+fn later_versions_know_a_missing_answer_and_keep_what_they_know() {
+    let lines = |version, awaits, loss| {
+        let (lines, upstream) = cut_in(Version::named(version).unwrap(), awaits, loss);
+        assert_eq!(upstream, Upstream::Waiting);
+        lines
+    };
+    let missing = |why| format!("S Failed to read response from the server: {why}");
+    let during_handshake = "S Master did not respond to command during SYNC handshake".to_owned();
+    let after_psync = "S Master did not reply to PSYNC, will try later".to_owned();
+    for awaits in [HandshakeStep::Ping, HandshakeStep::Capabilities] {
+        let said = lines("redis-7.0", awaits, LinkLoss::Closed);
+        assert_eq!(said, [missing("Success"), during_handshake.clone()]);
+        assert_eq!(lines("valkey-9.1", awaits, LinkLoss::Reset), [missing(RESET)]);
+    }
+    for awaits in [HandshakeStep::Psync, HandshakeStep::RdbChannel] {
+        let said = lines("redis-8.2", awaits, LinkLoss::Reset);
+        assert_eq!(said, [missing(RESET), after_psync.clone()]);
+    }
+}

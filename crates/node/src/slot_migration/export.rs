@@ -1,0 +1,269 @@
+//! The part of the source, in Redis 8.4 and later: it lets a child send the keys, sends the writes that happen meanwhile,
+//! and holds writes back for the moment in which the slots change their owner.
+
+use crate::Node;
+use crate::clients::command::LOADING;
+use crate::effect::{Ctx, LinkId};
+use crate::slot_migration::task::{SlotTask, TaskSide, TaskState, ranges};
+use crate::wire::migration::{MigrationId, SlotMessage, SlotSignal};
+use crate::wire::replication::Write;
+use sim_store::id::NodeIx;
+use sim_store::slot::{Slot, SlotSet};
+use sim_store::text::log::Level;
+use sim_store::time::Millis;
+
+impl Node {
+    /// A destination says something on a connection that it has opened.
+    pub(super) fn destination_says(
+        &mut self,
+        ctx: &mut Ctx<'_>,
+        link: LinkId,
+        message: SlotMessage,
+    ) {
+        let answer = match message {
+            SlotMessage::Auth => Ok("OK"),
+            SlotMessage::Applied(offset) => return self.destination_applied(ctx, link, offset),
+            _ if self.is_loading() => Err(LOADING.to_owned()),
+            SlotMessage::Introduce(node) => match self.bus.table.find(node) {
+                Some(_) => Ok("OK"),
+                None => Err(format!("ERR Node {} not found in cluster", ctx.ids.id(node))),
+            },
+            SlotMessage::Sync { id, slots, to } => self
+                .begin_export(ctx, link, id, &slots, to)
+                .map(|()| "RDBCHANNELSYNCSLOTS")
+                .map_err(|why| format!("ERR {why}")),
+            SlotMessage::Channel(id) => match self.keys_asked(ctx, link, id) {
+                Ok(()) => return,
+                Err(why) => Err(format!("ERR {why}")),
+            },
+            _ => return,
+        };
+        self.tell_slots(
+            ctx,
+            link,
+            match answer {
+                Ok(text) => SlotMessage::Fine(text),
+                Err(error) => SlotMessage::Refused(error),
+            },
+        );
+    }
+
+    /// A destination wants slots of mine. One that has failed to get them before may ask again.
+    fn begin_export(
+        &mut self,
+        ctx: &mut Ctx<'_>,
+        link: LinkId,
+        id: MigrationId,
+        slots: &SlotSet,
+        to: NodeIx,
+    ) -> Result<(), String> {
+        let me = self.bus.myself;
+        if self.migration_source(slots, false)? != me {
+            return Err("This node is not the owner of the slots".to_owned());
+        }
+        let destination = self.bus.table.find(to);
+        let Some(peer) = destination.filter(|&ix| self.bus.table.flags(ix).is_master()) else {
+            return Err(format!("Destination node {} is not a master", ctx.ids.id(to)));
+        };
+        if slots.iter().any(|slot| self.slot_migration.is_trimming(slot)) {
+            return Err("Trim job in progress for the slots".to_owned());
+        }
+        let now = self.process.cached_time;
+        let ends = (self.bus.table.node(me), to);
+        let fresh = SlotTask::new(id, slots.clone(), TaskSide::Source, ends, now);
+        let task = match self.slot_migration.task.as_deref() {
+            None => fresh,
+            Some(old) if old.state != TaskState::Failed => {
+                return Err("Another ASM task is already in progress".to_owned());
+            }
+            Some(old) if (old.id, &old.slots, old.destination) == (id, slots, to) => {
+                old.clone().again()
+            }
+            Some(_) => {
+                self.cancel_migration(ctx, "new migration requested");
+                fresh
+            }
+        };
+        self.begin_backlog(ctx);
+        let started = task.started.or(Some(now));
+        let task = SlotTask {
+            started,
+            state: TaskState::WaitRdbchannel,
+            main: Some(link),
+            heard: now.0 / 1_000,
+            ..task
+        };
+        self.begin_task(ctx, task);
+        let to = ctx.ids.endpoint(self.bus.table.endpoint(peer));
+        let keys: usize = slots.iter().map(|slot| self.keys.count_in_slot(slot)).sum();
+        let text = format!(
+            "Migrate task {id} started for slots: {}, destination address: {}:{}, (number of keys at \
+             start: {keys})",
+            ranges(slots),
+            to.ip_text(),
+            to.port
+        );
+        self.log(ctx, Level::Notice, format_args!("{text}"));
+        self.tell_replicas_of_task(ctx);
+        Ok(())
+    }
+
+    /// The second connection is there: a child shall send the keys on it.
+    fn keys_asked(
+        &mut self,
+        ctx: &mut Ctx<'_>,
+        link: LinkId,
+        id: MigrationId,
+    ) -> Result<(), &'static str> {
+        let task = self.slot_migration.task.as_mut().ok_or("No slot migration task in progress")?;
+        if (task.side, task.state, task.id) != (TaskSide::Source, TaskState::WaitRdbchannel, id) {
+            return Err("Another migration task is already in progress");
+        }
+        task.channel = Some(link);
+        task.channel_state = TaskState::WaitBgsaveStart;
+        task.enter(ctx, TaskState::WaitBgsaveStart);
+        if self.server.storage.child.is_some() {
+            let text = "BGSAVE for slots snapshot sync delayed";
+            self.log(ctx, Level::Notice, format_args!("{text}"));
+        }
+        self.start_sending_keys(ctx);
+        Ok(())
+    }
+
+    /// Starts the child if the task waits for one and none is at work.
+    fn start_sending_keys(&mut self, ctx: &mut Ctx<'_>) {
+        let Some(task) = &mut self.slot_migration.task else { return };
+        let Some(link) = task.channel.filter(|_| task.state == TaskState::WaitBgsaveStart) else {
+            return;
+        };
+        if self.server.storage.child.is_some() {
+            return;
+        }
+        task.enter(ctx, TaskState::SendBulkAndStream);
+        task.channel_state = TaskState::RdbchannelTransfer;
+        let slots = task.slots.clone();
+        const TARGET: &str = "slot migration destination socket";
+        let text = format_args!("Starting BGSAVE for SYNC with target: {TARGET} (rdb-channel)");
+        self.log(ctx, Level::Notice, text);
+        self.tell_slots(ctx, link, SlotMessage::Fine("SLOTSSNAPSHOT"));
+        let pid = self.send_keys(ctx, link, &slots);
+        let text = format_args!("Background RDB transfer started by pid {pid} to {TARGET}");
+        self.log(ctx, Level::Notice, text);
+    }
+
+    /// The child has ended. The destination may have noticed that sooner.
+    pub(super) fn keys_are_sent(&mut self, ctx: &mut Ctx<'_>, all: bool) {
+        if !all {
+            return self.log(ctx, Level::Warning, format_args!("Background transfer error"));
+        }
+        let text = "Background RDB transfer terminated with success";
+        self.log(ctx, Level::Notice, format_args!("{text}"));
+        let now = self.unix_now();
+        if let Some(task) = &mut self.slot_migration.task
+            && task.state == TaskState::SendBulkAndStream
+        {
+            task.enter(ctx, TaskState::SendStream);
+            task.channel_state = TaskState::Completed;
+            task.heard = now;
+            let text = "Streamed slots snapshot transfer succeeded";
+            self.log(ctx, Level::Notice, format_args!("{text}"));
+        }
+    }
+
+    /// A write of mine: it goes to the destination if it is about slots that are being moved.
+    pub(crate) fn feed_migration(&mut self, ctx: &mut Ctx<'_>, write: &Write) {
+        let Some(slot) = write.slot().or_else(|| slot_of(write)) else { return };
+        self.feed_jobs(ctx, slot, write);
+        let Some(task) = &mut self.slot_migration.task else { return };
+        let is_sent = task.side == TaskSide::Source
+            && matches!(task.state, TaskState::SendBulkAndStream | TaskState::SendStream);
+        let Some(link) = task.main.filter(|_| is_sent && task.slots.contains(slot)) else { return };
+        task.sent += write.wire_bytes();
+        self.tell_slots(ctx, link, SlotMessage::Write(write.clone()));
+    }
+
+    /// The destination says how far it is. If it is near enough, writes are held back.
+    pub(super) fn destination_applied(&mut self, ctx: &mut Ctx<'_>, link: LinkId, offset: u64) {
+        let now = self.unix_now();
+        let most = self.config.slot_handoff_max_lag();
+        let Some(task) = self.slot_migration.task.as_mut().filter(|task| task.main == Some(link))
+        else {
+            return;
+        };
+        task.heard = now;
+        task.applied = task.applied.max(offset);
+        let lag = task.sent - task.applied.min(task.sent);
+        let streams = matches!(task.state, TaskState::SendBulkAndStream | TaskState::SendStream);
+        if !streams || lag > most {
+            return;
+        }
+        task.enter(ctx, TaskState::Handoff);
+        task.paused = Some(self.process.cached_time);
+        let (id, slots) = (task.id, ranges(&task.slots));
+        self.clients.hands_over = true;
+        let text = format_args!(
+            "The applied offset lag {lag} is less than the threshold {most}, pausing writes for slot \
+             handoff"
+        );
+        self.log(ctx, Level::Notice, text);
+        let text = format_args!("Migrate task {id} preparing to handoff for slots: {slots}");
+        self.log(ctx, Level::Notice, text);
+    }
+
+    /// Writes are held back, and all others are sent: the destination may take the slots.
+    pub(super) fn end_stream(&mut self, ctx: &mut Ctx<'_>) {
+        let Some(task) = &mut self.slot_migration.task else { return };
+        // The destination closes the connections, which is of no interest any more.
+        let Some(link) = task.main.take() else { return };
+        task.channel = None;
+        task.channel_state = TaskState::Completed;
+        task.enter(ctx, TaskState::StreamEof);
+        let text = "Slot migration command stream drained, sending STREAM-EOF to the destination";
+        self.log(ctx, Level::Notice, format_args!("{text}"));
+        self.signal_slots(ctx, link, SlotSignal::StreamEnds);
+    }
+
+    /// The destination has closed a connection. It closes that for keys when it has all of them.
+    pub(super) fn destination_lost(&mut self, ctx: &mut Ctx<'_>, link: LinkId) {
+        let Some(task) = &mut self.slot_migration.task else { return };
+        if task.channel == Some(link) {
+            task.channel = None;
+            task.channel_state = TaskState::Completed;
+            if self.has_keys_to_send() {
+                self.stop_sending_keys();
+            }
+            return;
+        }
+        self.fail_migration(ctx, "Main and RDB channel clients are disconnected.");
+    }
+
+    /// Starts a child that had to wait, and gives up a destination that is silent or does not take the slots in time.
+    pub(super) fn export_cron(&mut self, ctx: &mut Ctx<'_>) {
+        self.start_sending_keys(ctx);
+        let (now, unix_now) = (self.process.cached_time, self.unix_now());
+        let limit = self.config.slot_write_pause_timeout();
+        let Some(task) = &self.slot_migration.task else { return };
+        let waits = task.paused.map_or(Millis(0), |paused| now - paused);
+        match task.state {
+            TaskState::SendStream if unix_now - task.heard > self.config.repl_timeout => {
+                self.fail_migration(ctx, "Main channel - Connection timeout");
+            }
+            TaskState::Handoff | TaskState::StreamEof if waits >= limit => {
+                let why = format!(
+                    "Write pause timeout during slot handoff: destination did not take ownership \
+                     within {} ms.",
+                    limit.0
+                );
+                self.fail_migration(ctx, &why);
+            }
+            _ => {}
+        }
+    }
+}
+
+/// The slot of the first key of a write, if it has any.
+fn slot_of(write: &Write) -> Option<Slot> {
+    let spec = crate::clients::command::spec_of(write.args())?;
+    let first = spec.key_positions(write.args()).next()?;
+    write.args().get(first).map(|key| Slot::of_key(key))
+}

@@ -1,0 +1,142 @@
+//! A task that fails or is given up.
+
+use std::collections::BTreeSet;
+
+use crate::Node;
+use crate::effect::{Ctx, Effect};
+use crate::slot_migration::task::{TaskSide, TaskState, ranges};
+use sim_store::id::NodeIx;
+use sim_store::slot::{Slot, SlotSet};
+use sim_store::text::log::Level;
+
+/// So many tasks that are over are remembered.
+const REMEMBERED: usize = 32;
+
+impl Node {
+    /// The task has failed for this reason. The destination tries again.
+    pub(super) fn fail_migration(&mut self, ctx: &mut Ctx<'_>, why: &str) {
+        let Some(task) = &mut self.slot_migration.task else { return };
+        let (state, channel) = (task.state.name(), task.channel_state.name());
+        task.error = format!("{why} (state: {state}, rdb_channel_state: {channel})");
+        let (id, slots, title) = (task.id, ranges(&task.slots), task.side.title());
+        let error = task.error.clone();
+        let has_failed_before =
+            std::mem::replace(&mut task.state, TaskState::Failed) == TaskState::Failed;
+        let links = [task.main.take(), task.channel.take()];
+        let (side, moved) = (task.side, task.slots.clone());
+        task.buffer.clear();
+        let text = format_args!("{title} task {id} failed: slots={slots}, err={error}");
+        self.log(ctx, Level::Warning, text);
+        if has_failed_before {
+            return;
+        }
+        // What is tried again and again need not be told each time.
+        if let Some(task) = self.slot_migration.task.as_ref().filter(|task| task.retries == 0) {
+            ctx.out.notice(task.notice(false));
+        }
+        for link in links.into_iter().flatten() {
+            ctx.out.effects.push(Effect::ReplClose(link));
+            self.replication.callers.remove(&link);
+        }
+        if side == TaskSide::Source {
+            self.stop_sending_keys();
+            self.clients.hands_over = false;
+        }
+        if !self.bus.is_master() {
+            return;
+        }
+        let text = format_args!("{title} task {id} failed for slots: {slots}");
+        self.log(ctx, Level::Notice, text);
+        self.tell_replicas_of_task(ctx);
+        if side == TaskSide::Destination {
+            self.slot_migration.trims.push(moved);
+        }
+    }
+
+    /// Gives the task up for good, if there is one.
+    pub(crate) fn cancel_migration(&mut self, ctx: &mut Ctx<'_>, why: &str) {
+        if self.slot_migration.task.is_none() {
+            return;
+        }
+        self.fail_migration(ctx, &format!("Cancelled due to {why}"));
+        if let Some(task) = &mut self.slot_migration.task {
+            task.enter(ctx, TaskState::Canceled);
+        }
+        self.file_task();
+    }
+
+    /// `CLUSTER MIGRATION CANCEL [ID id | ALL]`. Returns how many tasks were given up.
+    pub(crate) fn cancel_migrations(&mut self, ctx: &mut Ctx<'_>, id: Option<&str>) -> i64 {
+        let task = self
+            .slot_migration
+            .task
+            .as_ref()
+            .filter(|task| id.is_none_or(|id| task.id.to_string() == id));
+        if task.is_none() {
+            return 0;
+        }
+        self.cancel_migration(ctx, "user request");
+        1
+    }
+
+    /// Why SETSLOT cannot be said about a slot, if that is so.
+    pub(crate) fn migration_obstacle(&self, slot: Slot) -> Option<String> {
+        if self.slot_migration.task.as_ref().is_some_and(|task| task.slots.contains(slot)) {
+            return Some(format!(
+                "Slot {slot} is currently in an active atomic slot migration. CLUSTER SETSLOT cannot be \
+                 used at this time. To perform a legacy slot migration instead, first cancel the ongoing \
+                 task with CLUSTER MIGRATION CANCEL"
+            ));
+        }
+        let only = SlotSet::from_iter([slot]);
+        if self.exported_slot(&only).is_some() {
+            return Some("Slot export in progress.".to_owned());
+        }
+        if self.imports_any(&only) {
+            return Some("Slot import in progress.".to_owned());
+        }
+        self.slot_migration.is_trimming(slot).then(|| {
+            format!(
+                "There is a pending trim job for slot {slot}. Most probably, this is due to a failed \
+                 atomic slot migration. CLUSTER SETSLOT cannot be used at this time. Please retry later \
+                 once the trim job is completed."
+            )
+        })
+    }
+
+    /// An operator says which owner these slots have, or that they have none: no task goes on with them.
+    pub(crate) fn cancel_migration_of(&mut self, ctx: &mut Ctx<'_>, slots: &BTreeSet<Slot>) {
+        let task = self.slot_migration.task.as_ref();
+        if task.is_some_and(|task| slots.iter().any(|slot| task.slots.contains(*slot))) {
+            self.cancel_migration(ctx, "slots configuration updated");
+        }
+    }
+
+    /// This node is about to be forgotten: no task goes on with it.
+    pub(crate) fn cancel_migration_with(&mut self, ctx: &mut Ctx<'_>, node: NodeIx) {
+        let task = self.slot_migration.task.as_ref();
+        if task.is_some_and(|task| [task.source, task.destination].contains(&node)) {
+            self.cancel_migration(ctx, "node deleted");
+        }
+    }
+
+    /// All keys are deleted, those of slots that are being moved included.
+    pub(crate) fn flush_ends_migrations(&mut self, ctx: &mut Ctx<'_>) {
+        self.cancel_migration(ctx, "flush");
+        self.fail_jobs(ctx, None, "Data was flushed");
+    }
+
+    /// Another data set takes the place of mine: what was done with the old one is of no interest.
+    pub(crate) fn forget_slot_jobs(&mut self) {
+        self.slot_migration.jobs.clear();
+        self.slot_migration.of_master = None;
+    }
+
+    /// The task is over: it goes to those that STATUS shows only.
+    pub(super) fn file_task(&mut self) {
+        let Some(mut task) = self.slot_migration.task.take() else { return };
+        task.ended = Some(self.process.cached_time);
+        self.slot_migration.over.insert(0, *task);
+        self.slot_migration.over.truncate(REMEMBERED);
+    }
+}

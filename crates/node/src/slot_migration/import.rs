@@ -1,0 +1,378 @@
+//! The part of the destination, in Redis 8.4 and later: it connects to the owner of the slots twice, once for the keys and
+//! once for the writes that happen meanwhile, and takes the slots when it has all of them. What fails is tried again each
+//! second.
+
+use std::sync::Arc;
+
+use crate::Node;
+use crate::effect::{Ctx, Effect, LinkId, LinkLoss};
+use crate::slot_migration::reach;
+use crate::slot_migration::task::{SlotTask, TaskSide, TaskState, ranges};
+use crate::table::PeerIx;
+use crate::wire::migration::{MigrationId, SlotMessage, SlotSignal};
+use sim_store::rules::Rule;
+use sim_store::slot::SlotSet;
+use sim_store::text::log::Level;
+
+/// How many runs of the cron are between two attempts.
+const RETRY_RUNS: u64 = 10;
+
+impl Node {
+    /// `CLUSTER MIGRATION IMPORT`: gets these slots from their owner, from now on. Returns the name of the task.
+    ///
+    /// # Errors
+    /// Why that cannot be.
+    pub(crate) fn import_slots(
+        &mut self,
+        ctx: &mut Ctx<'_>,
+        slots: SlotSet,
+    ) -> Result<MigrationId, String> {
+        let source = self.migration_source(&slots, false)?;
+        if source == self.bus.myself {
+            return Err("this node is already the owner of the slot range".to_owned());
+        }
+        match self.slot_migration.task.as_ref().map(|task| task.state) {
+            None => {}
+            Some(TaskState::Failed) => self.cancel_migration(ctx, "new import requested"),
+            Some(_) => return Err("another ASM task is already in progress".to_owned()),
+        }
+        let id = MigrationId::random(&mut self.replication.draws);
+        let table = &self.bus.table;
+        let ends = (table.node(source), table.node(self.bus.myself));
+        let now = self.process.cached_time;
+        self.begin_task(ctx, SlotTask::new(id, slots, TaskSide::Destination, ends, now));
+        Ok(id)
+    }
+
+    /// Remembers a new task.
+    pub(super) fn begin_task(&mut self, ctx: &mut Ctx<'_>, task: SlotTask) {
+        let (source, destination) = (ctx.ids.id(task.source), ctx.ids.id(task.destination));
+        let text = format!(
+            "{} task {} created: src={source}, dest={destination}, slots={}",
+            task.side.title(),
+            task.id,
+            ranges(&task.slots)
+        );
+        self.log(ctx, Level::Notice, format_args!("{text}"));
+        reach(ctx, task.state.name());
+        self.slot_migration.task = Some(Box::new(task));
+    }
+
+    /// The owner of slots that are to be moved. An import that is already planned must not overlap with them, unless it
+    /// is the one that asks.
+    ///
+    /// # Errors
+    /// Why they cannot be moved.
+    pub(super) fn migration_source(
+        &self,
+        slots: &SlotSet,
+        is_planned: bool,
+    ) -> Result<PeerIx, String> {
+        let bus = &self.bus;
+        if !bus.is_master() {
+            return Err("slot migration not allowed on replica.".to_owned());
+        }
+        if !bus.slots.importing.is_empty() || !bus.slots.migrating.is_empty() {
+            let text = "all slot states must be STABLE to start a slot migration task.";
+            return Err(text.to_owned());
+        }
+        let planned = self
+            .slot_migration
+            .task
+            .as_ref()
+            .filter(|task| !is_planned && task.side == TaskSide::Destination);
+        let mut source = None;
+        for (first, last) in slots.runs() {
+            if planned.is_some_and(|task| first.up_to(last).any(|slot| task.slots.contains(slot))) {
+                return Err(format!("overlapping import exists for slot range: {first}-{last}"));
+            }
+            for ((first, _), owner) in bus.slots.parts((first, last)) {
+                let owner = owner.ok_or_else(|| format!("slot has no owner: {first}"))?;
+                if *source.get_or_insert(owner) != owner {
+                    return Err("slots belong to different source nodes".to_owned());
+                }
+            }
+        }
+        source.ok_or_else(|| "no slots".to_owned())
+    }
+
+    /// Connects to the owner of the slots, if nothing forbids to begin.
+    pub(super) fn start_import(&mut self, ctx: &mut Ctx<'_>) {
+        let Some(task) = &self.slot_migration.task else { return };
+        let (id, slots) = (task.id, task.slots.clone());
+        self.trim_foreign(ctx, &slots);
+        let waits_for_trim = slots.iter().any(|slot| self.slot_migration.is_trimming(slot));
+        if self.clients_paused() || waits_for_trim {
+            let why = match waits_for_trim {
+                true => "trim in progress for some of the slots",
+                false => "server paused",
+            };
+            if !std::mem::replace(&mut self.slot_migration.told_of_wait, true) {
+                let slots = ranges(&slots);
+                let text =
+                    format_args!("Can not start import task {id} for slots: {slots} due to {why}");
+                self.log(ctx, Level::Warning, text);
+            }
+            return;
+        }
+        self.slot_migration.told_of_wait = false;
+        let source = match self.migration_source(&slots, true) {
+            Ok(source) if source == self.bus.myself => {
+                return self.cancel_migration(ctx, "slots owned by myself now");
+            }
+            Ok(source) => source,
+            Err(why) => return self.cancel_migration(ctx, &why),
+        };
+        self.dial_source(ctx, source);
+    }
+
+    fn dial_source(&mut self, ctx: &mut Ctx<'_>, source: PeerIx) {
+        let (node, to) =
+            (self.bus.table.node(source), ctx.ids.endpoint(self.bus.table.endpoint(source)));
+        let (now, link) = (self.process.cached_time, ctx.out.new_link());
+        let Some(task) = &mut self.slot_migration.task else { return };
+        let (id, slots) = (task.id, ranges(&task.slots));
+        let has_changed = std::mem::replace(&mut task.source, node) != node;
+        if task.retries == 0 || has_changed {
+            ctx.out.notice(task.notice(true));
+        }
+        task.enter(ctx, TaskState::Connecting);
+        task.started = Some(now);
+        task.main = Some(link);
+        if has_changed {
+            let new = ctx.ids.id(node);
+            let text = format_args!(
+                "Import task {id} source node changed: slots={slots}, new_source={new}"
+            );
+            self.log(ctx, Level::Notice, text);
+        }
+        let address = format!("{}:{}", to.ip_text(), to.port);
+        let text =
+            format_args!("Import task {id} started for slots: {slots}, source address: {address}");
+        self.log(ctx, Level::Notice, text);
+        self.tell_replicas_of_task(ctx);
+        ctx.out.effects.push(Effect::ReplConnect { link, to });
+    }
+
+    /// A connection to the source is established.
+    pub(super) fn reached_source(&mut self, ctx: &mut Ctx<'_>, link: LinkId) {
+        let Some(task) = &mut self.slot_migration.task else { return };
+        match task.channel == Some(link) {
+            true => task.channel_state = TaskState::AuthReply,
+            false => task.enter(ctx, TaskState::AuthReply),
+        }
+        self.tell_slots(ctx, link, SlotMessage::Auth);
+    }
+
+    /// The source says something on one of the two connections.
+    pub(super) fn source_says(&mut self, ctx: &mut Ctx<'_>, link: LinkId, message: SlotMessage) {
+        let now = self.unix_now();
+        let Some(task) = self
+            .slot_migration
+            .task
+            .as_mut()
+            .filter(|task| task.main == Some(link) || task.channel == Some(link))
+        else {
+            return;
+        };
+        task.heard = now;
+        let on_channel = task.channel == Some(link);
+        match message {
+            SlotMessage::Fine(_) if on_channel => self.go_on_with_keys(ctx, link),
+            SlotMessage::Fine(_) => self.go_on_with_task(ctx, link),
+            SlotMessage::Refused(error) => self.refused_by_source(ctx, on_channel, &error),
+            SlotMessage::Keys(batch) => self.take_in_keys(ctx, link, &batch),
+            SlotMessage::Signal(SlotSignal::SnapshotEnds) => self.has_all_keys(ctx, link),
+            SlotMessage::Write(write) if task.state == TaskState::WaitStreamEof => {
+                task.applied += write.wire_bytes();
+                self.apply_migrated(ctx, link, &write);
+            }
+            SlotMessage::Write(write) => task.buffer.push(write),
+            SlotMessage::Signal(SlotSignal::StreamEnds)
+                if task.state == TaskState::WaitStreamEof =>
+            {
+                let text = "CLUSTER SYNCSLOTS STREAM-EOF received when waiting for STREAM-EOF";
+                self.log(ctx, Level::Notice, format_args!("{text}"));
+                match self.config.version.has(Rule::ImportsComeFromOwners)
+                    && !self.source_owns_slots()
+                {
+                    true => self.fail_migration(ctx, "Slots configuration updated"),
+                    false => self.take_over_slots(ctx),
+                }
+            }
+            _ => {}
+        }
+    }
+
+    /// Whether the node that sends the slots still owns them.
+    fn source_owns_slots(&self) -> bool {
+        let Some(task) = &self.slot_migration.task else { return false };
+        let owner = self.migration_source(&task.slots, true);
+        owner.is_ok_and(|owner| self.bus.table.node(owner) == task.source)
+    }
+
+    /// The source has agreed to a step on the first connection.
+    fn go_on_with_task(&mut self, ctx: &mut Ctx<'_>, link: LinkId) {
+        let Some(task) = &mut self.slot_migration.task else { return };
+        let (command, next, answer) = match task.state {
+            TaskState::AuthReply => (
+                "AUTH command",
+                TaskState::HandshakeReply,
+                SlotMessage::Introduce(task.destination),
+            ),
+            TaskState::HandshakeReply => (
+                "SYNCSLOTS CONF command",
+                TaskState::SyncslotsReply,
+                SlotMessage::Sync {
+                    id: task.id,
+                    slots: Arc::new(task.slots.clone()),
+                    to: task.destination,
+                },
+            ),
+            TaskState::SyncslotsReply => return self.dial_for_keys(ctx),
+            _ => return,
+        };
+        task.enter(ctx, next);
+        let text = format_args!("Source node replied to {command}, syncslots can continue...");
+        self.log(ctx, Level::Notice, text);
+        self.tell_slots(ctx, link, answer);
+    }
+
+    /// Opens the second connection.
+    fn dial_for_keys(&mut self, ctx: &mut Ctx<'_>) {
+        let text = "Source node replied to SYNCSLOTS SYNC, syncslots can continue...";
+        self.log(ctx, Level::Notice, format_args!("{text}"));
+        let Some(task) = &mut self.slot_migration.task else { return };
+        task.enter(ctx, TaskState::InitRdbchannel);
+        let source = task.source;
+        let Some(peer) = self.bus.table.find(source) else {
+            return self.fail_migration(ctx, "Main channel - Failed to sync with source node");
+        };
+        let (link, to) = (ctx.out.new_link(), ctx.ids.endpoint(self.bus.table.endpoint(peer)));
+        task.channel = Some(link);
+        task.channel_state = TaskState::Connecting;
+        let text = format!(
+            "RDB channel connection to source node {} established, waiting for AUTH reply...",
+            ctx.ids.id(source)
+        );
+        self.log(ctx, Level::Notice, format_args!("{text}"));
+        ctx.out.effects.push(Effect::ReplConnect { link, to });
+    }
+
+    /// The source has agreed to a step on the second connection.
+    fn go_on_with_keys(&mut self, ctx: &mut Ctx<'_>, link: LinkId) {
+        let Some(task) = &mut self.slot_migration.task else { return };
+        let id = task.id;
+        if task.channel_state == TaskState::AuthReply {
+            task.channel_state = TaskState::RdbchannelReply;
+            let text = "Source node replied to AUTH command, syncslots rdb channel operation can \
+                        continue...";
+            self.log(ctx, Level::Notice, format_args!("{text}"));
+            return self.tell_slots(ctx, link, SlotMessage::Channel(id));
+        }
+        task.channel_state = TaskState::RdbchannelTransfer;
+        task.enter(ctx, TaskState::AccumulateBuffer);
+        let text = "Source node replied to SLOTSSNAPSHOT, syncing slots snapshot can continue...";
+        self.log(ctx, Level::Notice, format_args!("{text}"));
+    }
+
+    fn refused_by_source(&mut self, ctx: &mut Ctx<'_>, on_channel: bool, error: &str) {
+        let Some(task) = &self.slot_migration.task else { return };
+        let state = if on_channel { task.channel_state } else { task.state };
+        let command = match state {
+            TaskState::AuthReply => "AUTH",
+            TaskState::HandshakeReply => "CLUSTER SYNCSLOTS CONF",
+            TaskState::RdbchannelReply => "CLUSTER SYNCSLOTS RDBCHANNEL",
+            _ => "CLUSTER SYNCSLOTS SYNC",
+        };
+        let channel = match on_channel {
+            true => "RDB channel - Failed to sync with the source node",
+            false => "Main channel - Failed to sync with source node",
+        };
+        let why = format!("{channel}: Error reply to {command} from the source: -{error}");
+        self.fail_migration(ctx, &why);
+    }
+
+    /// All keys are here: the second connection has done its work.
+    fn has_all_keys(&mut self, ctx: &mut Ctx<'_>, link: LinkId) {
+        let Some(task) = &mut self.slot_migration.task else { return };
+        task.channel = None;
+        task.channel_state = TaskState::Completed;
+        task.enter(ctx, TaskState::ReadyToStream);
+        ctx.out.effects.push(Effect::ReplClose(link));
+        let text = "RDB channel snapshot transfer completed for the import task.";
+        self.log(ctx, Level::Notice, format_args!("{text}"));
+    }
+
+    /// Carries out the writes that have come while keys did.
+    pub(super) fn apply_buffer(&mut self, ctx: &mut Ctx<'_>) {
+        let Some(task) = &mut self.slot_migration.task else { return };
+        let Some(link) = task.main else { return };
+        let writes = std::mem::take(&mut task.buffer);
+        let bytes: u64 = writes.iter().map(|write| write.wire_bytes()).sum();
+        let text = format_args!(
+            "Starting to stream accumulated buffer for the import task ({bytes} bytes)"
+        );
+        self.log(ctx, Level::Notice, text);
+        for write in &writes {
+            self.apply_migrated(ctx, link, write);
+        }
+        let Some(task) = &mut self.slot_migration.task else { return };
+        task.applied = bytes;
+        task.enter(ctx, TaskState::WaitStreamEof);
+        let text = format_args!(
+            "Successfully streamed accumulated buffer for the import task, applied offset: {bytes}"
+        );
+        self.log(ctx, Level::Notice, text);
+        self.tell_slots(ctx, link, SlotMessage::Applied(bytes));
+    }
+
+    /// A connection to the source could not be opened, or is lost.
+    pub(super) fn source_lost(&mut self, ctx: &mut Ctx<'_>, link: LinkId, loss: LinkLoss) {
+        let Some(task) = &mut self.slot_migration.task else { return };
+        let on_channel = task.channel == Some(link);
+        match on_channel {
+            true => task.channel = None,
+            false => task.main = None,
+        }
+        let error = match loss {
+            LinkLoss::Refused => "Connection refused",
+            LinkLoss::Closed => "Success",
+            LinkLoss::Reset => "Connection reset by peer",
+        };
+        let why = match (on_channel, task.state) {
+            (true, TaskState::AccumulateBuffer) => "RDB channel - Connection is closed".to_owned(),
+            (true, _) => format!("RDB channel - Failed to sync with the source node: {error}"),
+            (false, TaskState::AccumulateBuffer) => format!("Main channel - Read error: {error}"),
+            (false, TaskState::WaitStreamEof) => "Main channel - Connection is closed".to_owned(),
+            (false, _) => format!("Main channel - Failed to sync with source node: {error}"),
+        };
+        self.fail_migration(ctx, &why);
+    }
+
+    /// Tries again what has failed, says how far the writes are carried out, and gives up a silent source.
+    pub(super) fn import_cron(&mut self, ctx: &mut Ctx<'_>) {
+        let (now, timeout) = (self.unix_now(), self.config.repl_timeout);
+        let Some(task) = &mut self.slot_migration.task else { return };
+        let is_silent = now - task.heard > timeout;
+        match task.state {
+            TaskState::Failed if self.bus.cron_iteration.is_multiple_of(RETRY_RUNS) => {
+                **task = SlotTask::clone(task).again();
+                self.start_import(ctx);
+            }
+            TaskState::WaitStreamEof => {
+                let (link, applied) = (task.main, task.applied);
+                if let Some(link) = link {
+                    self.tell_slots(ctx, link, SlotMessage::Applied(applied));
+                }
+                if is_silent {
+                    self.fail_migration(ctx, "Main channel - Connection timeout");
+                }
+            }
+            TaskState::AccumulateBuffer if is_silent => {
+                self.fail_migration(ctx, "RDB channel - Connection timeout");
+            }
+            _ => {}
+        }
+    }
+}

@@ -1,0 +1,248 @@
+//! How jobs end in Valkey 9, and what is done for them regularly.
+
+use crate::Node;
+use crate::bus::BusLine;
+use crate::effect::{Ctx, Effect};
+use crate::persistence::child::ChildTask;
+use crate::slot_migration::job::{JobSide, JobState};
+use crate::wire::migration::SlotSignal;
+use sim_store::resp::args;
+use sim_store::slot::Slot;
+use sim_store::text::log::Level;
+
+/// How many runs of the cron are between two signs of life.
+const ALIVE_RUNS: u64 = 10;
+
+impl Node {
+    /// Ends a job. A target that is a master deletes first what it got in vain.
+    pub(super) fn finish_job(
+        &mut self,
+        ctx: &mut Ctx<'_>,
+        at: usize,
+        end: JobState,
+        message: &str,
+    ) {
+        let job = &mut self.slot_migration.jobs[at];
+        message.clone_into(&mut job.message);
+        job.pause_end = None;
+        job.held_back.clear();
+        let (side, id) = (job.side, job.id);
+        let cleans = side == JobSide::Import
+            && end != JobState::Success
+            && job.state != JobState::CleaningUp
+            && self.bus.is_master();
+        let link = job.link.take();
+        self.clients.hands_over &=
+            self.slot_migration.jobs.iter().any(|job| job.pause_end.is_some());
+        self.move_job(ctx, at, if cleans { JobState::CleaningUp } else { end });
+        if let Some(link) = link {
+            ctx.out.effects.push(Effect::ReplClose(link));
+            self.replication.callers.remove(&link);
+        }
+        if cleans {
+            return;
+        }
+        let failure = self.slot_migration.jobs[at].notice(false);
+        failure.filter(|_| end != JobState::Success).into_iter().for_each(|it| ctx.out.notice(it));
+        let level = if end == JobState::Failed { Level::Warning } else { Level::Notice };
+        let after = format!(" finished. State: {}, Message: {message}", end.name());
+        self.log_job(ctx, at, level, ("Slot migration", &after));
+        if side == JobSide::Import && self.bus.is_master() {
+            let state = if end == JobState::Success { "success" } else { "failed" };
+            let id = id.to_string();
+            let words = ["CLUSTER", "SYNCSLOTS", "FINISH", "STATE", state, "NAME", &id];
+            self.tell_replicas(ctx, args(words.into_iter().chain(["MESSAGE", message])));
+        }
+        if link.is_some() && side == JobSide::Export {
+            self.drop_target(ctx);
+        }
+    }
+
+    /// The target is gone: a child that sends keys to it has nothing to do any more.
+    pub(super) fn drop_target(&mut self, ctx: &mut Ctx<'_>) {
+        let child = self.server.storage.child.as_ref();
+        let Some(pid) = child.filter(|child| child.task == ChildTask::Slots).map(|it| it.pid())
+        else {
+            return;
+        };
+        let text = "Slot migration target dropped, killing fork child.";
+        self.log(ctx, Level::Notice, format_args!("{text}"));
+        let text = match self.has_keys_to_send() {
+            true => format!("Killing running slot migration child: {pid}"),
+            false => format!("Slot migration child {pid} is already exiting, not killing."),
+        };
+        self.stop_sending_keys();
+        self.log(ctx, Level::Notice, format_args!("{text}"));
+    }
+
+    /// The child that sent keys has ended.
+    pub(super) fn job_child_ended(&mut self, ctx: &mut Ctx<'_>, all: bool) {
+        let begins = "Background SLOT MIGRATION transfer terminated";
+        match all {
+            true => self.log(ctx, Level::Notice, format_args!("{begins} with success")),
+            false => self.log(ctx, Level::Warning, format_args!("{begins} by signal 10")),
+        }
+        let jobs = self.slot_migration.jobs.iter();
+        let waits = jobs.enumerate().find(|(_, job)| job.state == JobState::Snapshotting);
+        match waits.map(|(at, _)| at) {
+            Some(at) if all => self.begin_streaming(ctx, at),
+            Some(at) => self.finish_job(ctx, at, JobState::Failed, "Failed to perform snapshot"),
+            None => {}
+        }
+    }
+
+    /// Looks at the owners of slots, and deletes what came in vain.
+    pub(super) fn jobs_step(&mut self, ctx: &mut Ctx<'_>) {
+        let owners = (self.bus.slots.changes(), self.bus.is_master());
+        let have_changed = std::mem::replace(&mut self.slot_migration.owners, owners) != owners;
+        for at in 0..self.slot_migration.jobs.len() {
+            if have_changed && self.slot_migration.jobs[at].state.is_under_way() {
+                self.check_owner(ctx, at);
+            }
+            let job = &self.slot_migration.jobs[at];
+            if job.state == JobState::CleaningUp {
+                let (slots, message) = (job.slots.clone(), job.message.clone());
+                let before = "Cleaning up slot migration";
+                self.log_job(ctx, at, Level::Notice, (before, " after failed"));
+                let foreign = slots.without(&self.bus.table.peer(self.bus.myself).slots);
+                foreign.iter().for_each(|slot| self.delete_keys_of(ctx, slot));
+                self.finish_job(ctx, at, JobState::Failed, &message);
+            }
+        }
+    }
+
+    /// A job fails as soon as its slots belong to another node than the source.
+    fn check_owner(&mut self, ctx: &mut Ctx<'_>, at: usize) {
+        let job = &self.slot_migration.jobs[at];
+        let Some((source, _)) = job.ends else { return };
+        let source = self.bus.table.find(source);
+        if job.slots.iter().all(|slot| self.bus.slots.owner(slot) == source) {
+            if job.side == JobSide::Import && !self.bus.is_master() {
+                self.hand_job_to_master(ctx, at);
+            }
+            return;
+        }
+        let why = match job.side {
+            JobSide::Import if !self.bus.is_master() => return self.hand_job_to_master(ctx, at),
+            JobSide::Import => "Slots are no longer owned by source node",
+            JobSide::Export => {
+                let after = " contains slots that are no longer all owned by myself";
+                self.log_job(ctx, at, Level::Warning, ("Slot migration", after));
+                "Slots are no longer owned by myself"
+            }
+        };
+        self.finish_job(ctx, at, JobState::Failed, why);
+    }
+
+    /// I am a replica now: my new master cleans up.
+    fn hand_job_to_master(&mut self, ctx: &mut Ctx<'_>, at: usize) {
+        self.move_job(ctx, at, JobState::OnPrimary);
+        let job = &mut self.slot_migration.jobs[at];
+        job.ends = None;
+        if let Some(link) = job.link.take() {
+            ctx.out.effects.push(Effect::ReplClose(link));
+            self.replication.callers.remove(&link);
+        }
+    }
+
+    /// Slots that were mine belong to another node. Says whether a job has ended by that.
+    pub(super) fn end_job_by_owner(&mut self, ctx: &mut Ctx<'_>) -> bool {
+        let jobs = self.slot_migration.jobs.iter();
+        let mut exports = jobs
+            .enumerate()
+            .filter(|(_, job)| job.side == JobSide::Export && job.state.is_under_way());
+        let done = exports.find(|(_, job)| {
+            let target = job.ends.and_then(|(_, target)| self.bus.table.find(target));
+            job.slots.iter().all(|slot| self.bus.slots.owner(slot) == target)
+        });
+        let Some(at) = done.map(|(at, _)| at) else { return false };
+        let after = " slots are now owned by target node.";
+        self.log_job(ctx, at, Level::Notice, ("Slot migration", after));
+        self.finish_job(ctx, at, JobState::Success, "");
+        true
+    }
+
+    /// Deletes the keys of slots that a job has given away. A task of Redis deletes them when no pause forbids it.
+    pub(crate) fn drop_migrated_keys(&mut self, ctx: &mut Ctx<'_>, slots: &[Slot]) {
+        if !self.config.version.is_valkey() {
+            return;
+        }
+        for &slot in slots {
+            let (me, bus) = (self.bus.myself, &self.bus);
+            let (me, shard) = (bus.id_of(ctx.ids, me), bus.shard_id(ctx.ids, me));
+            self.log_cluster(ctx, BusLine::DirtySlot { slot, me, shard });
+            self.delete_keys_of(ctx, slot);
+        }
+    }
+
+    /// Deletes the keys of a slot, here and at my replicas.
+    fn delete_keys_of(&mut self, ctx: &mut Ctx<'_>, slot: Slot) {
+        let keys: Vec<Vec<u8>> = self.keys.keys_in_slot(slot).map(<[u8]>::to_vec).collect();
+        self.keys.delete_slot(slot);
+        for key in keys {
+            self.propagate_in(ctx, Some(slot), args([b"DEL".to_vec(), key]));
+        }
+    }
+
+    /// Ends all jobs for a reason that makes them useless.
+    pub(super) fn fail_jobs(&mut self, ctx: &mut Ctx<'_>, of: Option<JobSide>, why: &str) {
+        for at in 0..self.slot_migration.jobs.len() {
+            let job = &self.slot_migration.jobs[at];
+            if job.state.is_under_way() && of.is_none_or(|side| job.side == side) {
+                self.finish_job(ctx, at, JobState::Failed, why);
+            }
+        }
+    }
+
+    /// `CLUSTER CANCELSLOTMIGRATIONS`: gives up all jobs in which I am the source. Says whether there was any.
+    pub(crate) fn cancel_jobs(&mut self, ctx: &mut Ctx<'_>) -> bool {
+        let jobs = self.slot_migration.jobs.iter().enumerate();
+        let exports = jobs.filter(|(_, job)| job.side == JobSide::Export && !job.state.is_over());
+        let exports: Vec<usize> = exports.map(|(at, _)| at).collect();
+        for &at in &exports {
+            self.finish_job(ctx, at, JobState::Cancelled, "");
+        }
+        if !exports.is_empty() {
+            let client = self.requester();
+            let text = format_args!(
+                "Canceled all in progress slot migrations (user request from '{client}')"
+            );
+            self.log(ctx, Level::Notice, text);
+        }
+        !exports.is_empty()
+    }
+
+    /// What is done ten times a second.
+    pub(super) fn jobs_cron(&mut self, ctx: &mut Ctx<'_>) {
+        let (now, timeout) = (self.unix_now(), self.config.repl_timeout);
+        let says_alive = self.bus.cron_iteration.is_multiple_of(ALIVE_RUNS);
+        for at in 0..self.slot_migration.jobs.len() {
+            let job = &self.slot_migration.jobs[at];
+            let is_watched = job.state.is_under_way()
+                && !matches!(job.state, JobState::FailoverGranted | JobState::OnPrimary);
+            let heard = if job.side == JobSide::Export { job.acked } else { job.heard };
+            if is_watched && now - heard > timeout {
+                let after = " after not receiving ack for too long";
+                self.log_job(ctx, at, Level::Warning, ("Timing out slot migration", after));
+                let why = "Timed out after too long with no interaction";
+                self.finish_job(ctx, at, JobState::Failed, why);
+                continue;
+            }
+            if job.side == JobSide::Export {
+                self.export_job_cron(ctx, at);
+            }
+            let job = &self.slot_migration.jobs[at];
+            let is_silent = matches!(
+                job.state,
+                JobState::Snapshotting
+                    | JobState::WaitingForAck
+                    | JobState::Connecting
+                    | JobState::Establishing
+                    | JobState::Established
+            );
+            if let Some(link) = job.link.filter(|_| says_alive && is_watched && !is_silent) {
+                self.signal_slots(ctx, link, SlotSignal::Alive);
+            }
+        }
+    }
+}

@@ -1,0 +1,216 @@
+//! The part of the source, in Valkey 9: it connects to the target, sends keys and then writes on one connection, holds
+//! writes back, and lets the target take the slots. Nothing is tried twice.
+
+use std::sync::Arc;
+
+use crate::Node;
+use crate::effect::{Ctx, Effect, LinkId, LinkLoss};
+use crate::slot_migration::job::{JobSide, JobState, SlotJob};
+use crate::slot_migration::reach;
+use crate::table::PeerIx;
+use crate::wire::migration::{MigrationId, SlotMessage, SlotSignal};
+use crate::wire::replication::Write;
+use sim_store::id::Endpoint;
+use sim_store::slot::{Slot, SlotSet};
+use sim_store::text::log::Level;
+use sim_store::time::Millis;
+
+/// How long the pause lasts at least after the target was allowed to take the slots.
+const TAKEOVER_TIME: Millis = Millis(2_000);
+
+impl Node {
+    /// `CLUSTER MIGRATESLOTS`: gives slots of mine to other nodes, from now on.
+    pub(crate) fn export_slots(&mut self, ctx: &mut Ctx<'_>, moves: Vec<(SlotSet, PeerIx)>) {
+        let (now, me) = (self.unix_now(), self.bus.table.node(self.bus.myself));
+        let count = moves.len();
+        let jobs = moves.into_iter().map(|(slots, target)| {
+            let id = MigrationId::random(&mut self.replication.draws);
+            let ends = Some((me, self.bus.table.node(target)));
+            SlotJob::new(id, JobSide::Export, slots, JobState::Connecting, ends, now)
+        });
+        let jobs: Vec<SlotJob> = jobs.collect();
+        self.slot_migration.jobs.splice(0..0, jobs);
+        let client = self.requester();
+        for at in (0..count).rev() {
+            let before = "Slot migration initiated through CLUSTER MIGRATESLOTS command:";
+            let by = format!(" (user request from '{client}')");
+            self.log_job(ctx, at, Level::Notice, (before, &by));
+            reach(ctx, JobState::Connecting.name());
+            self.dial_target(ctx, at);
+        }
+    }
+
+    /// Whether one of these slots is being given away.
+    pub(crate) fn exported_slot(&self, slots: &SlotSet) -> Option<Slot> {
+        let jobs = self.slot_migration.jobs.iter();
+        let exports = jobs.filter(|job| job.side == JobSide::Export && !job.state.is_over());
+        let mut taken =
+            exports.filter_map(|job| slots.iter().find(|slot| job.slots.contains(*slot)));
+        taken.next()
+    }
+
+    fn dial_target(&mut self, ctx: &mut Ctx<'_>, at: usize) {
+        let target = self.slot_migration.jobs[at].ends.map(|(_, target)| target);
+        let Some(peer) = target.and_then(|target| self.bus.table.find(target)) else {
+            let why = "Unable to connect to target node: target node not found";
+            return self.finish_job(ctx, at, JobState::Failed, why);
+        };
+        let to: Endpoint = ctx.ids.endpoint(self.bus.table.endpoint(peer));
+        let place = format!(" (ip: {}, port {})", to.ip_text(), to.port);
+        self.log_job(ctx, at, Level::Notice, ("Connecting slot migration", &place));
+        let link = ctx.out.new_link();
+        self.slot_migration.jobs[at].link = Some(link);
+        ctx.out.effects.push(Effect::ReplConnect { link, to });
+    }
+
+    /// The connection to the target is there.
+    pub(super) fn reached_target(&mut self, ctx: &mut Ctx<'_>, link: LinkId) {
+        let Some(at) = self.job_of(link) else { return };
+        self.log_job(ctx, at, Level::Notice, ("Slot migration", " connection established."));
+        self.move_job(ctx, at, JobState::Establishing);
+        let job = &self.slot_migration.jobs[at];
+        let Some((from, _)) = job.ends else { return };
+        let slots = Arc::new(job.slots.clone());
+        self.tell_slots(ctx, link, SlotMessage::Establish { id: job.id, slots, from });
+        self.move_job(ctx, at, JobState::Established);
+    }
+
+    /// The target says something.
+    pub(super) fn target_says(&mut self, ctx: &mut Ctx<'_>, at: usize, message: SlotMessage) {
+        let now = self.unix_now();
+        let job = &mut self.slot_migration.jobs[at];
+        let (Some(link), state) = (job.link, job.state) else { return };
+        match message {
+            SlotMessage::Fine(_) if state == JobState::Established => {
+                self.move_job(ctx, at, JobState::WaitingToSnapshot);
+                self.signal_slots(ctx, link, SlotSignal::Alive);
+            }
+            SlotMessage::Refused(error) => {
+                let why = format!("Received error during handshake to target: -{error}\r\n");
+                self.finish_job(ctx, at, JobState::Failed, &why);
+            }
+            SlotMessage::Signal(SlotSignal::Alive) => job.acked = now,
+            SlotMessage::Signal(SlotSignal::PausePlease) => {
+                if state == JobState::Snapshotting {
+                    self.begin_streaming(ctx, at);
+                }
+                self.pause_for_job(ctx, at, link);
+            }
+            SlotMessage::Signal(SlotSignal::MayITake) => self.grant_slots(ctx, at, link),
+            _ => {}
+        }
+    }
+
+    /// Starts a child that sends the keys, if none is at work.
+    fn begin_snapshot(&mut self, ctx: &mut Ctx<'_>, at: usize) {
+        let job = &self.slot_migration.jobs[at];
+        let (Some(link), None) = (job.link, &self.server.storage.child) else { return };
+        let slots = job.slots.clone();
+        self.log_job(ctx, at, Level::Notice, ("Beginning snapshot of slot migration", "."));
+        let pid = self.send_keys(ctx, link, &slots);
+        let before = format!("Started child process {pid} for slot migration");
+        self.log_job(ctx, at, Level::Notice, (&before, ""));
+        self.move_job(ctx, at, JobState::Snapshotting);
+    }
+
+    /// All keys are sent: what was written meanwhile follows.
+    pub(super) fn begin_streaming(&mut self, ctx: &mut Ctx<'_>, at: usize) {
+        self.move_job(ctx, at, JobState::Replicating);
+        let after = " snapshot finished, starting streaming.";
+        self.log_job(ctx, at, Level::Notice, ("Slot migration", after));
+        let job = &mut self.slot_migration.jobs[at];
+        let Some(link) = job.link else { return };
+        for write in std::mem::take(&mut job.held_back) {
+            self.tell_slots(ctx, link, SlotMessage::Write(write));
+        }
+    }
+
+    fn pause_for_job(&mut self, ctx: &mut Ctx<'_>, at: usize, link: LinkId) {
+        let end = ctx.now.millis() + self.config.slot_export_pause();
+        // What is written to a connection has left the process here.
+        let before = "Pausing writes (remaining_repl_size is 0) to allow slot migration";
+        self.log_job(ctx, at, Level::Notice, (before, " to finalize failover."));
+        self.slot_migration.jobs[at].pause_end = Some(end);
+        self.clients.hands_over = true;
+        self.signal_slots(ctx, link, SlotSignal::Paused);
+        self.move_job(ctx, at, JobState::FailoverPaused);
+    }
+
+    /// The target has all writes, and asks for the slots.
+    fn grant_slots(&mut self, ctx: &mut Ctx<'_>, at: usize, link: LinkId) {
+        let now = ctx.now.millis();
+        let job = &mut self.slot_migration.jobs[at];
+        let Some(end) = job.pause_end.filter(|&end| end >= now) else {
+            let why = "Unpaused before failover completed";
+            return self.finish_job(ctx, at, JobState::Failed, why);
+        };
+        job.pause_end = Some(end.max(now + TAKEOVER_TIME));
+        self.signal_slots(ctx, link, SlotSignal::Granted);
+        self.move_job(ctx, at, JobState::FailoverGranted);
+    }
+
+    /// A write of mine goes to the targets of its slot, or waits until they have all keys.
+    pub(super) fn feed_jobs(&mut self, ctx: &mut Ctx<'_>, slot: Slot, write: &Write) {
+        for at in 0..self.slot_migration.jobs.len() {
+            let job = &mut self.slot_migration.jobs[at];
+            if job.side != JobSide::Export || !job.slots.contains(slot) {
+                continue;
+            }
+            match (job.state, job.link) {
+                (JobState::Snapshotting, _) => job.held_back.push(write.clone()),
+                (JobState::Replicating, Some(link)) => {
+                    self.tell_slots(ctx, link, SlotMessage::Write(write.clone()));
+                }
+                _ => {}
+            }
+        }
+    }
+
+    /// The connection to the target could not be opened, or is lost. Once the target was allowed to take the slots, only
+    /// their owner counts.
+    pub(super) fn target_lost(&mut self, ctx: &mut Ctx<'_>, at: usize, loss: LinkLoss) {
+        let job = &mut self.slot_migration.jobs[at];
+        job.link = None;
+        if job.state == JobState::Connecting {
+            let why = match loss {
+                LinkLoss::Refused => "Connection refused",
+                _ => "Connection reset by peer",
+            };
+            let why = format!("Unable to connect to target node: {why}");
+            return self.finish_job(ctx, at, JobState::Failed, &why);
+        }
+        let is_granted = job.state == JobState::FailoverGranted;
+        self.log_job(ctx, at, Level::Notice, ("Slot migration", " connection lost"));
+        if !is_granted {
+            let why = "Connection lost to target. Check CLUSTER GETSLOTMIGRATIONS on the target node \
+                       for more information.";
+            self.finish_job(ctx, at, JobState::Failed, why);
+        }
+        self.drop_target(ctx);
+    }
+
+    /// Goes on with a job of mine, and ends it if the pause is over.
+    pub(super) fn export_job_cron(&mut self, ctx: &mut Ctx<'_>, at: usize) {
+        let job = &self.slot_migration.jobs[at];
+        let is_late = job.pause_end.is_some_and(|end| end < ctx.now.millis());
+        match job.state {
+            JobState::WaitingToSnapshot => self.begin_snapshot(ctx, at),
+            JobState::FailoverPaused if is_late => {
+                let after = " timed out during slot failover.";
+                self.log_job(ctx, at, Level::Warning, ("Slot migration", after));
+                let why = "Timed out before streaming completed";
+                self.finish_job(ctx, at, JobState::Failed, why);
+            }
+            JobState::FailoverGranted if is_late => {
+                let after = ", new owner did not broadcast ownership before we unpaused ourselves. Any \
+                             writes we have recorded since unpausing may be lost!";
+                let before = "Write loss risk! During slot migration";
+                self.log_job(ctx, at, Level::Warning, (before, after));
+                let why = "Unpaused before migration completed (migration may have succeeded with lost \
+                           writes)";
+                self.finish_job(ctx, at, JobState::Failed, why);
+            }
+            _ => {}
+        }
+    }
+}

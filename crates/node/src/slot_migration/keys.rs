@@ -1,0 +1,137 @@
+//! Keys on their way: a child of the source writes those of the moved slots as commands, and the destination carries these
+//! out, so that its replicas get the keys, too.
+
+use std::sync::Arc;
+
+use crate::Node;
+use crate::clients::command;
+use crate::effect::{Ctx, Effect, LinkId};
+use crate::persistence::child::ChildTask;
+use crate::persistence::loading::key_delay;
+use crate::wire::migration::{KeyBatch, SlotMessage, SlotSignal};
+use crate::wire::replication::Write;
+use sim_store::keys::dump::{self, Dump};
+use sim_store::keys::keyspace::{StoredValue, Value};
+use sim_store::keys::rdb;
+use sim_store::resp::{Args, args};
+use sim_store::slot::{Slot, SlotSet};
+use sim_store::time::Span;
+
+/// So much is written at a time, unless that takes too long.
+const BATCH_BYTES: u64 = 1 << 20;
+const BATCH_TIME: Span = Span::millis(100);
+
+/// What a child writes to a destination.
+#[derive(Debug, Clone)]
+pub(super) struct KeySending {
+    to: LinkId,
+    /// What is being written, and the transfer by which it is.
+    batch: KeyBatch,
+    transfer: u32,
+}
+
+/// The keys that are written next, after so many, if each takes this long.
+fn next_batch(dump: Arc<Dump>, first: usize, key_delay: Span) -> KeyBatch {
+    let (keys, bytes) = (dump.keys.len(), dump.bytes());
+    let of_size = BATCH_BYTES / (bytes / keys.max(1) as u64).max(1);
+    let in_time = BATCH_TIME.as_micros().checked_div(key_delay.as_micros()).unwrap_or(u64::MAX);
+    let most = usize::try_from(of_size.min(in_time).max(1)).unwrap_or(usize::MAX);
+    let count = most.min(keys - first);
+    let bytes = if keys == 0 { bytes } else { bytes * count as u64 / keys as u64 };
+    KeyBatch { dump, first, count, bytes }
+}
+
+impl Node {
+    /// Starts a child that sends all keys of these slots. Returns its process id.
+    pub(super) fn send_keys(&mut self, ctx: &mut Ctx<'_>, to: LinkId, slots: &SlotSet) -> u32 {
+        let dump = Arc::new(Dump::new(self.keys.only(slots)));
+        let (pid, starts_in) = self.fork_for_slots(ctx, Arc::clone(&dump));
+        self.write_keys(ctx, to, (dump, 0), starts_in);
+        pid
+    }
+
+    /// The child writes the next keys, which takes some time.
+    fn write_keys(
+        &mut self,
+        ctx: &mut Ctx<'_>,
+        to: LinkId,
+        (dump, first): (Arc<Dump>, usize),
+        starts_in: Span,
+    ) {
+        let delay = self.config.rdb_key_save_delay;
+        let batch = next_batch(dump, first, key_delay(1, delay));
+        let takes = starts_in + key_delay(batch.count, delay) + dump::handling_time(batch.bytes);
+        self.replication.transfers += 1;
+        let transfer = self.replication.transfers;
+        self.slot_migration.sending = Some(KeySending { to, batch, transfer });
+        ctx.out.effects.push(Effect::Transfer { number: transfer, takes });
+    }
+
+    pub(super) fn sends_keys_by(&self, transfer: u32) -> bool {
+        self.slot_migration.sending.as_ref().is_some_and(|sending| sending.transfer == transfer)
+    }
+
+    pub(super) fn has_keys_to_send(&self) -> bool {
+        self.slot_migration.sending.is_some()
+    }
+
+    /// The child has written some keys.
+    pub(super) fn send_more_keys(&mut self, ctx: &mut Ctx<'_>) {
+        let Some(KeySending { to, batch, .. }) = self.slot_migration.sending.take() else { return };
+        let (dump, sent) = (Arc::clone(&batch.dump), batch.first + batch.count);
+        self.tell_slots(ctx, to, SlotMessage::Keys(batch));
+        if sent < dump.keys.len() {
+            return self.write_keys(ctx, to, (dump, sent), Span::ZERO);
+        }
+        self.signal_slots(ctx, to, SlotSignal::SnapshotEnds);
+        self.release_slots_child(ctx);
+    }
+
+    /// Nothing listens to the child any more.
+    pub(super) fn stop_sending_keys(&mut self) {
+        if self.slot_migration.sending.take().is_some()
+            && self.server.storage.running(ChildTask::Slots).is_some()
+        {
+            self.kill_save();
+        }
+    }
+
+    /// The child has ended, because it had sent all keys or because it could not.
+    pub(crate) fn slots_child_ended(&mut self, ctx: &mut Ctx<'_>, all: bool) {
+        match self.config.version.is_valkey() {
+            true => self.job_child_ended(ctx, all),
+            false => self.keys_are_sent(ctx, all),
+        }
+    }
+
+    /// Keys have come: they are created here.
+    pub(super) fn take_in_keys(&mut self, ctx: &mut Ctx<'_>, link: LinkId, batch: &KeyBatch) {
+        for (key, entry) in batch.dump.keys.iter().skip(batch.first).take(batch.count) {
+            let slot = Some(Slot::of_key(key));
+            for words in creation(key, entry) {
+                self.apply_migrated(ctx, link, &Write::new(words, slot));
+            }
+        }
+    }
+
+    /// Carries out a write that comes from the source. My replicas get it, too.
+    pub(super) fn apply_migrated(&mut self, ctx: &mut Ctx<'_>, link: LinkId, write: &Write) {
+        let Some(spec) = command::spec_of(write.args()) else { return };
+        let before = self.server.storage.dirty;
+        self.apply_from_master(ctx, link, spec, write);
+        if self.server.storage.dirty > before {
+            self.propagate_in(ctx, write.slot(), Arc::clone(write.args()));
+        }
+    }
+}
+
+/// The commands that create a key.
+fn creation(key: &[u8], entry: &StoredValue) -> Vec<Args> {
+    let deadline = entry.expires.map(|expires| expires.0.to_string());
+    if let Value::String(value) = &entry.value {
+        let expiry = deadline.map(|at| args([b"PEXPIREAT", key, at.as_bytes()]));
+        return [args([b"SET", key, value])].into_iter().chain(expiry).collect();
+    }
+    let at = deadline.unwrap_or_else(|| "0".to_owned());
+    vec![args([b"RESTORE".as_slice(), key, at.as_bytes(), &rdb::dump(&entry.value), b"ABSTTL"])]
+}

@@ -1,0 +1,242 @@
+//! Atomic migration of slots: all keys of some slots go from one master, the source, to another one, the destination,
+//! while the source goes on serving them; then the slots change their owner in one step.
+//!
+//! Redis 8.4 and later are told to do so at the destination, which tries again and again: `task` is what both sides
+//! remember of it, `import` the part of the destination, `export` that of the source. Valkey 9 is told to do so at the
+//! source, and tries once: `job`, `job_export` and `job_import` are the same for it. What is common to all servers is in
+//! `keys`, which sends keys and takes them in, and in `trim`, which deletes keys that belong to another node.
+//!
+//! What must not be known here: when a node may become a master, and how slots are announced. The rest of the node calls
+//! this module when something of interest happens: `slots_lost`, `cancel_migrations`, `feed_migration`.
+
+mod export;
+mod failure;
+mod import;
+mod job;
+mod job_end;
+mod job_export;
+mod job_import;
+mod keys;
+mod takeover;
+mod task;
+mod trim;
+
+#[cfg(test)]
+mod tests;
+
+use crate::Node;
+use crate::effect::{Ctx, Effect, Input, LinkId};
+use crate::slot_migration::job::{JobSide, JobState, SlotJob};
+use crate::slot_migration::keys::KeySending;
+use crate::slot_migration::task::{SlotTask, TaskSide, TaskState};
+use crate::slot_migration::trim::MasterTask;
+use crate::wire::migration::{SlotMessage, SlotSignal};
+use crate::wire::replication::ReplMessage;
+use sim_store::keys::footprint::{Footprint, MemoryTally};
+use sim_store::slot::SlotSet;
+
+/// A state that a side of a migration can get into, by the name that CLUSTER MIGRATION STATUS or CLUSTER
+/// GETSLOTMIGRATIONS has for it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Milestone(&'static str);
+
+impl Milestone {
+    /// Its name.
+    #[must_use]
+    pub const fn name(self) -> &'static str {
+        self.0
+    }
+
+    /// Those that tasks of Redis get into, and then those that only jobs of Valkey do.
+    #[must_use]
+    pub fn all() -> Vec<Milestone> {
+        // The second connection has two states of its own, and a replica is in no state.
+        let has_none = |state: &TaskState| {
+            use TaskState::{New, RdbchannelReply, RdbchannelTransfer};
+            matches!(state, New | RdbchannelReply | RdbchannelTransfer)
+        };
+        let tasks =
+            TaskState::ALL.iter().filter(|state| !has_none(state)).map(|state| state.name());
+        let jobs = JobState::ALL.iter().filter(|state| **state != JobState::OnPrimary);
+        let mut all: Vec<Milestone> = tasks.map(Milestone).collect();
+        for milestone in jobs.map(|state| Milestone(state.name())) {
+            if !all.contains(&milestone) {
+                all.push(milestone);
+            }
+        }
+        all
+    }
+}
+
+/// A side of a migration is in this state now.
+fn reach(ctx: &mut Ctx<'_>, state: &'static str) {
+    ctx.out.effects.push(Effect::Milestone(Milestone(state)));
+}
+
+/// All that a node knows of migrations of slots.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct SlotMigrations {
+    /// The task that runs, or has failed and may be tried again. There is one at a time.
+    task: Option<Box<SlotTask>>,
+    /// Those that are over, newest first.
+    over: Vec<SlotTask>,
+    /// What a child writes to the destination.
+    sending: Option<KeySending>,
+    /// Slots whose keys are to be deleted as soon as no pause forbids it.
+    trims: Vec<SlotSet>,
+    /// What a replica knows of the task of its master.
+    of_master: Option<MasterTask>,
+    /// What Valkey remembers of migrations, the newest first.
+    jobs: Vec<SlotJob>,
+    /// How often slots had changed their owners when jobs were compared with them, and whether I was a master then.
+    owners: (u64, bool),
+    /// Whether it was said that something has to wait for the end of a pause.
+    told_of_wait: bool,
+}
+
+impl SlotMigrations {
+    /// Whether there is nothing to be done.
+    pub(crate) fn is_idle(&self) -> bool {
+        self.task.is_none()
+            && self.trims.is_empty()
+            && self.jobs.iter().all(|job| job.state.is_over())
+    }
+
+    /// Whether writes go to a destination.
+    pub(crate) fn listens(&self) -> bool {
+        let exports = |job: &SlotJob| job.side == JobSide::Export && job.state.is_under_way();
+        self.task.as_ref().is_some_and(|task| task.side == TaskSide::Source)
+            || self.jobs.iter().any(exports)
+    }
+
+    /// Whether keys of this slot wait to be deleted.
+    pub(crate) fn is_trimming(&self, slot: sim_store::slot::Slot) -> bool {
+        self.trims.iter().any(|slots| slots.contains(slot))
+    }
+
+    /// How many tasks run, as CLUSTER INFO counts them.
+    pub(crate) fn active_tasks(&self) -> usize {
+        let counts = self
+            .task
+            .as_ref()
+            .is_some_and(|task| task.side != TaskSide::Source || task.state != TaskState::Failed);
+        usize::from(counts)
+    }
+
+    fn has_link(&self, link: LinkId) -> bool {
+        let task = self.task.as_ref();
+        task.is_some_and(|task| task.main == Some(link) || task.channel == Some(link))
+            || self.jobs.iter().any(|job| job.link == Some(link))
+    }
+}
+
+impl Node {
+    /// Slots that come in, whose keys clients do not see yet; here or at my master.
+    pub(crate) fn incoming_slots(&self) -> SlotSet {
+        let mut incoming = SlotSet::default();
+        let known = &self.slot_migration;
+        if let Some(task) = known.task.as_ref().filter(|task| task.side == TaskSide::Destination) {
+            incoming.unite(&task.slots);
+        }
+        if let Some(slots) = known.of_master.as_ref().and_then(MasterTask::incoming) {
+            incoming.unite(slots);
+        }
+        for job in known.jobs.iter().filter(|job| !job.state.is_over()) {
+            if job.side == JobSide::Import {
+                incoming.unite(&job.slots);
+            }
+        }
+        incoming
+    }
+
+    /// Handles what concerns a migration of slots, and gives back what concerns replication.
+    pub(crate) fn slot_migration_input<'i>(
+        &mut self,
+        ctx: &mut Ctx<'_>,
+        input: Input<'i>,
+    ) -> Option<Input<'i>> {
+        match input {
+            Input::ReplMessage(end, ReplMessage::Slots(message)) => {
+                self.slot_message(ctx, end.id, *message);
+                None
+            }
+            Input::ReplUp(end) if self.slot_migration.has_link(end.id) => {
+                match self.job_of(end.id) {
+                    Some(_) => self.reached_target(ctx, end.id),
+                    None => self.reached_source(ctx, end.id),
+                }
+                None
+            }
+            Input::ReplLost(end, loss) if self.slot_migration.has_link(end.id) => {
+                match self.job_of(end.id) {
+                    Some(at) if end.id.is_opener() => self.target_lost(ctx, at, loss),
+                    Some(at) => self.exporter_lost(ctx, at),
+                    None if end.id.is_opener() => self.source_lost(ctx, end.id, loss),
+                    None => self.destination_lost(ctx, end.id),
+                }
+                Some(input)
+            }
+            Input::TransferDone(number) if self.sends_keys_by(number) => {
+                self.send_more_keys(ctx);
+                None
+            }
+            input => Some(input),
+        }
+    }
+
+    /// The other side of a migration says something.
+    fn slot_message(&mut self, ctx: &mut Ctx<'_>, link: LinkId, message: SlotMessage) {
+        match (self.job_of(link), message) {
+            (Some(at), message) if link.is_opener() => self.target_says(ctx, at, message),
+            (Some(at), message) => self.exporter_says(ctx, at, message),
+            (None, SlotMessage::Establish { id, slots, from }) => {
+                self.establish_import(ctx, link, (id, from), &slots);
+            }
+            (None, message) if link.is_opener() => self.source_says(ctx, link, message),
+            (None, message) => self.destination_says(ctx, link, message),
+        }
+    }
+
+    /// What is done before the process sleeps: begin an import, carry out what has piled up, delete what is to be
+    /// deleted.
+    pub(crate) fn slot_migration_step(&mut self, ctx: &mut Ctx<'_>) {
+        if self.slot_migration.is_idle() {
+            return;
+        }
+        self.jobs_step(ctx);
+        self.trim_pending(ctx);
+        let Some(task) = &self.slot_migration.task else { return };
+        match (task.side, task.state) {
+            (TaskSide::Destination, TaskState::New) => self.start_import(ctx),
+            (TaskSide::Destination, TaskState::ReadyToStream) => self.apply_buffer(ctx),
+            (TaskSide::Source, TaskState::Handoff) => self.end_stream(ctx),
+            _ => {}
+        }
+    }
+
+    /// What is done ten times a second.
+    pub(crate) fn slot_migration_cron(&mut self, ctx: &mut Ctx<'_>) {
+        self.jobs_cron(ctx);
+        match self.slot_migration.task.as_ref().map(|task| task.side) {
+            Some(TaskSide::Destination) => self.import_cron(ctx),
+            Some(TaskSide::Source) => self.export_cron(ctx),
+            None => {}
+        }
+    }
+
+    fn tell_slots(&self, ctx: &mut Ctx<'_>, link: LinkId, message: SlotMessage) {
+        let message = ReplMessage::Slots(Box::new(message));
+        ctx.out.effects.push(Effect::ReplSend(link, message));
+    }
+
+    fn signal_slots(&self, ctx: &mut Ctx<'_>, link: LinkId, signal: SlotSignal) {
+        self.tell_slots(ctx, link, SlotMessage::Signal(signal));
+    }
+}
+
+impl Footprint for SlotMigrations {
+    fn tally(&self, tally: &mut MemoryTally) {
+        tally.all(self.task.iter().flat_map(|task| &task.buffer));
+        tally.all(self.jobs.iter().flat_map(|job| &job.held_back));
+    }
+}

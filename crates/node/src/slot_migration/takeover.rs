@@ -1,0 +1,78 @@
+//! The change of owners: the destination takes all slots in one step, and the source hears of it.
+
+use crate::Node;
+use crate::bus::Todo;
+use crate::effect::{Ctx, Effect, Notice};
+use crate::slot_migration::task::{TaskSide, TaskState, ranges};
+use sim_store::slot::SlotSet;
+use sim_store::text::log::Level;
+
+impl Node {
+    /// The source has sent all and holds writes back: the slots are mine, and all nodes shall know.
+    pub(super) fn take_over_slots(&mut self, ctx: &mut Ctx<'_>) {
+        let Some(task) = &mut self.slot_migration.task else { return };
+        let (id, slots, from) = (task.id, task.slots.clone(), task.source);
+        task.enter(ctx, TaskState::Takeover);
+        if let Some(link) = task.main.take() {
+            ctx.out.effects.push(Effect::ReplClose(link));
+        }
+        let text = format_args!("Import task {id} is ready to takeover slots: {}", ranges(&slots));
+        self.log(ctx, Level::Notice, text);
+        self.bus.take_slots(&slots, self.bus.myself);
+        for (first, last) in slots.runs() {
+            ctx.out.notice(Notice::Imported { from, first, last });
+        }
+        self.bump_epoch_without_consensus(ctx);
+        self.save_config(ctx, true);
+        // The masters with slots are not counted again: `cluster_size` stays as it was until something else happens.
+        self.bus.todo.add(Todo::TELL_ALL);
+        self.complete_migration(ctx);
+    }
+
+    /// Slots that were mine have another owner now. Says whether that is the end of a migration, which deletes their
+    /// keys itself.
+    pub(crate) fn slots_lost(&mut self, ctx: &mut Ctx<'_>, lost: &SlotSet) -> bool {
+        let Some(task) = &self.slot_migration.task else { return self.end_job_by_owner(ctx) };
+        if task.slots != *lost {
+            if lost.iter().any(|slot| task.slots.contains(slot)) {
+                self.cancel_migration(ctx, "slots configuration updated");
+            }
+            return false;
+        }
+        if (task.side, task.state) == (TaskSide::Source, TaskState::StreamEof) {
+            self.complete_migration(ctx);
+            self.slot_migration.trims.push(lost.clone());
+        } else {
+            let state = task.state.name();
+            self.cancel_migration(ctx, "slots configuration updated");
+            let text = format_args!(
+                "ASM config update failed: ASM task is not in the correct state for config update: \
+                 {state}"
+            );
+            self.log(ctx, Level::Warning, text);
+        }
+        true
+    }
+
+    /// The slots have their new owner: the task is over.
+    fn complete_migration(&mut self, ctx: &mut Ctx<'_>) {
+        let Some(task) = &mut self.slot_migration.task else { return };
+        task.error.clear();
+        task.enter(ctx, TaskState::Completed);
+        let keys: usize = task.slots.iter().map(|slot| self.keys.count_in_slot(slot)).sum();
+        let (id, slots, side) = (task.id, ranges(&task.slots), task.side);
+        let did = match side {
+            TaskSide::Destination => "imported",
+            TaskSide::Source => "migrated",
+        };
+        let title = side.title();
+        let text =
+            format_args!("{title} task {id} completed for slots: {slots} ({did} {keys} keys)");
+        self.log(ctx, Level::Notice, text);
+        if side == TaskSide::Source {
+            self.clients.hands_over = false;
+        }
+        self.tell_replicas_of_task(ctx);
+        self.file_task();
+    }
+}

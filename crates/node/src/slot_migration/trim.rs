@@ -1,0 +1,163 @@
+//! Deleting the keys of slots that belong to another node, after a migration or one that has failed, and what replicas
+//! have to know for it.
+
+use crate::Node;
+use crate::effect::Ctx;
+use crate::slot_migration::job::JobSide;
+use crate::slot_migration::task::{TaskSide, TaskState, ranges};
+use sim_store::resp::{Args, args};
+use sim_store::slot::{Slot, SlotSet};
+use sim_store::text::log::Level;
+use sim_store::text::number;
+
+/// What a replica knows of a task of its master.
+#[derive(Debug, Clone)]
+pub(super) struct MasterTask {
+    id: String,
+    side: TaskSide,
+    /// Whether it is over, and how.
+    end: Option<TaskState>,
+    slots: SlotSet,
+}
+
+impl MasterTask {
+    /// The slots that come in, if they do.
+    pub(super) fn incoming(&self) -> Option<&SlotSet> {
+        (self.side == TaskSide::Destination && self.end.is_none()).then_some(&self.slots)
+    }
+}
+
+impl Node {
+    /// Deletes keys that wait to be deleted, unless a pause keeps the data as they are.
+    pub(super) fn trim_pending(&mut self, ctx: &mut Ctx<'_>) {
+        if self.slot_migration.trims.is_empty() {
+            return;
+        }
+        if !self.bus.is_master() {
+            for slots in std::mem::take(&mut self.slot_migration.trims) {
+                let slots = ranges(&slots);
+                let text = format_args!("Cancelling the pending trim job for slots: {slots}");
+                self.log(ctx, Level::Notice, text);
+            }
+            return;
+        }
+        if self.clients_paused() {
+            if !std::mem::replace(&mut self.slot_migration.told_of_wait, true) {
+                let text = "Trim job is deferred since pause action is in effect.";
+                self.log(ctx, Level::Notice, format_args!("{text}"));
+            }
+            return;
+        }
+        self.slot_migration.told_of_wait = false;
+        for slots in std::mem::take(&mut self.slot_migration.trims) {
+            self.trim(ctx, &slots);
+            self.propagate(ctx, trim_command(&slots));
+        }
+    }
+
+    fn trim(&mut self, ctx: &mut Ctx<'_>, slots: &SlotSet) {
+        let keys: usize = slots.iter().map(|slot| self.keys.delete_slot(slot)).sum();
+        let slots = ranges(slots);
+        let text = format_args!("Background trim started for slots: {slots} to trim {keys} keys.");
+        self.log(ctx, Level::Notice, text);
+    }
+
+    /// My master has deleted the keys of some slots: `TRIMSLOTS RANGES count first last …`.
+    pub(crate) fn trim_as_told(&mut self, ctx: &mut Ctx<'_>, words: &[Vec<u8>]) {
+        if words.first().is_some_and(|name| name == b"TRIMSLOTS") {
+            self.trim(ctx, &runs(words.get(3..).unwrap_or_default()));
+        }
+    }
+
+    /// Keys of these slots must not be there if the slots are not mine.
+    pub(super) fn trim_foreign(&mut self, ctx: &mut Ctx<'_>, slots: &SlotSet) {
+        let me = Some(self.bus.myself);
+        let is_left = |slot: &Slot| {
+            self.bus.slots.owner(*slot) != me
+                && self.keys.count_in_slot(*slot) > 0
+                && !self.slot_migration.is_trimming(*slot)
+        };
+        let left: SlotSet = slots.iter().filter(is_left).collect();
+        if left.is_empty() {
+            return;
+        }
+        let keys: usize = left.iter().map(|slot| self.keys.count_in_slot(slot)).sum();
+        let text = format!(
+            "Detected keys in slots that do not belong to this node. Scheduling trim for {keys} keys in \
+             slots: {}",
+            ranges(&left)
+        );
+        self.log(ctx, Level::Notice, format_args!("{text}"));
+        self.slot_migration.trims.push(left);
+    }
+
+    /// Tells my replicas how far the task is: one of them may have to clean up in my place.
+    pub(super) fn tell_replicas_of_task(&mut self, ctx: &mut Ctx<'_>) {
+        let Some(task) = &self.slot_migration.task else { return };
+        let (source, destination) = (ctx.ids.id(task.source), ctx.ids.id(task.destination));
+        let operation = match task.side {
+            TaskSide::Destination => "import",
+            TaskSide::Source => "migrate",
+        };
+        let (id, state, slots) = (task.id, task.state.name(), ranges(&task.slots));
+        let text = format!("{id}:{source}:{destination}:{operation}:{state}:{slots}");
+        self.tell_replicas(ctx, args(["CLUSTER", "SYNCSLOTS", "CONF", "ASM-TASK", &text]));
+    }
+
+    /// My master has told how far its task is.
+    pub(crate) fn note_master_task(&mut self, text: &str) {
+        let fields: Vec<&str> = text.split(':').collect();
+        let &[id, _, _, operation, state, slots] = &fields[..] else { return };
+        let ends = [TaskState::Completed, TaskState::Failed];
+        let words: Vec<Vec<u8>> =
+            slots.split([' ', '-']).map(|number| number.as_bytes().to_vec()).collect();
+        self.slot_migration.of_master = Some(MasterTask {
+            id: id.to_owned(),
+            side: if operation == "import" { TaskSide::Destination } else { TaskSide::Source },
+            end: ends.into_iter().find(|end| end.name() == state),
+            slots: runs(&words),
+        });
+    }
+
+    /// I have taken the place of my master: what it did not finish has failed, and leaves keys behind.
+    pub(crate) fn end_master_task(&mut self, ctx: &mut Ctx<'_>) {
+        let why = "A failover occurred during slot import";
+        self.fail_jobs(ctx, Some(JobSide::Import), why);
+        let Some(task) = self.slot_migration.of_master.take() else { return };
+        let imports = task.side == TaskSide::Destination;
+        if imports && task.end.is_none() {
+            let (id, slots) = (&task.id, ranges(&task.slots));
+            let text = format_args!("Import task {id} from old master failed: slots={slots}");
+            self.log(ctx, Level::Warning, text);
+        }
+        let has_failed = task.end == Some(TaskState::Failed) || imports && task.end.is_none();
+        // What was not imported to the end is of no use, and what was given away is at its new owner.
+        let leaves_keys = if imports { has_failed } else { !has_failed };
+        if leaves_keys {
+            self.trim_foreign(ctx, &task.slots);
+        }
+    }
+}
+
+fn trim_command(slots: &SlotSet) -> Args {
+    let limits = limits(slots);
+    let head = ["TRIMSLOTS".to_owned(), "RANGES".to_owned(), (limits.len() / 2).to_string()];
+    args(head.into_iter().chain(limits))
+}
+
+/// The first and the last slot of each run, as words of a command.
+pub(super) fn limits(slots: &SlotSet) -> Vec<String> {
+    slots.runs().flat_map(|(first, last)| [first.to_string(), last.to_string()]).collect()
+}
+
+/// The slots between the first and the second limit, the third and the fourth, and so on.
+pub(super) fn runs(limits: &[Vec<u8>]) -> SlotSet {
+    let slot = |word: &[u8]| Slot::new(u16::try_from(number::parse(word)?).ok()?);
+    let mut slots = SlotSet::default();
+    for pair in limits.chunks_exact(2) {
+        if let (Some(first), Some(last)) = (slot(&pair[0]), slot(&pair[1])) {
+            slots.insert_run(first, last);
+        }
+    }
+    slots
+}

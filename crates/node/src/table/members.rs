@@ -1,0 +1,138 @@
+//! The members of the table: adding, renaming and removing nodes (§2.1, §2.5, §3.8.4), and their places in the order
+//! (§0.6).
+
+use std::sync::Arc;
+
+use crate::table::census::Census;
+use crate::table::peer::{Histories, Peer};
+use crate::table::{Names, PeerIx, Table};
+use crate::wire::flags::Flags;
+use sim_store::id::{Endpoint, EndpointIx, Ids, NodeId, NodeIx};
+use sim_store::slot::SlotSet;
+use sim_store::time::Millis;
+
+/// A node of a table, with its id and its address.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Listed {
+    pub(crate) ix: PeerIx,
+    pub(crate) id: NodeId,
+    pub(crate) at: Endpoint,
+}
+
+impl Table {
+    /// The names of all nodes, in table order. The list can be kept: it does not change.
+    pub(crate) fn listed(&self, ids: &Ids) -> Arc<[Listed]> {
+        let list = |&ix: &PeerIx| Listed {
+            ix,
+            id: ids.id(self.node(ix)),
+            at: ids.endpoint(self.endpoint(ix)),
+        };
+        Arc::clone(self.listed.get_or_init(|| self.order().iter().map(list).collect()))
+    }
+
+    /// Adds a node that is not in the table yet (§2.1).
+    ///
+    /// # Panics
+    /// If a node with this id is already there.
+    pub fn insert(
+        &mut self,
+        ids: &Ids,
+        node: NodeIx,
+        flags: Flags,
+        endpoint: EndpointIx,
+        now: Millis,
+    ) -> PeerIx {
+        let ix = self.free.pop().unwrap_or_else(|| PeerIx::nth(self.peers.len()));
+        self.names_mut().put(ix, node, endpoint);
+        self.place(ids, ix, flags, now);
+        ix
+    }
+
+    /// Fills an empty table with named nodes that nothing is known of yet.
+    ///
+    /// # Panics
+    /// If the table is not empty.
+    pub fn fill(&mut self, ids: &Ids, names: &Arc<Names>, now: Millis) {
+        assert!(self.is_empty() && self.free.is_empty(), "only an empty table can be filled");
+        self.names = Arc::clone(names);
+        self.listed.take();
+        self.concise = true;
+        self.histories = Histories::new(now);
+        self.peers.reserve_exact(names.len());
+        for at in 0..names.len() {
+            self.place(ids, PeerIx::nth(at), Flags::NONE, now);
+        }
+    }
+
+    /// The slots of a node that owns none.
+    #[must_use]
+    pub fn no_slots(&self) -> Arc<SlotSet> {
+        Arc::clone(&self.no_slots)
+    }
+
+    /// Puts a named node in its place.
+    fn place(&mut self, ids: &Ids, ix: PeerIx, flags: Flags, now: Millis) {
+        let at = ix.index();
+        let peer = Peer::new(self.no_slots());
+        self.histories.begin(ix, now);
+        if at == self.peers.len() {
+            self.peers.push(peer);
+        } else {
+            self.peers[at] = peer;
+        }
+        self.vitals.reset(ix);
+        self.put_flags(ix, flags);
+        self.census.replace(Census::default(), Census::of(flags, false));
+        self.topology += 1;
+        self.refresh_calm(ix);
+        self.put_in_order(ids, ix);
+    }
+
+    fn put_in_order(&mut self, ids: &Ids, ix: PeerIx) {
+        if self.order.insert(ix, ids.id(self.node(ix))) {
+            for &other in self.order.sequence() {
+                self.vitals.set_bucket_len(other, self.order.bucket(other).count());
+            }
+        } else {
+            self.refresh_bucket_len(ix);
+        }
+    }
+
+    fn take_out_of_order(&mut self, ix: PeerIx) {
+        self.order.remove(ix);
+        self.vitals.set_bucket_len(ix, 0);
+        self.refresh_bucket_len(ix);
+    }
+
+    /// Counts the nodes in a bucket, and tells each of them.
+    fn refresh_bucket_len(&mut self, bucket_of: PeerIx) {
+        let bucket_len = self.order.bucket(bucket_of).count();
+        for ix in self.order.bucket(bucket_of) {
+            self.vitals.set_bucket_len(ix, bucket_len);
+        }
+    }
+
+    /// Takes a node out of the table. What points to it is the caller's business (§2.5).
+    pub fn remove(&mut self, ix: PeerIx) {
+        let census = Census::of(self.flags(ix), self.link(ix).is_some());
+        self.census.replace(census, Census::default());
+        self.topology += 1;
+        self.names_mut().forget(ix);
+        self.take_out_of_order(ix);
+        self.free.push(ix);
+    }
+
+    /// Gives a node its real id (§3.8.4): it is taken out and put in again (§0.6.2).
+    ///
+    /// # Panics
+    /// If a node with the new id is already there.
+    pub fn rename(&mut self, ids: &Ids, ix: PeerIx, node: NodeIx) {
+        let endpoint = self.endpoint(ix);
+        let names = self.names_mut();
+        names.forget(ix);
+        names.put(ix, node, endpoint);
+        self.topology += 1;
+        self.take_out_of_order(ix);
+        self.put_in_order(ids, ix);
+    }
+}

@@ -1,0 +1,136 @@
+//! Figures of a lesson: what comes out of many runs, as a part of a sentence.
+
+use thiserror::Error;
+
+use crate::lesson::{end_lesson, line, written};
+use crate::runner::record::Ending;
+use crate::story::telling::count;
+use crate::sweep::{BadMeasure, Measure, Run, Unit};
+use sim_scenario::diagnostic::Rejected;
+use sim_scenario::plan::Plan;
+use sim_scenario::plan::lesson::Figure;
+use sim_scenario::{load, parse};
+
+/// A figure that is ready to be measured: run the plan under many seeds, then [say](Measured::sentence) what has come
+/// out.
+#[derive(Debug)]
+pub struct Measured {
+    /// What is run.
+    pub plan: Plan,
+    /// What is measured: one thing, or nothing where runs are only counted.
+    pub measures: Vec<Measure>,
+    says: String,
+}
+
+/// Why there is no figure.
+#[derive(Debug, Error)]
+pub enum NoFigure {
+    /// The scenario with its changes is none.
+    #[error("{}", .0.diagnostics.first().map_or("", |mistake| &mistake.message))]
+    Rejected(Box<Rejected>),
+    /// This cannot be measured.
+    #[error("{0}")]
+    Measure(#[from] BadMeasure),
+}
+
+impl From<Box<Rejected>> for NoFigure {
+    fn from(rejected: Box<Rejected>) -> NoFigure {
+        NoFigure::Rejected(rejected)
+    }
+}
+
+/// Prepares a figure of the lesson in a file.
+///
+/// # Errors
+/// If the scenario is none with what is different about it, or if that cannot be measured.
+pub fn measured(figure: &Figure, name: &str, bytes: &[u8]) -> Result<Measured, NoFigure> {
+    let mut file = parse(name, bytes, &figure.set)?;
+    if !figure.steps.is_empty() {
+        file.script.value.steps = figure.steps.iter().map(|step| line(step)).collect();
+    }
+    end_lesson(&mut file);
+    let plan = load(name, written(&file)?.as_bytes(), &[])?;
+    let measures = figure.measure.iter().map(|measure| Measure::parse(measure, &plan));
+    let measures = measures.collect::<Result<_, _>>()?;
+    Ok(Measured { plan, measures, says: figure.says.clone() })
+}
+
+impl Measured {
+    /// What a run has come to, if it has happened in it.
+    #[must_use]
+    pub fn value(&self, run: &Run) -> Option<u64> {
+        match run.values.first() {
+            Some(value) => *value,
+            None => (run.ending == Ending::Done).then_some(1),
+        }
+    }
+
+    /// The sentence with what some runs have come to.
+    #[must_use]
+    pub fn sentence(&self, runs: &[Option<u64>]) -> String {
+        let mut values: Vec<u64> = runs.iter().copied().flatten().collect();
+        values.sort_unstable();
+        let seconds = self.measures.first().map_or(1e6, |measure| match measure.unit() {
+            Unit::Time => 1e6,
+            // Counts of milliseconds say so in their names.
+            _ => 1e3,
+        });
+        let time = spread(&values, |value| format!("{:.1}", value as f64 / seconds), " s");
+        let number = spread(&values, count, "");
+        let often = often(values.len(), runs.len());
+        self.says.replace("{time}", &time).replace("{number}", &number).replace("{often}", &often)
+    }
+}
+
+/// From the smallest to the largest value, with the one in the middle. `values` are in order.
+fn spread(values: &[u64], text: impl Fn(u64) -> String, unit: &str) -> String {
+    let (Some(&min), Some(&max)) = (values.first(), values.last()) else { return "–".to_owned() };
+    let (low, middle, high) = (text(min), text(values[(values.len() - 1) / 2]), text(max));
+    match low == high {
+        true => format!("{low}{unit}"),
+        false => format!("{low} to {high}{unit} (median {middle})"),
+    }
+}
+
+fn often(runs: usize, of: usize) -> String {
+    match runs {
+        0 => "never".to_owned(),
+        _ if runs == of => "always".to_owned(),
+        _ => format!("in {} of {} runs", count(runs), count(of)),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::lesson::tests::LESSON;
+    use crate::sweep::Sweep;
+    use sim_store::rng::Seed;
+
+    #[test]
+    fn a_figure_is_what_its_runs_come_to() {
+        let lesson = load("lesson", LESSON.as_bytes(), &[]).unwrap().lesson.unwrap();
+        let sentences = lesson.figures.iter().map(|figure| {
+            let measured = measured(figure, "lesson", LESSON.as_bytes()).unwrap();
+            let (plan, measures) = (&measured.plan, &measured.measures[..]);
+            let sweep = Sweep { plan, measures, seeds: "0..4".parse().unwrap() };
+            let runs: Vec<_> =
+                (0..5).map(|seed| measured.value(&sweep.run_one(Seed(seed)))).collect();
+            measured.sentence(&runs)
+        });
+        let sentences: Vec<String> = sentences.collect();
+        assert!(
+            sentences[0].starts_with("A new master after ") && sentences[0].ends_with("), always."),
+            "{sentences:?}"
+        );
+        assert_eq!(sentences[1], "Nobody takes over, always.");
+    }
+
+    #[test]
+    fn numbers_read_as_people_write_them() {
+        assert_eq!(often(892, 1_000), "in 892 of 1,000 runs");
+        assert_eq!([often(0, 5), often(5, 5)], ["never", "always"]);
+        assert_eq!(spread(&[1, 2, 9], |value| value.to_string(), " s"), "1 to 9 s (median 2)");
+        assert_eq!(spread(&[2, 2], |value| value.to_string(), " s"), "2 s");
+    }
+}

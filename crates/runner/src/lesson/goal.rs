@@ -1,0 +1,101 @@
+//! Whether a learner has brought about what a lesson asks for.
+
+use crate::lesson::{line, written};
+use crate::runner::record::{Ending, Silence};
+use crate::runner::{self, Options};
+use sim_scenario::diagnostic::{Diagnostic, Rejected};
+use sim_scenario::file::ScriptStep;
+use sim_scenario::plan::Plan;
+use sim_scenario::plan::lesson::Goal;
+use sim_scenario::step::canonical_verb;
+use sim_scenario::{load, parse};
+
+/// What is said of a learner's script.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum GoalResult {
+    /// It has reached the goal.
+    Reached,
+    /// It has not, for this reason.
+    NotYet(String),
+    /// It has this step, and is to do without such ones.
+    NotThisWay(String),
+}
+
+/// Runs a learner's scenario and says whether it reaches a goal.
+///
+/// # Errors
+/// If it is no scenario.
+pub fn judge(goal: &Goal, name: &str, bytes: &[u8]) -> Result<GoalResult, Box<Rejected>> {
+    let mut file = parse(name, bytes, &[])?;
+    // What is wrong with it is said about the learner's own text.
+    load(name, bytes, &[])?;
+    let steps = &mut file.script.value.steps;
+    let is_refused = |text: &str| {
+        !goal.given.iter().any(|given| given == text)
+            && canonical_verb(text).is_some_and(|verb| goal.without.contains(&verb))
+    };
+    let refused = steps.iter().find_map(|step| match &step.value {
+        ScriptStep::Line(text) if is_refused(text) => Some(text.clone()),
+        _ => None,
+    });
+    if let Some(step) = refused {
+        return Ok(GoalResult::NotThisWay(step));
+    }
+    steps.extend(goal.steps.iter().map(|step| line(step)));
+    let plan = load(name, written(&file)?.as_bytes(), &[])?;
+    let options = Options { without_logs: true, ..Options::default() };
+    let summary = runner::run(&plan, &options, &mut Silence).summary;
+    Ok(match (summary.ending, summary.failure) {
+        (Ending::Done, _) => GoalResult::Reached,
+        (_, Some(failure)) => GoalResult::NotYet(awaited(&plan, goal, &failure)),
+        (ending, None) => GoalResult::NotYet(ending.word().to_owned()),
+    })
+}
+
+/// What is not yet as it should be: something that the goal asks for, or a step of the learner that has failed.
+fn awaited(plan: &Plan, goal: &Goal, failure: &Diagnostic) -> String {
+    let Diagnostic { message, label, span, .. } = failure;
+    let step = plan.steps.iter().find(|step| step.span.contains(&span.start));
+    let step = step.map_or("", |step| step.text.as_str());
+    match step.strip_prefix("expect ").filter(|_| goal.steps.iter().any(|asked| asked == step)) {
+        Some(condition) => {
+            format!("the lesson waits for `{condition}`, and {}.", failure.finding())
+        }
+        None if step.is_empty() => format!("{message}: {label}."),
+        None => format!("your step `{step}` has failed: {message}, {label}."),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn judged(steps: &str) -> GoalResult {
+        let goal = Goal {
+            text: "Get 7000 replaced without killing it".to_owned(),
+            steps: vec!["expect 7003 info role = master".to_owned()],
+            without: vec!["kill".to_owned()],
+            given: vec!["wait 1s".to_owned()],
+        };
+        let text = format!(
+            "[config]\ncluster-node-timeout = 2000\n[cluster]\nmasters = 3\nreplicas-per-master = 1\n\
+             formed = true\n[script]\nsteps = [{steps}, 'wait 20s']"
+        );
+        judge(&goal, "a.toml", text.as_bytes()).unwrap()
+    }
+
+    #[test]
+    fn a_goal_is_reached_by_what_has_become_of_the_cluster() {
+        assert_eq!(judged("'after 1s partition 7000 | rest'"), GoalResult::Reached);
+        assert_eq!(
+            judged("'after 1s kill 7000'"),
+            GoalResult::NotThisWay("after 1s kill 7000".to_owned())
+        );
+    }
+
+    #[test]
+    fn what_is_missing_is_said_in_the_words_of_the_goal() {
+        let GoalResult::NotYet(why) = judged("'wait 1s'") else { panic!("nothing was done") };
+        assert!(why.starts_with("the lesson waits for `7003 info role = master`, and "), "{why}");
+    }
+}

@@ -1,0 +1,72 @@
+//! What a run looks like: as a session at a terminal, as JSON, as numbers.
+//!
+//! *Architecture invariant:* reports read records and plans, and change nothing.
+
+pub mod invariants;
+pub mod json;
+pub mod lesson;
+pub mod snapshot;
+pub mod stats;
+pub mod sweep;
+pub mod timeline;
+pub mod transcript;
+pub mod why;
+pub mod width;
+mod workload;
+mod workload_json;
+pub mod xml;
+
+use std::io::{self, Write};
+use std::ops::ControlFlow;
+
+use serde::Serialize;
+use serde_json::Serializer;
+use serde_json::ser::Formatter;
+
+use sim_scenario::visible::first_obeyed;
+
+/// Breaks off at the first error and keeps it.
+fn keep_error(result: io::Result<()>, kept: &mut Option<io::Error>) -> ControlFlow<()> {
+    match result {
+        Ok(()) => ControlFlow::Continue(()),
+        Err(error) => {
+            *kept = Some(error);
+            ControlFlow::Break(())
+        }
+    }
+}
+
+/// Writes a value as JSON. What a terminal would obey is escaped in it, beyond ASCII, too.
+pub fn write_json(out: &mut (impl Write + ?Sized), value: &impl Serialize) -> io::Result<()> {
+    struct Escaping;
+
+    impl Formatter for Escaping {
+        fn write_string_fragment<W: ?Sized + Write>(
+            &mut self,
+            out: &mut W,
+            fragment: &str,
+        ) -> io::Result<()> {
+            let mut rest = fragment;
+            while let Some((at, c)) = first_obeyed(rest) {
+                write!(out, "{}\\u{:04x}", &rest[..at], u32::from(c))?;
+                rest = &rest[at + c.len_utf8()..];
+            }
+            out.write_all(rest.as_bytes())
+        }
+    }
+
+    value.serialize(&mut Serializer::with_formatter(out, Escaping)).map_err(io::Error::from)
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn json_has_every_character_and_nothing_that_a_terminal_obeys() {
+        let text = "\u{1b}[31m \u{9b}31m \u{7f} \u{202e} Größe\r\n";
+        let mut out = Vec::new();
+        super::write_json(&mut out, &text).unwrap();
+        let written = String::from_utf8(out).unwrap();
+        assert_eq!(written, r#""\u001b[31m \u009b31m \u007f \u202e Größe\r\n""#);
+        assert_eq!(serde_json::from_str::<String>(&written).unwrap(), text);
+    }
+}

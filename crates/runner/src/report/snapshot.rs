@@ -1,0 +1,250 @@
+//! The text that `sim test` compares with a snapshot: the transcript of a run, or the part that `[test] only` selects.
+//!
+//! The text has no colours, paths or line numbers and is not wrapped, so it depends only on what happens in the run.
+
+use std::ops::ControlFlow;
+
+use crate::report::transcript::Transcript;
+use crate::runner::record::{Channel, Job, Record, Sink, Summary, What};
+use crate::runner::{self, Options};
+use sim_scenario::diagnostic::Diagnostic;
+use sim_scenario::located::Located;
+use sim_scenario::plan::Plan;
+use sim_scenario::visible::Visible;
+
+/// The result of running a scenario for a snapshot test.
+#[derive(Debug)]
+pub struct SnapshotRun {
+    /// The transcript, followed by the error that ended the run, if any.
+    pub text: String,
+    /// How the run ended.
+    pub summary: Summary,
+    /// An error for each phrase of `only` that selected nothing.
+    pub unused_phrases: Vec<Diagnostic>,
+}
+
+/// Runs a scenario and returns the text of its snapshot.
+#[must_use]
+pub fn run(plan: &Plan) -> SnapshotRun {
+    let mut bytes = Vec::new();
+    let mut selection = Selection::new(&plan.test.only, Transcript::new(&mut bytes));
+    let summary = runner::run(plan, &Options::default(), &mut selection).summary;
+    let unused = selection.phrases.iter().filter(|phrase| !phrase.is_used).map(|phrase| {
+        let label = "no command or step of the run contains these words";
+        Diagnostic::new("this phrase of `only` selects nothing", phrase.text.span.clone(), label)
+            .hint("use the words that `sim run` prints for the command")
+    });
+    let unused_phrases = unused.collect();
+    // Writing to a vector cannot fail.
+    let _ = selection.sink.finish();
+    let mut text = anstream::adapter::strip_str(&String::from_utf8_lossy(&bytes)).to_string();
+    if let Some(Diagnostic { message, label, .. }) = &summary.failure {
+        text += &format!("\nerror: {}\n  {}\n", Visible(message), Visible(label));
+    }
+    SnapshotRun { text, summary, unused_phrases }
+}
+
+struct Phrase<'p> {
+    text: &'p Located<String>,
+    words: Vec<String>,
+    is_used: bool,
+}
+
+/// Passes on the commands and steps that contain a phrase, with their output. Without phrases it passes on everything.
+struct Selection<'p, S> {
+    sink: S,
+    phrases: Vec<Phrase<'p>>,
+    /// Whether the last command or step was selected.
+    is_selected: bool,
+    /// Whether the last redis-cli was selected, until it exits. If the script continues without that, it runs in the background.
+    is_running_selected: Option<bool>,
+    is_background_selected: bool,
+    /// Whether any redis-cli that starts `after` a delay was selected. Records do not tell these apart.
+    is_delayed_selected: bool,
+    /// The interactive session of the last command, if that command was not selected as a whole.
+    session: Option<PartialSession>,
+}
+
+/// A redis-cli session of which only some typed lines may be selected.
+struct PartialSession {
+    /// The command that opened it, until it is printed before the first selected line.
+    command: Option<Record>,
+    /// Output that does not end its line yet: the prompt, if a typed line follows.
+    prompt: String,
+    is_line_selected: bool,
+}
+
+/// Splits a line into lowercase words. Pipes and quotes only separate words.
+fn words(text: &str) -> Vec<String> {
+    let words = text.split(|c: char| c.is_whitespace() || matches!(c, '|' | '\'' | '"'));
+    words.filter(|word| !word.is_empty()).map(str::to_lowercase).collect()
+}
+
+impl<'p, S: Sink> Selection<'p, S> {
+    fn new(only: &'p [Located<String>], sink: S) -> Selection<'p, S> {
+        let phrase =
+            |text: &'p Located<String>| Phrase { text, words: words(&text.value), is_used: false };
+        let phrases = only.iter().map(phrase).collect();
+        Selection {
+            sink,
+            phrases,
+            is_selected: false,
+            is_running_selected: None,
+            is_background_selected: false,
+            is_delayed_selected: false,
+            session: None,
+        }
+    }
+
+    /// Returns true if the line contains the words of a phrase, consecutively and in any letter case.
+    fn selects(&mut self, line: &str) -> bool {
+        let line = words(line);
+        let mut is_selected = false;
+        for phrase in &mut self.phrases {
+            if !phrase.words.is_empty()
+                && line.windows(phrase.words.len()).any(|window| window == phrase.words)
+            {
+                (phrase.is_used, is_selected) = (true, true);
+            }
+        }
+        is_selected
+    }
+
+    fn note_background(&mut self) {
+        self.is_background_selected =
+            self.is_running_selected.take().unwrap_or(self.is_background_selected);
+    }
+
+    fn output(&mut self, like: &Record, text: String) -> ControlFlow<()> {
+        let what = What::Output(Job::Foreground, Channel::Stdout, text);
+        self.sink.record(&Record { at: like.at, wall: like.wall, what })
+    }
+
+    fn typed(&mut self, record: &Record, line: &str) -> ControlFlow<()> {
+        let is_selected = self.selects(line);
+        let Some(session) = &mut self.session else { return self.sink.record(record) };
+        session.is_line_selected = is_selected;
+        let prompt = std::mem::take(&mut session.prompt);
+        if !is_selected {
+            return ControlFlow::Continue(());
+        }
+        if let Some(command) = session.command.take() {
+            self.sink.record(&command)?;
+        }
+        self.output(record, prompt)?;
+        self.sink.record(record)
+    }
+
+    fn printed(&mut self, record: &Record, text: &str) -> ControlFlow<()> {
+        let Some(session) = &mut self.session else { return self.sink.record(record) };
+        session.prompt.push_str(text);
+        let end = session.prompt.rfind('\n').map_or(0, |newline| newline + 1);
+        let lines: String = session.prompt.drain(..end).collect();
+        if session.is_line_selected {
+            self.output(record, lines)
+        } else {
+            ControlFlow::Continue(())
+        }
+    }
+}
+
+impl<S: Sink> Sink for Selection<'_, S> {
+    fn record(&mut self, record: &Record) -> ControlFlow<()> {
+        if self.phrases.is_empty() {
+            return self.sink.record(record);
+        }
+        let is_kept = match &record.what {
+            What::Command(line) => {
+                self.is_selected = self.selects(line);
+                self.note_background();
+                self.is_running_selected = line.contains("redis-cli").then_some(self.is_selected);
+                self.session = (!self.is_selected).then(|| PartialSession {
+                    command: Some(record.clone()),
+                    prompt: String::new(),
+                    is_line_selected: false,
+                });
+                self.is_selected
+            }
+            What::Step(line, _) => {
+                self.is_selected = self.selects(line);
+                // A redis-cli after `after` is announced as a step, not as a command.
+                self.is_delayed_selected |= self.is_selected && line.contains("redis-cli");
+                self.is_selected
+            }
+            What::Typed(line) => return self.typed(record, line),
+            What::Output(Job::Foreground, _, text) => return self.printed(record, text),
+            What::Output(Job::Background, ..) => {
+                self.note_background();
+                self.is_background_selected
+            }
+            What::Output(Job::Beside(_), ..) => self.is_delayed_selected,
+            What::Exited(Job::Foreground, _) | What::Aborted { .. } => {
+                self.is_running_selected = None;
+                self.is_selected
+            }
+            What::Log { .. } | What::Workload(_) => self.is_selected,
+            What::Exited(..) | What::Lost(_) | What::Met(_) | What::End(_) => true,
+            What::Begin { .. } | What::Note(_) => false,
+        };
+        if is_kept { self.sink.record(record) } else { ControlFlow::Continue(()) }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn snapshot(only: &str, steps: &str) -> SnapshotRun {
+        let text = format!(
+            "cluster = {{ masters = 3, formed = true }}\ntest.only = {only}\nscript.steps = {steps}"
+        );
+        run(&sim_scenario::load("a.toml", text.as_bytes(), &[]).unwrap())
+    }
+
+    #[test]
+    fn only_selects_whole_words_in_any_case() {
+        let steps =
+            r#"["wait 1s", "redis-cli -p 7000 ping", "redis-cli -p 7000 echo pings", "log 7000"]"#;
+        assert_eq!(snapshot(r#"["PING"]"#, steps).text, "$ redis-cli -p 7000 ping\nPONG\n");
+        assert_eq!(snapshot(r#"["wait  1s"]"#, steps).text, "# 00:00:01.000 wait 1s (1s)\n");
+    }
+
+    #[test]
+    fn pipes_and_quotes_do_not_hide_a_command() {
+        let steps = r#"["cluster nodes|grep myself", "redis-cli -p 7001 'cluster' nodes"]"#;
+        assert_eq!(
+            snapshot(r#"["cluster nodes"]"#, steps).text.matches("myself,master").count(),
+            2
+        );
+        assert_eq!(snapshot(r#"["|"]"#, steps).unused_phrases.len(), 1);
+    }
+
+    #[test]
+    fn only_selects_single_lines_of_a_session() {
+        let steps =
+            r#"["redis-cli -c -p 7000", "> set key a", "> get key", "> ping", "> get key"]"#;
+        let get = "127.0.0.1:7002> get key\n\"a\"\n";
+        assert_eq!(
+            snapshot(r#"["get"]"#, steps).text,
+            format!("$ redis-cli -c -p 7000\n{get}{get}")
+        );
+    }
+
+    #[test]
+    fn a_selected_command_keeps_output_that_arrives_later() {
+        let delayed = r#"["after 1s redis-cli -p 7000 echo late", "wait 2s"]"#;
+        let background =
+            r#"["in background: redis-cli -p 7000 echo late", "wait 2s", "wait for redis-cli"]"#;
+        for steps in [delayed, background] {
+            let text = snapshot(r#"["echo"]"#, steps).text;
+            assert!(text.contains("\"late\"\n"), "{text}");
+            assert!(!snapshot(r#"["wait 2s"]"#, steps).text.contains("late"));
+        }
+    }
+
+    #[test]
+    fn a_phrase_that_selects_nothing_is_an_error() {
+        let run = snapshot(r#"["ping", "cluster nodes"]"#, r#"["redis-cli -p 7000 ping"]"#);
+        assert_eq!(run.unused_phrases.len(), 1);
+    }
+}

@@ -1,0 +1,306 @@
+//! A sweep as a table for people, as CSV, as JSON and as a picture. The forms are described in `docs/json.md`.
+
+#[cfg(feature = "plots")]
+mod picture;
+mod varied;
+
+use std::io::{self, Write};
+
+use serde::Serialize;
+use serde_json::Value as Json;
+
+use crate::report::json::VERSION;
+use crate::report::write_json;
+use crate::runner::record::Ending;
+use crate::sweep::{Distribution, Measure, Results, Seeds, Unit};
+use sim_scenario::visible::Visible;
+use sim_store::rng::Seed;
+use sim_store::time::Span;
+
+pub use crate::report::sweep::varied::{VariedCase, VariedReport};
+
+/// Failed runs beyond these are counted in the table, not listed.
+const LISTED_MAX: usize = 12;
+
+/// What is told of every distribution, and which per cent of the way it is.
+const STATISTICS: [(&str, usize); 5] =
+    [("min", 0), ("median", 50), ("p90", 90), ("p99", 99), ("max", 100)];
+
+/// A sweep that is over.
+#[derive(Debug, Clone, Copy)]
+pub struct SweepReport<'a> {
+    /// What the scenario shows; may be empty.
+    pub title: &'a str,
+    /// The seeds.
+    pub seeds: Seeds,
+    /// What it has come to.
+    pub results: &'a Results,
+}
+
+impl SweepReport<'_> {
+    /// Prints a table.
+    ///
+    /// # Errors
+    /// If it cannot be written.
+    pub fn table(&self, out: &mut dyn Write) -> io::Result<()> {
+        if !self.title.is_empty() {
+            writeln!(out, "{}", Visible(self.title))?;
+        }
+        writeln!(out, "{}, {}", runs_of(self.seeds), units(&self.results.measures))?;
+        writeln!(out)?;
+        let names = self.results.measures.iter().map(|measure| measure.name.chars().count());
+        let width = names.max().unwrap_or(0);
+        head(out, "", width)?;
+        for (at, measure) in self.results.measures.iter().enumerate() {
+            row(out, &measure.name, width, self.results, at)?;
+        }
+        self.failures(out)
+    }
+
+    /// Prints a picture (SVG): how many runs took no longer, for each measure.
+    ///
+    /// # Errors
+    /// If it cannot be written.
+    #[cfg(feature = "plots")]
+    pub fn svg(&self, out: &mut dyn Write) -> io::Result<()> {
+        picture::svg(self.title, &[(String::new(), self.results)], out)
+    }
+
+    fn failures(&self, out: &mut dyn Write) -> io::Result<()> {
+        let mut endings: Vec<Ending> = Vec::new();
+        for run in self.results.failures() {
+            if !endings.contains(&run.ending) {
+                endings.push(run.ending);
+            }
+        }
+        if !endings.is_empty() {
+            writeln!(out)?;
+        }
+        for ending in endings {
+            let seeds: Vec<Seed> = self
+                .results
+                .failures()
+                .filter(|run| run.ending == ending)
+                .map(|run| run.seed)
+                .collect();
+            writeln!(out, "{}: {}", ending.word(), listed(&seeds))?;
+        }
+        Ok(())
+    }
+
+    /// Prints comma-separated values, times in microseconds.
+    ///
+    /// # Errors
+    /// If it cannot be written.
+    pub fn csv(&self, out: &mut dyn Write) -> io::Result<()> {
+        write!(out, "row,seed,ending")?;
+        for measure in &self.results.measures {
+            write!(out, ",{}", measure.name)?;
+        }
+        writeln!(out)?;
+        csv_rows(self.results, "", out)
+    }
+
+    /// Prints an object for each line.
+    ///
+    /// # Errors
+    /// If it cannot be written.
+    pub fn json(&self, out: &mut dyn Write) -> io::Result<()> {
+        line(out, SweepLineKind::sweep(self.title, self.seeds, self.results, None))?;
+        json_lines(self.results, out)
+    }
+}
+
+/// What stands above the columns of numbers.
+fn head(out: &mut dyn Write, what: &str, width: usize) -> io::Result<()> {
+    write!(out, "{what:width$}")?;
+    for (name, _) in STATISTICS {
+        write!(out, " {name:>9}")?;
+    }
+    writeln!(out, "  n")
+}
+
+/// A measure in numbers.
+fn row(
+    out: &mut dyn Write,
+    name: &str,
+    width: usize,
+    results: &Results,
+    at: usize,
+) -> io::Result<()> {
+    let (all, unit) = (results.distribution(at), results.measures[at].unit());
+    write!(out, "{name:width$}")?;
+    for (_, per_cent) in STATISTICS {
+        let text = all.percentile(per_cent).map_or_else(|| "-".to_owned(), |it| shown(it, unit));
+        write!(out, " {text:>9}")?;
+    }
+    match (all.count(), results.runs.len()) {
+        (count, of) if count == of => writeln!(out, "  {count}"),
+        (count, of) => writeln!(out, "  {count} of {of}"),
+    }
+}
+
+/// In what a table counts.
+fn units(measures: &[Measure]) -> &'static str {
+    match measures.iter().all(|measure| measure.unit() == Unit::Time) {
+        true => "in seconds",
+        false => "times in seconds",
+    }
+}
+
+/// The rows of comma-separated values, each behind the same cells.
+fn csv_rows(results: &Results, before: &str, out: &mut dyn Write) -> io::Result<()> {
+    let all: Vec<Distribution> =
+        (0..results.measures.len()).map(|at| results.distribution(at)).collect();
+    let counts = all.iter().map(|one| Some(one.count() as u64));
+    cells(out, &format!("{before}n,,"), counts)?;
+    for (name, per_cent) in STATISTICS {
+        let values = all.iter().map(|one| one.percentile(per_cent).map(Span::as_micros));
+        cells(out, &format!("{before}{name},,"), values)?;
+    }
+    for run in &results.runs {
+        let start = format!("{before}run,{},{}", run.seed.0, run.ending.word());
+        cells(out, &start, run.values.iter().copied())?;
+    }
+    Ok(())
+}
+
+/// An object for each measure, and then one for each run.
+fn json_lines(results: &Results, out: &mut dyn Write) -> io::Result<()> {
+    for (at, measure) in results.measures.iter().enumerate() {
+        let (all, unit) = (results.distribution(at), measure.unit());
+        let statistic = |&(name, per_cent): &(&str, usize)| {
+            let name = if unit == Unit::Time { format!("{name}_us") } else { name.to_owned() };
+            (name, Json::from(all.percentile(per_cent).map(Span::as_micros)))
+        };
+        let statistics = STATISTICS.iter().map(statistic).collect();
+        let (name, n, of) = (&measure.name, all.count(), results.runs.len());
+        let unit = (unit != Unit::Time).then(|| unit.name());
+        line(out, SweepLineKind::Measure { name, n, of, unit, statistics })?;
+    }
+    let is_time = |measure: &Measure| measure.unit() == Unit::Time;
+    let are_all_times = results.measures.iter().all(is_time);
+    for run in &results.runs {
+        let values = run.values.iter().zip(&results.measures);
+        let us = values.map(|(value, measure)| value.filter(|_| is_time(measure))).collect();
+        let values = (!are_all_times).then_some(run.values.as_slice());
+        let failure = run.failure.as_ref().map(|failure| failure.message.as_str());
+        let ending = run.ending.word();
+        let (seed, seed_text) = (run.seed.0, run.seed.0.to_string());
+        line(out, SweepLineKind::Run { seed, seed_text, ending, failure, us, values })?;
+    }
+    Ok(())
+}
+
+#[derive(Serialize)]
+struct SweepLine<'a> {
+    v: u32,
+    #[serde(flatten)]
+    what: SweepLineKind<'a>,
+}
+
+#[derive(Serialize)]
+#[serde(tag = "type", rename_all = "kebab-case")]
+enum SweepLineKind<'a> {
+    Sweep {
+        title: &'a str,
+        first_seed: u64,
+        /// The same as text: some readers of JSON change great numbers.
+        first_seed_text: String,
+        last_seed: u64,
+        last_seed_text: String,
+        runs: usize,
+        failed: usize,
+        /// The key that has another value in each sweep, and its value in this one.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        vary: Option<(&'a str, &'a str)>,
+    },
+    Measure {
+        name: &'a str,
+        n: usize,
+        of: usize,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        unit: Option<&'static str>,
+        #[serde(flatten)]
+        statistics: serde_json::Map<String, Json>,
+    },
+    Run {
+        seed: u64,
+        seed_text: String,
+        ending: &'static str,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        failure: Option<&'a str>,
+        us: Vec<Option<u64>>,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        values: Option<&'a [Option<u64>]>,
+    },
+}
+
+impl<'a> SweepLineKind<'a> {
+    /// What a sweep was about.
+    fn sweep(
+        title: &'a str,
+        seeds: Seeds,
+        results: &Results,
+        vary: Option<(&'a str, &'a str)>,
+    ) -> SweepLineKind<'a> {
+        let (first_seed, last_seed) = (seeds.first().0, seeds.last().0);
+        SweepLineKind::Sweep {
+            title,
+            first_seed,
+            first_seed_text: first_seed.to_string(),
+            last_seed,
+            last_seed_text: last_seed.to_string(),
+            runs: results.runs.len(),
+            failed: results.failures().count(),
+            vary,
+        }
+    }
+}
+
+fn line(out: &mut dyn Write, what: SweepLineKind<'_>) -> io::Result<()> {
+    write_json(out, &SweepLine { v: VERSION, what })?;
+    writeln!(out)
+}
+
+fn cells(
+    out: &mut dyn Write,
+    start: &str,
+    values: impl Iterator<Item = Option<u64>>,
+) -> io::Result<()> {
+    write!(out, "{start}")?;
+    for value in values {
+        match value {
+            Some(value) => write!(out, ",{value}")?,
+            None => write!(out, ",")?,
+        }
+    }
+    writeln!(out)
+}
+
+/// Seeds as people count them.
+fn runs_of(seeds: Seeds) -> String {
+    let (first, last) = (seeds.first().0, seeds.last().0);
+    match seeds.count() {
+        1 => format!("1 run, seed {first}"),
+        count => format!("{count} runs, seeds {first} to {last}"),
+    }
+}
+
+fn listed(seeds: &[Seed]) -> String {
+    let shown: Vec<String> = seeds.iter().take(LISTED_MAX).map(|seed| seed.0.to_string()).collect();
+    let rest = seeds.len().saturating_sub(LISTED_MAX);
+    let word = if seeds.len() == 1 { "run, seed" } else { "runs, seeds" };
+    let more = if rest > 0 { format!(" and {rest} more") } else { String::new() };
+    format!("{} {word} {}{more}", seeds.len(), shown.join(" "))
+}
+
+/// A value as tables show it: seconds to the millisecond, which is as fine as the protocol counts.
+fn shown(value: Span, unit: Unit) -> String {
+    let value = value.as_micros();
+    match unit {
+        Unit::Time => format!("{}.{:03}", value / 1_000_000, value / 1_000 % 1_000),
+        Unit::Number => value.to_string(),
+        Unit::Share => format!("{}.{:02}%", value / 10_000, value / 100 % 100),
+    }
+}

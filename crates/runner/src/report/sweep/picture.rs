@@ -1,0 +1,105 @@
+//! Distributions as curves: how many runs came to no more than a value. A curve that rises early is better, and one
+//! that ends below 100 % did not happen in every run.
+
+use std::io::{self, Write};
+
+use plotters::prelude::*;
+
+use crate::sweep::{Results, Unit};
+use sim_store::time::Span;
+
+const WIDTH: u32 = 880;
+/// Of the picture of one measure.
+const HEIGHT: u32 = 300;
+/// They differ on every background and for every eye; curves differ in their strokes, too.
+const COLOURS: [RGBColor; 5] = [
+    RGBColor(11, 92, 173),
+    RGBColor(200, 80, 0),
+    RGBColor(0, 120, 90),
+    RGBColor(142, 19, 32),
+    RGBColor(90, 90, 90),
+];
+/// How long the strokes of a curve are, and how far apart: the first one has no gaps.
+const STROKES: [(u32, u32); 5] = [(400, 0), (12, 5), (5, 4), (20, 8), (2, 4)];
+
+/// Draws a picture for each measure, with a curve for each of the named results.
+pub(super) fn svg(
+    title: &str,
+    curves: &[(String, &Results)],
+    out: &mut dyn Write,
+) -> io::Result<()> {
+    let mut text = String::new();
+    draw(title, curves, &mut text).map_err(io::Error::other)?;
+    text.retain(is_in_xml);
+    out.write_all(text.as_bytes())
+}
+
+/// Whether a character can stand in a document of XML (XML 1.0 §2.2).
+fn is_in_xml(c: char) -> bool {
+    matches!(c, '\t' | '\n' | '\r' | ' '..='\u{fffd}' | '\u{10000}'..)
+}
+
+fn draw(title: &str, curves: &[(String, &Results)], text: &mut String) -> Result<(), String> {
+    let measures = curves.first().map_or(&[][..], |(_, results)| &results.measures);
+    let height = 40 + HEIGHT * measures.len() as u32;
+    let root = SVGBackend::with_string(text, (WIDTH, height)).into_drawing_area();
+    let failed = |error: DrawingAreaErrorKind<_>| error.to_string();
+    root.fill(&WHITE).map_err(failed)?;
+    let root = root.titled(title, ("sans-serif", 20)).map_err(failed)?;
+    for (at, area) in root.split_evenly((measures.len().max(1), 1)).iter().enumerate() {
+        let Some(measure) = measures.get(at) else { break };
+        let (scale, unit) = match measure.unit() {
+            Unit::Time => (1e-6, "seconds"),
+            Unit::Number => (1.0, "number"),
+            Unit::Share => (1e-4, "%"),
+        };
+        let values = curves.iter().flat_map(|(_, results)| results.values(at));
+        let values = values.map(|value| value as f64 * scale);
+        let (low, high) =
+            values.fold((f64::MAX, f64::MIN), |(low, high), it| (low.min(it), high.max(it)));
+        let (low, high) = if low > high { (0.0, 1.0) } else { (low, high) };
+        let room = ((high - low) / 20.0).max(high.abs() / 100.0).max(1e-6);
+        let mut chart = ChartBuilder::on(area)
+            .caption(&measure.name, ("sans-serif", 16))
+            .margin(10)
+            .x_label_area_size(40)
+            .y_label_area_size(55)
+            .build_cartesian_2d((low - room).max(0.0)..high + room, 0.0..101.0)
+            .map_err(failed)?;
+        let mut mesh = chart.configure_mesh();
+        mesh.x_desc(unit).y_desc("% of the runs").light_line_style(WHITE).draw().map_err(failed)?;
+        for (place, (name, results)) in curves.iter().enumerate() {
+            let colour = COLOURS[place % COLOURS.len()];
+            let (stroke, gap) = STROKES[place % STROKES.len()];
+            let points = stairs(results, at, scale, high + room);
+            let style = colour.stroke_width(2);
+            let curve = DashedLineSeries::new(points, stroke, gap, style);
+            let drawn = chart.draw_series(curve).map_err(failed)?;
+            if !name.is_empty() {
+                drawn.label(name).legend(move |(x, y)| {
+                    let ends = [(x, y), (x + 28, y)].into_iter();
+                    plotters::element::DashedPathElement::new(ends, stroke, gap, style)
+                });
+            }
+        }
+        if curves.len() > 1 {
+            let mut legend = chart.configure_series_labels();
+            legend.position(SeriesLabelPosition::LowerRight).legend_area_size(34);
+            legend.background_style(WHITE).border_style(COLOURS[4]).draw().map_err(failed)?;
+        }
+    }
+    root.present().map_err(failed)
+}
+
+/// The share of the runs that have come to no more than each value.
+fn stairs(results: &Results, at: usize, scale: f64, end: f64) -> Vec<(f64, f64)> {
+    let all = results.distribution(at);
+    let share = |count: usize| 100.0 * count as f64 / results.runs.len().max(1) as f64;
+    let mut points = Vec::new();
+    for (count, &Span(value)) in all.values().iter().enumerate() {
+        let value = value as f64 * scale;
+        points.extend([(value, share(count)), (value, share(count + 1))]);
+    }
+    points.extend((!points.is_empty()).then_some((end, share(all.count()))));
+    points
+}

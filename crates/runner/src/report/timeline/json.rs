@@ -1,0 +1,114 @@
+//! A time line as JSON: what it is about, and then one object for each of its lines.
+
+use std::collections::BTreeMap;
+use std::io::{self, Write};
+
+use serde::Serialize;
+
+use crate::report::json::VERSION;
+use crate::report::timeline::TimelineReport;
+use crate::report::write_json;
+use crate::story::Causes;
+use crate::story::timeline::{Cell, Sign};
+
+#[derive(Serialize)]
+#[serde(tag = "type", rename_all = "kebab-case")]
+enum Object<'a> {
+    Timeline {
+        v: u32,
+        title: &'a str,
+        seed: u64,
+        /// The same as text: some readers of JSON change great numbers.
+        seed_text: String,
+        zero_us: u64,
+        zero_clock: String,
+        nodes: Vec<String>,
+        not_served: Vec<OutageRecord>,
+    },
+    Turn {
+        v: u32,
+        at_us: u64,
+        until_us: u64,
+        /// What kind of line it is.
+        what: &'static str,
+        text: &'a str,
+        /// The lines that have led to it directly, counted from 0. Those that are not printed are left out.
+        because: Vec<usize>,
+        does: BTreeMap<String, String>,
+        believes: BTreeMap<String, &'static str>,
+        slots_served: u16,
+    },
+}
+
+#[derive(Serialize)]
+struct OutageRecord {
+    slots: Vec<(u16, u16)>,
+    for_us: u64,
+    lasts: bool,
+}
+
+/// A belief in one word.
+fn word(sign: Sign) -> &'static str {
+    match sign {
+        Sign::Gone => "gone",
+        Sign::Well => "well",
+        Sign::Suspects => "suspects",
+        Sign::HasFailed => "has-failed",
+        Sign::Refuses => "refuses",
+    }
+}
+
+impl TimelineReport<'_> {
+    /// Prints it for programs.
+    ///
+    /// # Errors
+    /// If `out` does not take it.
+    pub fn json(&self, out: &mut dyn Write) -> io::Result<()> {
+        let (plan, timeline) = (self.story.plan, self.timeline);
+        let outages = timeline.outages.iter().map(|outage| OutageRecord {
+            slots: outage.slots.runs().map(|(a, b)| (a.number(), b.number())).collect(),
+            for_us: outage.time.as_micros(),
+            lasts: outage.lasts,
+        });
+        let first = Object::Timeline {
+            v: VERSION,
+            title: &plan.header.title,
+            seed: plan.header.seed.0,
+            seed_text: plan.header.seed.0.to_string(),
+            zero_us: timeline.zero.0,
+            zero_clock: crate::report::json::clock(
+                plan.header.start + sim_store::time::Span(timeline.zero.0),
+            ),
+            nodes: plan.roster.names(),
+            not_served: outages.collect(),
+        };
+        write_json(out, &first)?;
+        writeln!(out)?;
+        let lines = self.lines();
+        let told: Vec<&[usize]> = lines.iter().map(|line| line.told.as_slice()).collect();
+        let links = Causes::of(self.story).links(&told);
+        for (line, because) in lines.into_iter().zip(links) {
+            let (mut does, mut believes) = (BTreeMap::new(), BTreeMap::new());
+            for (node, cell) in plan.roster.all().zip(&line.cells) {
+                match *cell {
+                    Cell::Word(word) => drop(does.insert(plan.name(node), word.text())),
+                    Cell::Sign(sign) => drop(believes.insert(plan.name(node), word(sign))),
+                }
+            }
+            let object = Object::Turn {
+                v: VERSION,
+                at_us: line.at.0,
+                until_us: line.until.0,
+                what: line.plot.kind(),
+                text: &line.text,
+                because,
+                does,
+                believes,
+                slots_served: line.served,
+            };
+            write_json(out, &object)?;
+            writeln!(out)?;
+        }
+        Ok(())
+    }
+}

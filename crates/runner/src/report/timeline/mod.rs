@@ -1,0 +1,270 @@
+//! A run as a time line: a column for each node, a line for each turn, and a sentence.
+
+mod columns;
+mod json;
+mod svg;
+
+pub use svg::SVG_NODES_MAX;
+
+use std::io::{self, Write};
+
+use crate::report::timeline::columns::{TimelineColumn, columns, taken};
+use crate::report::width::Width;
+use crate::story::Story;
+use crate::story::telling::{count, duration, slots, the_slots};
+use crate::story::timeline::{Cell, Line, Sign, SlotsOutage, Timeline};
+use sim_engine::workload;
+use sim_scenario::visible::Visible;
+use sim_store::slot::SLOTS;
+use sim_store::time::{Span, Time, Wall};
+
+/// Before the columns of the nodes stands a time.
+const TIME: usize = 9;
+/// Behind them stands the share of the slots that are served.
+const SHARE: usize = 6;
+/// After this long without a turn there is an empty line.
+const SILENCE: Span = Span::secs(10);
+/// More kinds of outages than this are not listed.
+const OUTAGES_MAX: usize = 3;
+/// Clients do not notice an outage that is shorter than this: a master that saves its nodes.conf answers later, too.
+const BLINK: Span = Span::millis(100);
+
+/// A time line that is to be printed, or a part of it.
+#[derive(Debug)]
+pub struct TimelineReport<'a> {
+    /// What has happened.
+    pub story: &'a Story<'a>,
+    /// The same in lines.
+    pub timeline: &'a Timeline,
+    /// Only what happened from then on.
+    pub from: Option<Time>,
+    /// Only what happened until then.
+    pub to: Option<Time>,
+}
+
+impl TimelineReport<'_> {
+    /// The lines that are printed.
+    fn lines(&self) -> Vec<&Line> {
+        let is_in = |line: &&Line| {
+            self.from.is_none_or(|from| line.until >= from)
+                && self.to.is_none_or(|to| line.at <= to)
+        };
+        self.timeline.lines.iter().filter(is_in).collect()
+    }
+
+    /// Prints it for people, 80 columns wide.
+    ///
+    /// # Errors
+    /// If `out` does not take it.
+    pub fn text(&self, out: &mut dyn Write) -> io::Result<()> {
+        self.text_within(Width::default(), out)
+    }
+
+    /// Prints it for people.
+    ///
+    /// # Errors
+    /// If `out` does not take it.
+    pub fn text_within(&self, width: Width, out: &mut dyn Write) -> io::Result<()> {
+        write!(out, "{}", width.paragraph(&self.heading()))?;
+        let lines = self.lines();
+        if lines.is_empty() {
+            return write!(out, "\n{}", width.paragraph(self.nothing()));
+        }
+        let columns = columns(self.timeline, &lines, width.behind(TIME + SHARE));
+        writeln!(out)?;
+        print_head(out, &columns)?;
+        let mut last: Option<Time> = None;
+        for line in &lines {
+            if last.is_some_and(|last| line.at.since(last) >= SILENCE) {
+                writeln!(out)?;
+            }
+            self.print_line(width, out, &columns, line)?;
+            last = Some(line.until);
+        }
+        write!(out, "{}", legend(width, &columns, &lines))?;
+        let workloads = self.story.workloads.iter();
+        workloads.map(written).try_for_each(|text| write!(out, "{}", width.paragraph(&text)))
+    }
+
+    /// What stands above the table.
+    fn heading(&self) -> String {
+        let Timeline { names, zero, .. } = self.timeline;
+        let header = &self.story.plan.header;
+        let title = match header.title.as_str() {
+            "" => String::new(),
+            title => format!("{}\n", Visible(title)),
+        };
+        let (clock, seed) = (clock(header.start + Span(zero.0)), header.seed.0);
+        let mut heading = format!(
+            "{title}{}\nSeconds since {clock} UTC. Seed {seed}{}.",
+            self.verdict(),
+            self.timeout()
+        );
+        if !names.shared.is_empty() {
+            heading += &format!("\nAddresses begin with {}", names.shared);
+        }
+        heading
+    }
+
+    fn nothing(&self) -> &'static str {
+        match self.timeline.lines.is_empty() {
+            true => "Nothing was done to the cluster, and nothing has happened to it.",
+            false => "Nothing has happened in this time.",
+        }
+    }
+
+    /// Whether all was served.
+    fn verdict(&self) -> String {
+        let Timeline { outages, only_held, .. } = self.timeline;
+        let mut out = sim_store::slot::SlotSet::default();
+        outages.iter().for_each(|outage| out.unite(&outage.slots));
+        let is_all = out.len() == SLOTS;
+        let one = |(at, outage): (usize, &SlotsOutage)| {
+            let is_rest = is_all && at > 0 && at + 1 == outages.len();
+            let slots = if is_rest { "all others".to_owned() } else { the_slots(&outage.slots) };
+            let lasts = if outage.lasts { " and still at the end" } else { "" };
+            format!("{slots} for {}{lasts}", duration(outage.time))
+        };
+        match outages.as_slice() {
+            [] => "All slots were served all the time.".to_owned(),
+            [first, ..] if *only_held => {
+                let time = duration(first.time);
+                format!("Writes to {} waited for {time}; none was refused.", slots(&out))
+            }
+            [first, ..] if first.time < BLINK && !first.lasts => {
+                format!("No slot was out of service for longer than {}.", duration(first.time))
+            }
+            some if some.len() <= OUTAGES_MAX => {
+                let some: Vec<String> = some.iter().enumerate().map(one).collect();
+                let rest = if is_all { "" } else { "; all others were served" };
+                format!("Not served: {}{rest}.", some.join(", "))
+            }
+            [first, ..] => {
+                let others = out.len() - first.slots.len();
+                format!("Not served: {}, {others} others for less.", one((0, first)))
+            }
+        }
+    }
+
+    /// The node timeout, if all nodes have the same.
+    fn timeout(&self) -> String {
+        let mut timeouts = self.story.plan.nodes.iter().map(|node| node.config.node_timeout);
+        let first = timeouts.next().filter(|first| timeouts.all(|other| other == *first));
+        let first = first.and_then(|first| u64::try_from(first.0).ok());
+        first.map_or(String::new(), |ms| format!(", node timeout {}", duration(Span::millis(ms))))
+    }
+
+    fn print_line(
+        &self,
+        width: Width,
+        out: &mut dyn Write,
+        columns: &[TimelineColumn],
+        line: &Line,
+    ) -> io::Result<()> {
+        let zero = self.timeline.zero;
+        let until = (line.until.since(line.at) >= Span::millis(10)).then_some(line.until);
+        let until = until.map_or(String::new(), |until| format!(", by {}", seconds(until, zero)));
+        let text = Visible(&format!("{}{until}", line.text)).to_string();
+        let room = width.behind(TIME + taken(columns) + SHARE);
+        for (at, part) in room.lines(&text).into_iter().enumerate() {
+            let first = at == 0;
+            let time = if first { seconds(line.at, zero) } else { String::new() };
+            write!(out, "{time:>7}  ")?;
+            for column in columns {
+                let (text, style) = column.text(line);
+                let text = if first { text } else { String::new() };
+                write!(out, "{style}{text:<width$}{style:#}", width = column.width + 1)?;
+            }
+            let share = if first { share(line.served) } else { String::new() };
+            writeln!(out, "{share:>4}  {part}")?;
+        }
+        Ok(())
+    }
+}
+
+fn print_head(out: &mut dyn Write, columns: &[TimelineColumn]) -> io::Result<()> {
+    let (mut names, mut roles) = (" ".repeat(TIME), " ".repeat(TIME));
+    for column in columns {
+        let width = column.width + 1;
+        let role = match (column.is_shared(), column.is_replica) {
+            (true, _) => "",
+            (false, true) => "r",
+            (false, false) => "M",
+        };
+        names += &format!("{:<width$}", column.title);
+        roles += &format!("{role:<width$}");
+    }
+    writeln!(out, "{names}slots")?;
+    writeln!(out, "{roles}served")
+}
+
+/// What the signs mean that occur, behind an empty line.
+fn legend(width: Width, columns: &[TimelineColumn], lines: &[&Line]) -> String {
+    let occurs = |sign: Sign| lines.iter().any(|line| line.cells.contains(&Cell::Sign(sign)));
+    let has_replicas = columns.iter().any(|column| column.is_replica);
+    let signs = [
+        (has_replicas, "M master"),
+        (has_replicas, "r its replica"),
+        (occurs(Sign::Suspects), "? suspects a master (PFAIL)"),
+        (occurs(Sign::HasFailed), "F has one in FAIL"),
+        (occurs(Sign::Refuses), "! refuses clients (state fail)"),
+    ];
+    let signs: Vec<&str> =
+        signs.into_iter().filter_map(|(occurs, text)| occurs.then_some(text)).collect();
+    let mut legend = if signs.is_empty() { String::new() } else { width.items(signs) };
+    if let Some(column) = columns.iter().find(|column| column.is_shared()) {
+        let role = if column.is_replica { "replicas" } else { "masters" };
+        let (title, others) = (&column.title, column.nodes.len());
+        let text = format!("{title} the {others} other {role}; 2 ? means that two of them do so");
+        legend += &width.paragraph(&text);
+    }
+    if legend.is_empty() { legend } else { format!("\n{legend}") }
+}
+
+/// What became of what clients wrote.
+fn written(clients: &workload::Summary) -> String {
+    let refused: u64 = clients.refused.values().sum();
+    let longest = clients.outages.iter().map(|outage| outage.to.since(outage.from)).max();
+    let silence = longest.map_or(String::new(), |it| format!(" No write for {}.", duration(it)));
+    format!(
+        "Clients \"{}\": {} writes acknowledged, {} lost, {} refused.{silence}",
+        Visible(&clients.name),
+        count(clients.acknowledged),
+        count(clients.losses.len() as u64),
+        count(refused)
+    )
+}
+
+/// `67%`; all only if it is all, and none only if it is none.
+fn share(served: u16) -> String {
+    let rounded = (u32::from(served) * 200 / u32::from(SLOTS)).div_ceil(2);
+    let percent = match served {
+        0 | SLOTS => rounded,
+        _ => rounded.clamp(1, 99),
+    };
+    format!("{percent}%")
+}
+
+/// Seconds since zero, with three decimals.
+pub(super) fn seconds(at: Time, zero: Time) -> String {
+    let sign = if at < zero { "-" } else { "" };
+    let ms = Span(at.0.abs_diff(zero.0)).as_millis();
+    format!("{sign}{}.{:03}", ms / 1_000, ms % 1_000)
+}
+
+/// `08:00:08.374`
+fn clock(wall: Wall) -> String {
+    jiff::Timestamp::from_microsecond(wall.0 as i64)
+        .map(|stamp| stamp.strftime("%H:%M:%S.%3f").to_string())
+        .unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_share_is_all_only_if_it_is_all() {
+        assert_eq!([SLOTS, SLOTS - 1, 10_923, 1, 0].map(share), ["100%", "99%", "67%", "1%", "0%"]);
+    }
+}

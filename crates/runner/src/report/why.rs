@@ -1,0 +1,247 @@
+//! Why something is so: the answer first, then what has led to it.
+
+use std::io::{self, Write};
+
+use petgraph::dot::{Config, Dot};
+use petgraph::graph::DiGraph;
+use serde::Serialize;
+
+use crate::report::json::VERSION;
+use crate::report::timeline::seconds;
+use crate::report::width::Width;
+use crate::report::write_json;
+use crate::story::why::{Answer, Prompt, Reason};
+use sim_scenario::visible::Visible;
+use sim_store::time::{Span, Time};
+
+/// Times stand before the sentences.
+const INDENT: usize = 9;
+
+/// An answer that is to be printed.
+#[derive(Debug)]
+pub struct WhyReport<'a> {
+    /// What was asked.
+    pub question: &'a str,
+    /// The answer.
+    pub answer: &'a Answer,
+}
+
+/// What happened is followed by its question within this width, unless it is longer.
+const WHAT_MAX: usize = 50;
+
+/// What there is to ask about a run.
+#[derive(Debug)]
+pub struct PromptsReport<'a> {
+    /// How the scenario is called at the command line.
+    pub scenario: &'a str,
+    /// When times begin that are printed.
+    pub zero: Time,
+    /// The questions.
+    pub prompts: &'a [Prompt],
+}
+
+#[derive(Serialize)]
+struct PromptLine<'a> {
+    v: u32,
+    #[serde(rename = "type")]
+    kind: &'static str,
+    at_us: u64,
+    zero_us: u64,
+    what: &'a str,
+    question: &'a str,
+}
+
+impl PromptsReport<'_> {
+    /// Prints them for people, ready to be typed.
+    ///
+    /// # Errors
+    /// If `out` does not take it.
+    pub fn text(&self, out: &mut dyn Write) -> io::Result<()> {
+        if self.prompts.is_empty() {
+            let text = "Nothing has happened in this run that would need a reason.";
+            return writeln!(
+                out,
+                "{text}\nEach condition of a scenario can be asked (`sim help conditions`)."
+            );
+        }
+        writeln!(out, "What can be asked about this run, for example:\n")?;
+        let width = self.prompts.iter().map(|prompt| prompt.what.chars().count()).max();
+        let width = width.unwrap_or(0).min(WHAT_MAX);
+        for Prompt { at, what, question } in self.prompts {
+            let (at, what) = (seconds(*at, self.zero), Visible(&capital(what)).to_string());
+            writeln!(out, "{at:>7}  {what:width$}  \"{}\"", Visible(question))?;
+        }
+        let first = Visible(&self.prompts[0].question).to_string();
+        writeln!(out, "\n  sim why {} \"{first}\"", Visible(self.scenario))
+    }
+
+    /// Prints them for programs, each as a line.
+    ///
+    /// # Errors
+    /// If `out` does not take it.
+    pub fn json(&self, out: &mut dyn Write) -> io::Result<()> {
+        for Prompt { at, what, question } in self.prompts {
+            let (kind, at_us, zero_us) = ("question", at.0, self.zero.0);
+            write_json(out, &PromptLine { v: VERSION, kind, at_us, zero_us, what, question })?;
+            writeln!(out)?;
+        }
+        Ok(())
+    }
+}
+
+#[derive(Serialize)]
+struct ReasonRecord<'a> {
+    v: u32,
+    #[serde(rename = "type")]
+    kind: &'static str,
+    question: &'a str,
+    answer: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    from_us: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    to_us: Option<u64>,
+    zero_us: u64,
+    reasons: Vec<TurnRecord>,
+}
+
+#[derive(Serialize)]
+struct TurnRecord {
+    at_us: u64,
+    until_us: u64,
+    text: String,
+    because: Vec<usize>,
+}
+
+/// Begins a sentence with a capital letter, unless it begins with something that is typed.
+fn capital(text: &str) -> String {
+    const WORDS: [&str; 15] = [
+        "the",
+        "all",
+        "not",
+        "nodes",
+        "slot",
+        "slots",
+        "no",
+        "each",
+        "something",
+        "who",
+        "it",
+        "a",
+        "an",
+        "two",
+        "nobody",
+    ];
+    let first = text.split(' ').next().unwrap_or_default();
+    match WORDS.contains(&first) {
+        true => format!("{}{}", text[..1].to_uppercase(), &text[1..]),
+        false => text.to_owned(),
+    }
+}
+
+impl WhyReport<'_> {
+    /// The answer in a sentence.
+    fn sentence(&self) -> String {
+        let Answer { claim, because, from, to, zero, is_moment, .. } = self.answer;
+        let time = |at: Time| seconds(at, *zero);
+        let when = match (from, to) {
+            (Some(from), _) if *is_moment => format!(" at {}", time(*from)),
+            (Some(from), Some(to)) => format!(" from {} to {}", time(*from), time(*to)),
+            (Some(from), None) => format!(" from {} on", time(*from)),
+            (None, Some(to)) => format!(" until {}", time(*to)),
+            (None, None) => String::new(),
+        };
+        let because = match because {
+            Some(because) => format!(", because {because}"),
+            None if self.answer.reasons.is_empty() && from.is_none() => {
+                "; nothing has happened that would have changed that".to_owned()
+            }
+            None => String::new(),
+        };
+        let notes = self.answer.notes.iter().map(|note| format!(" {}.", capital(note)));
+        let notes: String = notes.collect();
+        format!("{}{notes}", capital(&format!("{claim}{when}{because}.")))
+    }
+
+    /// Prints it for people, 80 columns wide.
+    ///
+    /// # Errors
+    /// If `out` does not take it.
+    pub fn text(&self, out: &mut dyn Write) -> io::Result<()> {
+        self.text_within(Width::default(), out)
+    }
+
+    /// Prints it for people.
+    ///
+    /// # Errors
+    /// If `out` does not take it.
+    pub fn text_within(&self, width: Width, out: &mut dyn Write) -> io::Result<()> {
+        let bold = anstyle::Style::new().bold();
+        for line in width.lines(&Visible(&self.sentence()).to_string()) {
+            writeln!(out, "{bold}{line}{bold:#}")?;
+        }
+        for reason in &self.answer.reasons {
+            let text = Visible(&self.line(reason)).to_string();
+            for (at, part) in width.behind(INDENT).lines(&text).into_iter().enumerate() {
+                let time = match at {
+                    0 => seconds(reason.at, self.answer.zero),
+                    _ => String::new(),
+                };
+                writeln!(out, "{time:>7}  {part}")?;
+            }
+        }
+        Ok(())
+    }
+
+    fn line(&self, reason: &Reason) -> String {
+        let by = match reason.until.since(reason.at) >= Span::millis(10) {
+            true => format!(", by {}", seconds(reason.until, self.answer.zero)),
+            false => String::new(),
+        };
+        let end = if reason.text.starts_with("redis-cli") { "" } else { "." };
+        capital(&format!("{}{by}{end}", reason.text))
+    }
+
+    /// Prints it for programs.
+    ///
+    /// # Errors
+    /// If `out` does not take it.
+    pub fn json(&self, out: &mut dyn Write) -> io::Result<()> {
+        let turn = |reason: &Reason| TurnRecord {
+            at_us: reason.at.0,
+            until_us: reason.until.0,
+            text: reason.text.clone(),
+            because: reason.after.clone(),
+        };
+        let line = ReasonRecord {
+            v: VERSION,
+            kind: "why",
+            question: self.question,
+            answer: self.sentence(),
+            from_us: self.answer.from.map(|at| at.0),
+            to_us: self.answer.to.map(|at| at.0),
+            zero_us: self.answer.zero.0,
+            reasons: self.answer.reasons.iter().map(turn).collect(),
+        };
+        write_json(out, &line)?;
+        writeln!(out)
+    }
+
+    /// Prints it as a graph for Graphviz: an arrow leads from each cause to what came of it.
+    ///
+    /// # Errors
+    /// If `out` does not take it.
+    pub fn dot(&self, out: &mut dyn Write) -> io::Result<()> {
+        let mut graph: DiGraph<String, &str> = DiGraph::new();
+        let reasons = &self.answer.reasons;
+        let label = |reason: &Reason| {
+            format!("{}\n{}", seconds(reason.at, self.answer.zero), self.line(reason))
+        };
+        let nodes: Vec<_> = reasons.iter().map(|reason| graph.add_node(label(reason))).collect();
+        for (reason, &node) in reasons.iter().zip(&nodes) {
+            for cause in reason.after.iter().filter_map(|&cause| nodes.get(cause)) {
+                graph.add_edge(*cause, node, "");
+            }
+        }
+        write!(out, "{}", Dot::with_config(&graph, &[Config::EdgeNoLabel]))
+    }
+}

@@ -1,0 +1,223 @@
+//! A client of a cluster, as applications use one: it remembers the owner of each slot, and goes where redirections
+//! point.
+//!
+//! It works for steps that wait for its replies. Clients that work while the script goes on, and keep books, are
+//! [workloads](sim_engine::workload).
+
+use std::collections::BTreeMap;
+use std::net::{IpAddr, SocketAddr};
+
+use sim_engine::world::{ClientEvent, ClientNo, World};
+use sim_store::resp::{Args, Reply, args};
+use sim_store::slot::Slot;
+use sim_store::time::{EventId, Span, Time};
+
+/// How long it waits before it tries once more.
+const PATIENCE: Span = Span::millis(100);
+/// How often it goes elsewhere, or tries once more, for one command.
+const TRIES: u32 = 100;
+
+/// A client and its connections.
+#[derive(Debug)]
+pub(super) struct TypingClient {
+    /// The address that it was given.
+    home: SocketAddr,
+    /// Whether it follows redirections.
+    follows: bool,
+    connections: BTreeMap<SocketAddr, ClientNo>,
+    owners: BTreeMap<Slot, SocketAddr>,
+    call: Option<PendingCommand>,
+}
+
+/// A command under way.
+#[derive(Debug)]
+struct PendingCommand {
+    command: Args,
+    to: SocketAddr,
+    asking: bool,
+    tries: u32,
+    stage: TypingStage,
+    /// The event during which it heard what makes it go on.
+    reason: EventId,
+}
+
+#[derive(Debug, Clone, Copy)]
+enum TypingStage {
+    Connecting(ClientNo),
+    /// ASKING was sent, and the command behind it.
+    Asking(ClientNo),
+    Waiting(ClientNo),
+    /// It tries once more at this time.
+    Resting(Time),
+}
+
+/// Why there is no reply.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum NoReply {
+    /// No process listens: the command was certainly not executed.
+    Refused,
+    /// The connection was lost: the command was executed, or not.
+    Lost,
+}
+
+impl TypingClient {
+    pub(super) fn new(home: SocketAddr, follows: bool) -> TypingClient {
+        TypingClient {
+            home,
+            follows,
+            connections: BTreeMap::new(),
+            owners: BTreeMap::new(),
+            call: None,
+        }
+    }
+
+    /// Begins a command. Its second word is taken for its key; a wrong guess costs a redirection.
+    pub(super) fn begin(&mut self, world: &mut World, command: Args) {
+        let slot = command.get(1).map(|key| Slot::of_key(key));
+        let known = slot.filter(|_| self.follows).and_then(|slot| self.owners.get(&slot));
+        let to = known.copied().unwrap_or(self.home);
+        let stage = TypingStage::Resting(world.now());
+        let reason = world.reason();
+        self.call = Some(PendingCommand { command, to, asking: false, tries: 0, stage, reason });
+        self.go(world);
+    }
+
+    /// When it has to be advanced again, whatever else happens.
+    pub(super) fn wakes_at(&self) -> Option<Time> {
+        match self.call.as_ref()?.stage {
+            TypingStage::Resting(until) => Some(until),
+            _ => None,
+        }
+    }
+
+    /// Goes on if what it waits for is there. Gives the reply when that has come.
+    pub(super) fn advance(&mut self, world: &mut World) -> Option<Result<Reply, NoReply>> {
+        loop {
+            let stage = self.call.as_ref()?.stage;
+            match stage {
+                TypingStage::Resting(until) if world.now() < until => return None,
+                TypingStage::Resting(_) => {
+                    world.react_to(self.call.as_ref()?.reason);
+                    self.go(world);
+                }
+                TypingStage::Connecting(client) => match world.client_take(client)? {
+                    ClientEvent::Connected => {
+                        let call = self.call.as_ref()?;
+                        self.connections.insert(call.to, client);
+                        self.go(world);
+                    }
+                    _ => {
+                        if let Some(end) = self.refused(world) {
+                            return self.end(Err(end));
+                        }
+                    }
+                },
+                TypingStage::Asking(client) => match world.client_take(client)? {
+                    ClientEvent::Reply(_) => {
+                        self.call.as_mut()?.stage = TypingStage::Waiting(client)
+                    }
+                    _ => return self.lost(),
+                },
+                TypingStage::Waiting(client) => match world.client_take(client)? {
+                    ClientEvent::Reply(reply) => {
+                        if !self.redirected(world, &reply) {
+                            return self.end(Ok(reply));
+                        }
+                    }
+                    _ => return self.lost(),
+                },
+            }
+        }
+    }
+
+    /// Closes all connections.
+    pub(super) fn close(&mut self, world: &mut World) {
+        for client in std::mem::take(&mut self.connections).into_values() {
+            world.client_close(client);
+        }
+        if let Some(PendingCommand { stage: TypingStage::Connecting(client), .. }) =
+            self.call.take()
+        {
+            world.client_close(client);
+        }
+    }
+
+    fn end(&mut self, result: Result<Reply, NoReply>) -> Option<Result<Reply, NoReply>> {
+        self.call = None;
+        Some(result)
+    }
+
+    /// Sends the command, or connects first.
+    fn go(&mut self, world: &mut World) {
+        let Some(call) = &mut self.call else { return };
+        call.stage = match self.connections.get(&call.to) {
+            None => TypingStage::Connecting(world.client_connect(call.to.ip(), call.to.port())),
+            Some(&client) => {
+                let asking = std::mem::take(&mut call.asking);
+                if asking {
+                    world.client_send(client, args(["ASKING"]));
+                }
+                world.client_send(client, call.command.clone());
+                if asking { TypingStage::Asking(client) } else { TypingStage::Waiting(client) }
+            }
+        };
+    }
+
+    /// No process listens there: perhaps the node that the client was told first knows which one has taken over.
+    fn refused(&mut self, world: &World) -> Option<NoReply> {
+        let call = self.call.as_mut()?;
+        let gone = call.to;
+        self.owners.retain(|_, owner| *owner != gone);
+        call.tries += 1;
+        if !self.follows || gone == self.home || call.tries > TRIES {
+            return Some(NoReply::Refused);
+        }
+        call.reason = world.reason();
+        call.to = self.home;
+        call.asking = false;
+        call.stage = TypingStage::Resting(world.now() + PATIENCE);
+        None
+    }
+
+    fn lost(&mut self) -> Option<Result<Reply, NoReply>> {
+        let gone = self.call.as_ref()?.to;
+        self.connections.remove(&gone);
+        self.owners.retain(|_, owner| *owner != gone);
+        self.end(Err(NoReply::Lost))
+    }
+
+    /// Whether a reply sends it elsewhere, or asks it to come back later. If so, it is on its way.
+    fn redirected(&mut self, world: &mut World, reply: &Reply) -> bool {
+        let (Some(text), Some(call)) = (reply.error(), &mut self.call) else { return false };
+        if !self.follows || call.tries >= TRIES {
+            return false;
+        }
+        let mut words = text.split(' ');
+        let (code, slot, address) = (words.next(), words.next(), words.next());
+        let place = || {
+            let slot = slot.and_then(|slot| slot.parse().ok()).and_then(Slot::new)?;
+            let (ip, port) = address?.rsplit_once(':')?;
+            Some((slot, SocketAddr::new(ip.parse::<IpAddr>().ok()?, port.parse().ok()?)))
+        };
+        match (code, place()) {
+            (Some("MOVED"), Some((slot, owner))) => {
+                self.owners.insert(slot, owner);
+                call.to = owner;
+            }
+            (Some("ASK"), Some((_, target))) => {
+                call.to = target;
+                call.asking = true;
+            }
+            (Some("TRYAGAIN"), _) => {
+                call.tries += 1;
+                call.reason = world.reason();
+                call.stage = TypingStage::Resting(world.now() + PATIENCE);
+                return true;
+            }
+            _ => return false,
+        }
+        call.tries += 1;
+        self.go(world);
+        true
+    }
+}

@@ -1,0 +1,221 @@
+//! Executes one step of a session, so that its caller can serve clients and cancel it in the meantime.
+//!
+//! A [`RunningStep`] owns the run and calls a [`Pacer`] between events. The pacer lends the stage back to the session.
+//! Client actions that arrive then are queued for the next microsecond, exactly like those of a recording, so the
+//! live step and its replay see the same sequence of events.
+
+use std::ops::ControlFlow;
+
+use crate::runner::record::{Ending, Record, Silence, Sink, What};
+use crate::runner::session::{Actor, DoneStep, LiveSession, StepError, StepResult, USUAL_LIMIT};
+use crate::runner::{Halt, Options, Pacer, RunResult, Suspended, ask};
+use sim_engine::stage::Stage;
+use sim_engine::world::{Setup, World};
+use sim_scenario::diagnostic::Diagnostic;
+use sim_scenario::inquiry::Inquiry;
+use sim_scenario::plan::{Plan, PlannedStep};
+use sim_scenario::step::Step;
+use sim_scenario::units::human;
+use sim_store::time::{Span, Time};
+
+/// The bound of a `wait until` without `within`. The limit of a session is a year, far too long to wait for.
+pub const DEFAULT_WAIT: Span = Span::secs(300);
+
+/// A step that has been accepted. [`LiveSession::finish_step`] must follow.
+pub struct RunningStep {
+    line: String,
+    plan: Plan,
+    step: PlannedStep,
+    number: u64,
+    begin: Time,
+    work: StepWork,
+}
+
+enum StepWork {
+    /// The step drives the run itself.
+    InPlace(Box<Suspended>),
+    /// A read-only expectation is sent to a copy of the world, while the session keeps its run.
+    OnCopy(Box<(Inquiry, World)>),
+}
+
+/// A step that has ended or was cancelled.
+pub struct FinishedStep {
+    line: String,
+    step: Step,
+    begin: Time,
+    run: Option<Box<Suspended>>,
+    is_cancellable: bool,
+    output: String,
+    outcome: RunResult,
+}
+
+impl RunningStep {
+    /// Returns true if the step only observes the cluster, so that the session can continue after it is cancelled.
+    /// No scenario could replay half of any other step and then go on.
+    #[must_use]
+    pub fn is_cancellable(&self) -> bool {
+        matches!(self.work, StepWork::OnCopy(_))
+            || matches!(
+                self.step.step,
+                Step::Wait(_) | Step::WaitUntil(..) | Step::WaitHeard(..) | Step::WaitForTool(_)
+            )
+    }
+
+    /// Executes the step until it ends or the pacer breaks.
+    pub fn run(self, pacer: Pacer<'_>) -> FinishedStep {
+        let is_cancellable = self.is_cancellable();
+        let RunningStep { line, plan, step, number, begin, work } = self;
+        let mut printed = PrintedText::default();
+        let (run, outcome) = match work {
+            StepWork::InPlace(run) => {
+                let options = Options { without_logs: true, ..Options::default() };
+                let mut runner = run.resume(&plan, &options, &mut printed);
+                runner.pacer = Some(pacer);
+                runner.span = step.span.clone();
+                let outcome = runner.step(number, &step);
+                (Some(Box::new(runner.suspend())), outcome)
+            }
+            StepWork::OnCopy(copy) => {
+                let (inquiry, world) = *copy;
+                // A replay waits for a silent node no longer than this either.
+                let (seed, deadline) = (plan.header.seed, Some(begin + USUAL_LIMIT));
+                let verdict = ask::in_copy(&plan, seed, &inquiry, world, deadline, Some(pacer));
+                let unmet = |found| {
+                    let why = Diagnostic::new("this expectation is not met", 0..0, found);
+                    Halt::Failed(Ending::Unexpected, why)
+                };
+                (None, verdict.ok_or(Halt::Unheard).and_then(|verdict| verdict.map_err(unmet)))
+            }
+        };
+        let (step, output) = (step.step, printed.text);
+        FinishedStep { line, step, begin, run, is_cancellable, output, outcome }
+    }
+}
+
+impl LiveSession<'_> {
+    /// Executes a step of a scenario to its end.
+    ///
+    /// # Errors
+    /// If it is invalid, cannot be executed, or expects something that is not true.
+    pub fn step(&mut self, line: &str) -> Result<StepResult, StepError> {
+        let finished = self.start_step(line)?.run(&mut |_| ControlFlow::Continue(()));
+        self.finish_step(finished)
+    }
+
+    /// Parses a step and prepares it to run.
+    ///
+    /// # Errors
+    /// If it is invalid.
+    pub fn start_step(&mut self, line: &str) -> Result<RunningStep, StepError> {
+        let mut line = line.to_owned();
+        let (mut plan, mut step) = self.parse_step(&line)?;
+        if matches!(
+            step.step,
+            Step::WaitUntil(_, None) | Step::WaitReply(_, None) | Step::WaitHeard(_, None)
+        ) {
+            // The bound is part of the recorded line, so a replay times out at the same moment.
+            line = format!("{line} within {}", human(DEFAULT_WAIT));
+            (plan, step) = self.parse_step(&line)?;
+        }
+        self.take_turns(Actor::Step);
+        self.plan = plan.clone();
+        if step.has_names {
+            let resolved = self.with_runner(&mut Silence, |runner| runner.resolved(&step));
+            step = resolved.map_err(StepError::from_halt)?;
+        }
+        let begin = self.now();
+        let work = match &step.step {
+            Step::ExpectReply(inquiry) if inquiry.only_asks() => {
+                StepWork::OnCopy(Box::new((inquiry.clone(), self.stage().world.clone())))
+            }
+            _ => StepWork::InPlace(Box::new(self.run.take().expect("no other step is running"))),
+        };
+        Ok(RunningStep { line, plan, step, number: self.number, begin, work })
+    }
+
+    fn parse_step(&self, line: &str) -> Result<(Plan, PlannedStep), StepError> {
+        let plan = self.plan_of(line)?;
+        let step = plan.steps.last().cloned().ok_or_else(|| StepError::invalid("no step"))?;
+        match step.at {
+            Some(_) => Err(StepError::invalid("a step is done at once here: leave its time out")),
+            None => Ok((plan, step)),
+        }
+    }
+
+    /// Returns true while a running step owns the run. Only that step advances virtual time then.
+    #[must_use]
+    pub fn is_in_step(&self) -> bool {
+        self.run.is_none()
+    }
+
+    /// Lends the stage of a running step to the session, or takes it back. A pacer calls this before and after it
+    /// uses the session.
+    pub fn swap_stage(&mut self, stage: &mut Stage) {
+        if self.is_in_step() {
+            let empty = || Stage::new(Setup::new(self.plan.header.seed, Vec::new()));
+            std::mem::swap(self.lent.get_or_insert_with(empty), stage);
+        }
+    }
+
+    /// Takes the run back from a step, and records the step.
+    ///
+    /// # Errors
+    /// If the step failed or was cancelled.
+    pub fn finish_step(&mut self, finished: FinishedStep) -> Result<StepResult, StepError> {
+        let FinishedStep { line, step, begin, run, is_cancellable, output, outcome } = finished;
+        let mut took = Span::ZERO;
+        self.is_cut_short = matches!(outcome, Err(Halt::Unheard)) && !is_cancellable;
+        if let Some(run) = run {
+            took = run.stage.now().since(begin);
+            self.run = Some(*run);
+            self.catch_up();
+        }
+        let outcome = outcome.map_err(StepError::from_halt);
+        let is_unmet = outcome.as_ref().is_err_and(|error| error.is_unmet);
+        if outcome.is_ok() || is_unmet || self.is_cut_short {
+            self.number += u64::from(!step.is_question());
+            self.done.push(DoneStep { at: begin, line, is_unmet });
+        }
+        outcome.map(|()| StepResult { output, took })
+    }
+
+    /// Executes the client actions that the step has left in the queue, before anything else can overtake them.
+    fn catch_up(&mut self) {
+        self.acted = Some((self.now(), Actor::Step));
+        if let Some(last) = self.stage().external.last().filter(|_| !self.is_cut_short) {
+            self.pass(last);
+            self.acted = Some((self.now(), Actor::Client));
+        }
+    }
+}
+
+impl StepError {
+    fn from_halt(halt: Halt) -> StepError {
+        match halt {
+            Halt::Failed(ending, why) => {
+                StepError::of(&why, matches!(ending, Ending::Unexpected | Ending::InVain))
+            }
+            Halt::TimeUp => StepError::invalid("the session has reached its end"),
+            Halt::Unheard => StepError::invalid("the step was interrupted"),
+        }
+    }
+
+    fn invalid(message: &str) -> StepError {
+        StepError { message: message.to_owned(), is_unmet: false }
+    }
+}
+
+/// Collects the output of programs.
+#[derive(Debug, Default)]
+struct PrintedText {
+    text: String,
+}
+
+impl Sink for PrintedText {
+    fn record(&mut self, record: &Record) -> ControlFlow<()> {
+        if let What::Output(_, _, text) = &record.what {
+            self.text.push_str(text);
+        }
+        ControlFlow::Continue(())
+    }
+}

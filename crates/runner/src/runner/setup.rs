@@ -1,0 +1,36 @@
+//! From a plan to the setup of a world.
+
+use sim_engine::world::{Formation, NodeSetup, Setup};
+use sim_node::process::Disk;
+use sim_scenario::plan::{NodePlan, Plan};
+use sim_store::rng::Seed;
+
+/// The setup of a run of this plan with this seed.
+pub fn of(plan: &Plan, seed: Seed) -> Setup {
+    let header = &plan.header;
+    let node = |node: &NodePlan| NodeSetup {
+        ip: node.address.ip(),
+        config: node.config.clone(),
+        id: node.id,
+        pids: node.pids.clone(),
+        disk: Disk { nodes_conf: node.nodes_conf.as_deref().map(Into::into), ..Disk::default() },
+        host: header.host.clone(),
+        clock_offset: node.clock_offset,
+    };
+    Setup {
+        start: header.start,
+        network: header.network.clone(),
+        disks: header.disks,
+        formed: plan.formation.map(|planned| Formation {
+            masters: plan.masters.clone(),
+            absent: plan.absent(),
+            current_epoch: planned.current_epoch,
+            start: planned.start,
+            spread: planned.spread,
+        }),
+        crash_report: header.crash_report,
+        input_takes: header.input_takes,
+        memory_budget: header.memory_budget,
+        ..Setup::new(seed, plan.nodes.iter().map(node).collect())
+    }
+}

@@ -1,0 +1,45 @@
+//! What a scenario is written out as does the same as the scenario.
+
+use std::collections::BTreeSet;
+
+use crate::runner::record::{Ending, Silence, Summary};
+use crate::runner::{self, Options};
+use sim_engine::network::NodeNo;
+use sim_engine::world::schedule::{Ground, flap};
+use sim_scenario::load;
+use sim_scenario::roster::Roster;
+use sim_scenario::step::beside_the_script;
+use sim_store::time::{Span, Time};
+
+fn run(name: &str, text: &[u8], until: Option<Time>) -> Summary {
+    let plan = load(name, text, &[]).unwrap_or_else(|rejected| panic!("{}", rejected.render()));
+    runner::run(&plan, &Options { until, ..Options::default() }, &mut Silence).summary
+}
+
+/// The fingerprint of six nodes that meet these steps.
+fn of_steps(steps: Vec<String>) -> u64 {
+    let text = format!(
+        "cluster = {{ masters = 3, replicas-per-master = 1, formed = true }}\nscript.steps = {steps:?}"
+    );
+    let summary = run("a.toml", text.as_bytes(), None);
+    assert_eq!(summary.ending, Ending::Done, "{text}{:?}", summary.failure);
+    summary.fingerprint
+}
+
+#[test]
+fn a_schedule_that_is_written_out_does_what_its_pattern_does() {
+    let mut roster = Roster::default();
+    for port in 7_000..7_006 {
+        roster.add(([127, 0, 0, 1], port).into()).unwrap();
+    }
+    let ground = Ground { begin: Time(3_000_000), nodes: 6, cut: BTreeSet::new() };
+    let groups = [vec![NodeNo(0), NodeNo(4)], (1..4).chain([5]).map(NodeNo).collect()];
+    let schedule = flap(&ground, &groups, Span::secs(2), Span::secs(9)).unwrap();
+    let mut lines = beside_the_script(&schedule, Time::ZERO, &roster).unwrap();
+    let first =
+        "after 3s cut 7000 7004 -> 7001 7002 7003 7005 and 7001 7002 7003 7005 -> 7000 7004";
+    assert_eq!(lines[0], first);
+    lines.push("wait 15s".to_owned());
+    let pattern = ["wait 3s", "flap 7000 7004 | rest every 2s for 9s", "wait 3s"];
+    assert_eq!(of_steps(lines), of_steps(pattern.map(str::to_owned).into()));
+}

@@ -1,0 +1,125 @@
+//! Why a node believes something of another one, or of itself.
+
+use crate::story::Turn;
+use crate::story::causes::Tracer;
+use crate::story::causes::memory::Fact;
+use sim_engine::network::NodeNo;
+use sim_node::effect::Notice;
+use sim_node::effect::notice::NodeRole;
+use sim_store::id::NodeIx;
+use sim_store::time::Span;
+
+/// A node tells of what it was told to do when it has saved it, which takes less.
+const SAVING: Span = Span::millis(100);
+
+impl Tracer<'_> {
+    /// What has led to a belief.
+    pub(super) fn of_belief(&self, turn: &Turn, node: NodeNo, notice: Notice) -> Vec<usize> {
+        let memory = &self.memory;
+        match notice {
+            Notice::Role { of, role: NodeRole::Replica(_) }
+                if self.find(of) == Some(node) && memory.last(Fact::Heir(of)).is_some() =>
+            {
+                // A master that was away hears only then that a replica has taken its place.
+                memory.each_of([Fact::Heir(of), Fact::Back(node)])
+            }
+            Notice::Role { of, .. } | Notice::ConfigEpoch { of, .. } => {
+                self.word_of(turn, node, self.find(of))
+            }
+            Notice::Slots { from: Some(from), to: Some(to), .. }
+                if self.find(to) == Some(node)
+                    && self.migration_begun(node, from, to).is_some() =>
+            {
+                self.migration_begun(node, from, to).into_iter().collect()
+            }
+            Notice::Slots { to, .. } => self.word_of(turn, node, to.and_then(|to| self.find(to))),
+            Notice::SlotMigration { from, to, begins: true, .. } => {
+                let ends = [from, to].map(|end| self.find(end));
+                memory.latest_of(ends.into_iter().flatten().map(Fact::Order))
+            }
+            Notice::SlotMigration { from, to, begins: false, .. } => {
+                self.end_of_migration(node, from, to)
+            }
+            Notice::CurrentEpoch(_) => {
+                let own = [Fact::Election(node), Fact::Order(node)];
+                let heard = turn.heard_from.map(|from| [Fact::Election(from), Fact::Own(from)]);
+                memory.latest_of(heard.into_iter().flatten().chain(own))
+            }
+            Notice::Known(about) | Notice::Stranger(about) => {
+                let heard =
+                    turn.heard_from.map(|from| [Fact::Known(from, about), Fact::Order(from)]);
+                let met = self.find(about).map(Fact::Order).into_iter().chain([Fact::Order(node)]);
+                memory.latest_of(heard.into_iter().flatten().chain(met))
+            }
+            Notice::Forgotten(_) | Notice::Flushed => memory.each_of([Fact::Order(node)]),
+            Notice::Serving | Notice::Myself(_) => memory.each_of([Fact::Back(node)]),
+            Notice::Loaded | Notice::MasterLink { up: true } => {
+                let master = match self.view.node(node).role() {
+                    NodeRole::Replica(Some(master)) => self.find(master).map(Fact::Back),
+                    _ => None,
+                };
+                memory.latest_of(master.into_iter().chain([Fact::Own(node), Fact::Back(node)]))
+            }
+            Notice::MasterLink { up: false } => match self.view.node(node).role() {
+                NodeRole::Replica(Some(master)) => {
+                    self.find(master).map_or_else(Vec::new, |it| self.silence(node, it, turn.at))
+                }
+                _ => memory.each_of([Fact::Own(node)]),
+            },
+            _ => Vec::new(),
+        }
+    }
+
+    /// The beginning of a migration of slots, if nothing was ordered since.
+    fn migration_begun(&self, node: NodeNo, from: NodeIx, to: NodeIx) -> Option<usize> {
+        let begun = self.memory.last(Fact::Migration(from, to));
+        begun.filter(|&begun| self.memory.last(Fact::Order(node)).is_none_or(|at| at < begun))
+    }
+
+    /// Why a migration of slots has failed, as one of the two nodes sees it: it was given up by order, one of them was
+    /// replaced, or they do not hear each other.
+    fn end_of_migration(&self, node: NodeNo, from: NodeIx, to: NodeIx) -> Vec<usize> {
+        let Some(begun) = self.memory.last(Fact::Migration(from, to)) else { return Vec::new() };
+        let ends = [from, to].map(|end| self.find(end));
+        let other = ends.into_iter().flatten().find(|&end| end != node);
+        let both = || [node].into_iter().chain(other);
+        // A failover that was ordered ends it before there is another master.
+        let replicas = self.view.nodes().filter(|(_, its)| match its.role() {
+            NodeRole::Replica(Some(master)) => master == from || master == to,
+            _ => false,
+        });
+        let orders = both().chain(replicas.map(|(replica, _)| replica)).map(Fact::Order);
+        let heirs = [from, to].map(Fact::Heir);
+        let mut found = self.memory.latest_of(orders.chain(heirs));
+        found.retain(|&at| at > begun);
+        if let Some(other) = other.filter(|_| found.is_empty()) {
+            found = self.silence(node, other, self.story.turns[begun].at);
+        }
+        if found.is_empty() {
+            found = self.memory.latest_of(both().map(Fact::Own));
+        }
+        found.push(begun);
+        found.sort_unstable();
+        found.dedup();
+        found
+    }
+
+    /// Why a node believes something of another one: because that one says so of itself, or by order.
+    fn word_of(&self, turn: &Turn, node: NodeNo, of: Option<NodeNo>) -> Vec<usize> {
+        let memory = &self.memory;
+        let is_order = |&at: &usize| {
+            let order = &self.story.turns[at];
+            let is_own = of == Some(node) || turn.heard_from.is_none();
+            order.event == turn.event || is_own && turn.at.since(order.at) <= SAVING
+        };
+        if let Some(order) = memory.last(Fact::Order(node)).filter(is_order) {
+            return vec![order];
+        }
+        let heard = turn.heard_from.filter(|_| of == Some(node)).map(Fact::Own);
+        let said = memory.latest_of(of.map(Fact::Own).into_iter().chain(heard));
+        match said.is_empty() {
+            true => memory.latest_of([Fact::Order(node), Fact::Back(node)]),
+            false => said,
+        }
+    }
+}

@@ -1,0 +1,117 @@
+//! Why a node hears nothing from another one, and why it hears it again.
+
+use crate::story::Act;
+use crate::story::causes::Tracer;
+use crate::story::causes::memory::{Fact, is_repair};
+use sim_engine::network::{NodeNo, Site};
+use sim_engine::world::Fault;
+use sim_store::id::NodeIx;
+use sim_store::time::Time;
+
+/// What a fault does to one direction between two nodes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum PathEffect {
+    Cut,
+    Open,
+}
+
+impl Tracer<'_> {
+    /// Why a node has heard nothing from another one since then: what began first of all that is enough
+    /// for it; if there is nothing, what made messages late.
+    pub(super) fn silence(&self, node: NodeNo, about: NodeNo, since: Time) -> Vec<usize> {
+        let memory = &self.memory;
+        let gone = memory.last(Fact::Gone(about)).filter(|_| !self.view.node(about).answers());
+        let ways = [(node, about), (about, node)];
+        let cuts = ways.into_iter().filter_map(|(from, to)| self.cut(from, to, since));
+        let mut enough: Vec<usize> = gone.into_iter().chain(cuts).collect();
+        if let Some(&first) = enough.iter().min() {
+            let first = self.story.turns[first].at;
+            enough.retain(|&at| self.story.turns[at].at == first);
+            return enough;
+        }
+        let astray = memory.each_of([Fact::Astray(node, about), Fact::Astray(about, node)]);
+        if !astray.is_empty() {
+            return astray;
+        }
+        // A node that stood still, or was away, has not answered, or has not heard the answer.
+        memory.latest_of([node, about].into_iter().flat_map(|who| {
+            let other = if who == node { about } else { node };
+            let own = [Fact::Stalled(who), Fact::Back(who), Fact::Hampered(who), Fact::Sleep(who)];
+            own.into_iter().chain([Fact::Hindered(who, other)])
+        }))
+    }
+
+    /// The fault that has cut one direction, if that was so at any time since then.
+    fn cut(&self, from: NodeNo, to: NodeNo, since: Time) -> Option<usize> {
+        let mut cut = None;
+        for &at in self.memory.cuts.iter().rev() {
+            let turn = &self.story.turns[at];
+            let Act::Fault(fault) = &turn.act else { continue };
+            match way(fault, from, to) {
+                Some(PathEffect::Cut) => cut = Some(at),
+                Some(PathEffect::Open) if cut.is_some() || turn.at < since => break,
+                Some(PathEffect::Open) | None => {}
+            }
+        }
+        cut
+    }
+
+    /// With what a node began to think that another one fails.
+    pub(super) fn first_doubt(&self, node: NodeNo, about: NodeIx) -> Vec<usize> {
+        let memory = &self.memory;
+        let since = memory.last(Fact::Relief(node, about));
+        let doubts = memory.each_of([Fact::Suspicion(node, about), Fact::Failure(node, about)]);
+        let lasting = doubts.iter().copied().filter(|&at| since.is_none_or(|since| since < at));
+        lasting.min().or(doubts.last().copied()).into_iter().collect()
+    }
+
+    /// Why a node thinks well of another one again: what had kept them apart is over. If nothing is, it was
+    /// only late, and what had made it so is behind the suspicion.
+    pub(super) fn relief(&self, node: NodeNo, about: NodeIx) -> Vec<usize> {
+        let memory = &self.memory;
+        let doubt = memory.latest_of([Fact::Suspicion(node, about), Fact::Failure(node, about)]);
+        let Some(other) = self.find(about) else { return doubt };
+        let ways = [(node, other), (other, node)];
+        let mended =
+            memory.cuts.iter().rev().copied().find(|&at| match &self.story.turns[at].act {
+                Act::Fault(fault) => {
+                    ways.iter().any(|&(from, to)| way(fault, from, to) == Some(PathEffect::Open))
+                }
+                _ => false,
+            });
+        let eased = [
+            Fact::Hindered(node, other),
+            Fact::Hindered(other, node),
+            Fact::Hampered(node),
+            Fact::Hampered(other),
+        ];
+        let eased = eased.into_iter().filter_map(|fact| memory.last(fact)).filter(
+            |&at| matches!(&self.story.turns[at].act, Act::Fault(fault) if is_repair(fault)),
+        );
+        let back = memory.latest_of([Fact::Back(other), Fact::Back(node)]);
+        let latest = back.into_iter().chain(mended).chain(eased).max();
+        let over = latest.filter(|latest| doubt.iter().all(|doubt| doubt < latest));
+        over.map_or(doubt, |over| vec![over])
+    }
+
+    /// Why a process has done nothing for a while.
+    pub(super) fn standstill(&self, node: NodeNo) -> Vec<usize> {
+        let its = [Fact::Sleep(node), Fact::Back(node), Fact::Hampered(node), Fact::Order(node)];
+        self.memory.latest_of(its)
+    }
+}
+
+/// What a fault does to the direction from one node to another, if it does anything.
+fn way(fault: &Fault, from: NodeNo, to: NodeNo) -> Option<PathEffect> {
+    let is_named = |pairs: &[(Site, Site)]| pairs.contains(&(Site::Node(from), Site::Node(to)));
+    match fault {
+        Fault::Partition(groups) => {
+            let side = |node| groups.iter().position(|group| group.contains(&node));
+            (side(from) != side(to)).then_some(PathEffect::Cut)
+        }
+        Fault::Cut(pairs) => is_named(pairs).then_some(PathEffect::Cut),
+        Fault::Mend(pairs) => is_named(pairs).then_some(PathEffect::Open),
+        Fault::Heal => Some(PathEffect::Open),
+        _ => None,
+    }
+}

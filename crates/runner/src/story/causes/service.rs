@@ -1,0 +1,57 @@
+//! Why a node refuses clients, and why it serves them again.
+
+use crate::story::causes::Tracer;
+use crate::story::causes::memory::Fact;
+use crate::story::{Act, Turn};
+use sim_engine::network::NodeNo;
+use sim_node::effect::Notice;
+use sim_node::effect::notice::{Coverage, NodeRole};
+
+impl Tracer<'_> {
+    /// Why a node refuses clients.
+    pub(super) fn refusal(&self, turn: &Turn, node: NodeNo, why: Coverage) -> Vec<usize> {
+        let (its, memory) = (self.view.node(node), &self.memory);
+        let found = match why {
+            Coverage::OwnerFailed(owner) => memory.each_of([Fact::Failure(node, owner)]),
+            Coverage::Minority { .. } => {
+                let lost = its.known().filter(|&other| {
+                    its.role_of(other) == NodeRole::Master
+                        && (its.suspects(other) || its.holds_failed(other))
+                });
+                lost.flat_map(|other| {
+                    memory.latest_of([Fact::Suspicion(node, other), Fact::Failure(node, other)])
+                })
+                .collect()
+            }
+            Coverage::Unassigned(_) | Coverage::Served { .. } => {
+                memory.each_of([Fact::Slots(node)])
+            }
+        };
+        if !found.is_empty() {
+            return found;
+        }
+        // It has changed its mind about others, perhaps as another node has just told it to.
+        let who = turn.heard_from.into_iter().chain([node]);
+        memory.latest_of(who.flat_map(|it| [Fact::Order(it), Fact::Back(it), Fact::Own(it)]))
+    }
+
+    /// Why a node serves clients again: what had kept it from that is over. If nothing is, it had only to
+    /// wait.
+    pub(super) fn service(&self, node: NodeNo) -> Vec<usize> {
+        let memory = &self.memory;
+        let before = memory.last(Fact::State(node));
+        let found = match before.map(|at| &self.story.turns[at].act) {
+            Some(Act::Notice(_, Notice::State { why: Coverage::OwnerFailed(owner), .. })) => memory
+                .latest_of([Fact::Heir(*owner), Fact::Relief(node, *owner), Fact::Slots(node)]),
+            Some(Act::Notice(_, Notice::State { why: Coverage::Minority { .. }, .. })) => {
+                memory.latest_of([Fact::AnyRelief(node), Fact::Slots(node)])
+            }
+            _ => memory.latest_of([Fact::Slots(node), Fact::Back(node), Fact::Order(node)]),
+        };
+        let is_later = |found: &usize| before.is_none_or(|before| before < *found);
+        match found.iter().any(is_later) {
+            true => found,
+            false => before.into_iter().chain(found).max().into_iter().collect(),
+        }
+    }
+}

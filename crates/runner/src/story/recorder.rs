@@ -1,0 +1,256 @@
+//! Takes down what happens while a run goes on.
+
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::ControlFlow;
+use std::rc::Rc;
+
+use crate::runner;
+use crate::runner::record::{self, Sink};
+use crate::story::astray::AddressWatch;
+use crate::story::contents::KeyWatch;
+use crate::story::turn::{Act, Turn};
+use crate::story::{Attention, Change};
+use sim_engine::network::{NodeNo, Site};
+use sim_engine::workload;
+use sim_engine::world::{Observer, Record, View, Wants, What, World};
+use sim_node::effect::notice::{FailEvidence, Mandate};
+use sim_node::effect::{Exit, LinkId, Notice};
+use sim_scenario::plan::Plan;
+use sim_store::id::{GroupIx, Ids, NodeId, NodeIx};
+use sim_store::time::{EventId, Span, Time};
+
+/// How often a node is asked something: as often as by `wait until`.
+const PERIOD: Span = Span::millis(100);
+
+/// Takes down what happens.
+#[derive(Debug, Default)]
+pub(super) struct Recorder {
+    pub(super) opening: View,
+    pub(super) turns: Vec<Turn>,
+    pub(super) workloads: Vec<workload::Summary>,
+    pub(super) names: BTreeMap<NodeIx, NodeNo>,
+    pub(super) ids: BTreeMap<NodeNo, NodeId>,
+    pub(super) groups: BTreeMap<GroupIx, Vec<NodeIx>>,
+    /// How many nodes have to be up and well before the story begins. What they tell until then is
+    /// how a cluster that exists from the beginning is, and of that there is a lot.
+    awaited: usize,
+    /// The message of the bus that was read last: during which event, and its sender.
+    message: Option<(EventId, NodeNo)>,
+    /// The nodes that have just started and tell what they have found on their disks.
+    fresh: BTreeSet<NodeNo>,
+    /// Whether it keeps which commands nodes refuse, and the last that each client has sent.
+    refusals: bool,
+    commands: BTreeMap<LinkId, String>,
+    /// The command at the terminal that has not ended yet.
+    typed: Option<usize>,
+    /// Looks for nodes that have lost each other because they were moved.
+    watch: AddressWatch,
+}
+
+impl Recorder {
+    pub(super) fn new(plan: &Plan, refusals: bool) -> Recorder {
+        let awaited = plan.formation.map_or(0, |formation| formation.nodes() as usize);
+        let roster = &plan.roster;
+        let watch = AddressWatch::new(roster.all().map(|node| roster.address(node)));
+        Recorder { awaited, refusals, watch, ..Recorder::default() }
+    }
+
+    /// Whether the story has begun: the cluster that exists from the beginning is there, or something was done to it.
+    fn has_begun(&mut self, act: &Act) -> bool {
+        if self.awaited > 0 && matches!(act, Act::Fault(_) | Act::Typed(_)) {
+            self.awaited = 0;
+        }
+        self.awaited == 0
+    }
+
+    fn keep(&mut self, turn: Turn) {
+        if self.has_begun(&turn.act) {
+            return self.turns.push(turn);
+        }
+        turn.act.show_to(&mut self.opening);
+        if let Act::Notice(_, Notice::State { ok: true, .. }) = turn.act {
+            let well = self.opening.nodes().filter(|(_, its)| its.answers() && its.state_ok());
+            if well.count() >= self.awaited {
+                self.awaited = 0;
+            }
+        }
+    }
+
+    /// Something that no event of the run tells of.
+    fn keep_from_outside(&mut self, at: Time, act: Act) {
+        self.keep(Turn {
+            at,
+            event: EventId::OUTSIDE,
+            cause: EventId::OUTSIDE,
+            heard_from: None,
+            is_found: false,
+            typed: None,
+            act,
+        });
+    }
+
+    /// A command was typed at the terminal. Only redis-cli does anything to nodes.
+    fn typed(&mut self, at: Time, text: &str) {
+        self.keep_from_outside(at, Act::Typed(text.to_owned()));
+        let last = self.turns.len().checked_sub(1);
+        self.typed = last.filter(|_| text.starts_with("redis-cli"));
+    }
+
+    /// A line was typed into a redis-cli: a command, or an answer to a question of `--cluster`.
+    fn typed_into_session(&mut self, at: Time, line: &str) {
+        let Some(Act::Typed(text)) = self.typed.map(|typed| &self.turns[typed].act) else { return };
+        let program = text.split("> ").next().unwrap_or_default();
+        if !program.contains(" --cluster ") {
+            let text = format!("{program}> {line}");
+            self.typed(at, &text);
+        }
+    }
+
+    /// What a node refuses. To be sent to another node is no refusal.
+    fn refusal(&mut self, what: &What<'_>) -> Option<Act> {
+        match *what {
+            What::Command { client, args, .. } => {
+                let words: Vec<_> = args.iter().map(|word| String::from_utf8_lossy(word)).collect();
+                self.commands.insert(client, words.join(" "));
+                None
+            }
+            What::Reply { node, client, reply } => {
+                let error = reply.error()?;
+                let is_redirected = ["MOVED ", "ASK "].iter().any(|word| error.starts_with(word));
+                let command = self.commands.get(&client).filter(|_| !is_redirected)?;
+                Some(Act::Refused(node, command.clone(), error.to_owned()))
+            }
+            _ => None,
+        }
+    }
+
+    /// Remembers what the indices in a notice stand for.
+    fn learn(&mut self, node: NodeNo, notice: Notice, ids: &Ids) {
+        match notice {
+            Notice::Myself(name) => {
+                self.names.insert(name, node);
+                self.ids.insert(node, ids.id(name));
+            }
+            Notice::AllTold => {
+                self.fresh.remove(&node);
+            }
+            Notice::Fail { by: FailEvidence::Majority { reporters: group, .. }, .. }
+            | Notice::Promoted { by: Mandate::Votes { from: group, .. }, .. } => {
+                self.groups.insert(group, ids.group(group).to_vec());
+            }
+            _ => {}
+        }
+    }
+}
+
+impl Observer for Recorder {
+    fn wants(&self) -> Wants {
+        Wants { packets: true, commands: self.refusals, ..View::FULL }
+    }
+
+    fn record(&mut self, record: &Record<'_>, ids: &Ids) {
+        if let What::Delivered { from: Some(Site::Node(from)), .. } = record.what {
+            self.message = Some((record.event, from));
+        }
+        let is_found =
+            matches!(record.what, What::Notice { node, .. } if self.fresh.contains(&node));
+        match record.what {
+            What::Started { node, .. } => {
+                self.fresh.insert(node);
+            }
+            What::Notice { node, notice } => self.learn(node, notice, ids),
+            _ => {}
+        }
+        let Some(act) = Act::of(&record.what).or_else(|| self.refusal(&record.what)) else {
+            return;
+        };
+        self.watch.note(&act);
+        let is_ordered = matches!(
+            act,
+            Act::Notice(_, Notice::Ordered(_) | Notice::Asleep(_))
+                | Act::Crashed(_)
+                | Act::Ended(_, Some(Exit::Shutdown))
+        );
+        let heard = self.message.filter(|&(event, _)| event == record.event);
+        self.keep(Turn {
+            at: record.at,
+            event: record.event,
+            cause: record.cause,
+            heard_from: heard.map(|(_, from)| from),
+            is_found,
+            typed: self.typed.filter(|_| is_ordered),
+            act,
+        });
+    }
+}
+
+/// Takes down what the script says, and passes it on.
+pub(super) struct ScriptRecorder<'s> {
+    pub(super) recorder: Rc<RefCell<Recorder>>,
+    pub(super) sink: &'s mut dyn Sink,
+    pub(super) plan: &'s Plan,
+    /// What is asked while things happen.
+    pub(super) attention: &'s Attention,
+    /// When a node was asked last.
+    pub(super) asked: Option<Time>,
+    /// When the answer was another one.
+    pub(super) changes: Vec<Change>,
+    /// Looks at the keys that are named at the terminal, if that was asked for.
+    pub(super) keys: Option<KeyWatch>,
+}
+
+impl Sink for ScriptRecorder<'_> {
+    fn record(&mut self, record: &record::Record) -> ControlFlow<()> {
+        if let (Some(keys), record::What::Command(text) | record::What::Step(text, _)) =
+            (&mut self.keys, &record.what)
+        {
+            keys.typed(text);
+        }
+        let mut recorder = self.recorder.borrow_mut();
+        match &record.what {
+            record::What::Command(text) => recorder.typed(record.at, text),
+            // One behind `after` is typed while the script goes on.
+            record::What::Step(text, _) if text.starts_with("redis-cli") => {
+                recorder.typed(record.at, text);
+            }
+            record::What::Typed(text) => recorder.typed_into_session(record.at, text),
+            record::What::Exited(..) | record::What::Aborted { .. } => recorder.typed = None,
+            record::What::Workload(outcome) => recorder.workloads.push(outcome.summary.clone()),
+            _ => {}
+        }
+        drop(recorder);
+        self.sink.record(record)
+    }
+
+    fn progress(&mut self, now: Time) {
+        self.sink.progress(now);
+    }
+
+    fn looks_on(&self) -> bool {
+        let is_asked = self.attention.condition.is_some() || self.attention.reply.is_some();
+        let has_keys = self.keys.as_ref().is_some_and(KeyWatch::is_needed);
+        is_asked || has_keys || self.recorder.borrow().watch.is_needed()
+    }
+
+    fn look(&mut self, world: &World, output: &str) {
+        let now = world.now();
+        self.keys.iter_mut().for_each(|keys| keys.look(world));
+        let astray = self.recorder.borrow_mut().watch.look(world);
+        for act in astray {
+            self.recorder.borrow_mut().keep_from_outside(now, act);
+        }
+        let holds = match (&self.attention.condition, &self.attention.reply) {
+            (Some(condition), _) => runner::holds(self.plan, condition, output, world),
+            (None, Some(inquiry)) if self.asked.is_none_or(|last| now >= last + PERIOD) => {
+                self.asked = Some(now);
+                runner::would_answer(self.plan, inquiry, world)
+            }
+            _ => return,
+        };
+        if self.changes.last().is_none_or(|last| last.holds != holds) {
+            let turns = self.recorder.borrow().turns.len();
+            self.changes.push(Change { at: now, turns, holds });
+        }
+    }
+}

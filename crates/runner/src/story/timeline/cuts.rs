@@ -1,0 +1,42 @@
+//! Which ways through the network are cut.
+
+use std::collections::BTreeSet;
+
+use sim_engine::network::{NodeNo, Site};
+use sim_engine::world::Fault;
+
+/// The ways that are cut, from one site to another.
+#[derive(Debug, Default)]
+pub(in crate::story) struct Cuts(BTreeSet<(Site, Site)>);
+
+impl Cuts {
+    /// Takes note of a fault. Says whether it has mended the last way that was cut.
+    pub(in crate::story) fn mends_all(
+        &mut self,
+        fault: &Fault,
+        nodes: impl Iterator<Item = NodeNo>,
+    ) -> bool {
+        let was_cut = !self.0.is_empty();
+        match fault {
+            Fault::Partition(groups) => {
+                let side = |node| groups.iter().position(|group| group.contains(&node));
+                let nodes: Vec<_> = nodes.map(|node| (node, side(node))).collect();
+                for &(from, here) in &nodes {
+                    let others = nodes.iter().filter(|(_, there)| *there != here);
+                    self.0.extend(others.map(|&(to, _)| (Site::Node(from), Site::Node(to))));
+                }
+            }
+            Fault::Cut(ways) => self.0.extend(ways),
+            Fault::Mend(ways) => self.0.retain(|way| !ways.contains(way)),
+            Fault::Heal => self.0.clear(),
+            _ => return false,
+        }
+        was_cut && self.0.is_empty()
+    }
+
+    /// Whether a node cannot reach some of the others, or they cannot reach it.
+    pub(in crate::story) fn is_cut_off(&self, node: NodeNo) -> bool {
+        let node = Site::Node(node);
+        self.0.iter().any(|&(from, to)| from == node || to == node)
+    }
+}

@@ -1,0 +1,107 @@
+//! What is known of a turn only later: which reports were counted, which command changed anything.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::story::{Act, Story};
+use sim_engine::network::NodeNo;
+use sim_engine::world::View;
+use sim_engine::world::served::{Holding, served};
+use sim_engine::world::view::NodeView;
+use sim_node::effect::Notice;
+use sim_node::effect::notice::{FailEvidence, NodeRole};
+use sim_store::id::NodeIx;
+use sim_store::slot::{SLOTS, SlotSet};
+use sim_store::time::{EventId, Time};
+
+/// What is known of turns only when the run is over. Turns are called by their numbers.
+#[derive(Debug, Default)]
+pub(in crate::story) struct Foresight {
+    /// The first thing that was done to the cluster after it had begun to serve.
+    pub(in crate::story) first: usize,
+    /// Reports that were counted when a master was put into FAIL for the first time, and how many of them
+    /// were enough.
+    pub(super) counted: BTreeMap<usize, u32>,
+    /// The turns with which that was done, and whether the last word was one that had been heard before.
+    pub(super) deciding: BTreeMap<usize, bool>,
+    /// The events during which replicas were promoted.
+    pub(super) promotions: BTreeSet<EventId>,
+    /// Commands at the terminal that have changed something.
+    pub(super) commands: BTreeSet<usize>,
+}
+
+/// Failure reports by (receiver, reporter, suspect), with the index of the turn.
+type Reports = BTreeMap<(NodeNo, NodeIx, NodeIx), usize>;
+
+impl Foresight {
+    pub(in crate::story) fn of(story: &Story<'_>) -> Foresight {
+        let mut known = Foresight::default();
+        let mut reports = Reports::new();
+        let mut view = story.opening().clone();
+        let mut begun = story.plan.formation.map(|_| 0);
+        for (at, turn) in story.turns.iter().enumerate() {
+            known.commands.extend(turn.typed);
+            if let Act::Notice(node, notice) = turn.act {
+                match notice {
+                    Notice::Reported { about, by } => {
+                        reports.insert((node, about, by), at);
+                    }
+                    Notice::Promoted { .. } => {
+                        known.promotions.insert(turn.event);
+                    }
+                    Notice::Fail { about, by: FailEvidence::Majority { reporters, needed } }
+                        if is_first(&view, node, about) =>
+                    {
+                        let by = story.named(reporters);
+                        let counted = by.iter().filter_map(|&by| reports.get(&(node, about, by)));
+                        let is_news = |&&it: &&usize| story.turns[it].event == turn.event;
+                        known.deciding.insert(at, !counted.clone().any(|it| is_news(&it)));
+                        let before = counted.filter(|it| !is_news(it));
+                        known.counted.extend(before.map(|&it| (it, needed)));
+                    }
+                    _ => {}
+                }
+            }
+            turn.act.show_to(&mut view);
+            let may_serve = matches!(
+                turn.act,
+                Act::Notice(_, Notice::State { ok: true, .. } | Notice::Slots { .. })
+            );
+            if begun.is_none() && may_serve {
+                let all = served(&view, &Holding::new(), turn.at).len() == SLOTS;
+                begun = all.then_some(at + 1);
+            }
+        }
+        known.first = known.first_deed(story, begun.unwrap_or(0));
+        known
+    }
+
+    /// When that was; the end of the run, if nothing was done.
+    pub(in crate::story) fn zero(&self, story: &Story<'_>) -> Time {
+        story.turns.get(self.first).map_or(story.ended, |turn| turn.at)
+    }
+
+    fn first_deed(&self, story: &Story<'_>, begun: usize) -> usize {
+        let is_deed = |at: &usize| match story.turns[*at].act {
+            Act::Typed(_) => self.commands.contains(at),
+            Act::Fault(_) | Act::Started(..) | Act::Crashed(_) | Act::Ended(..) => true,
+            Act::Refused(..) | Act::Astray { .. } => false,
+            Act::Notice(_, notice) => matches!(notice, Notice::Ordered(_)),
+        };
+        (begun..story.turns.len()).find(is_deed).unwrap_or(story.turns.len())
+    }
+}
+
+/// The slots that belong to an owner in the view of a node.
+pub(in crate::story) fn slots_of(its: &NodeView, owner: NodeIx) -> SlotSet {
+    let mut slots = SlotSet::default();
+    let runs = its.slots().runs().iter();
+    runs.filter(|run| run.owner == owner).for_each(|run| slots.insert_run(run.first, run.last));
+    slots
+}
+
+/// Whether a master fails for a node, and for no other one yet.
+fn is_first(view: &View, node: NodeNo, about: NodeIx) -> bool {
+    let mut others = view.nodes().filter(|(_, its)| its.answers());
+    view.node(node).role_of(about) == NodeRole::Master
+        && !others.any(|(_, its)| its.holds_failed(about))
+}

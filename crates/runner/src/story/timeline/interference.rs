@@ -1,0 +1,162 @@
+//! What is done to processes, the network, disks and clocks, in words.
+
+use std::net::SocketAddr;
+
+use crate::story::telling::{duration, slots, verb};
+use crate::story::timeline::plot::{Found, How};
+use crate::story::timeline::sentence::{Speaker, ends};
+use sim_engine::network::{NodeNo, Site};
+use sim_engine::world::Fault;
+use sim_scenario::step::Step;
+use sim_store::slot::SlotSet;
+use sim_store::time::Span;
+
+impl Speaker<'_> {
+    pub(super) fn gone(&self, how: How, gone: &[(NodeNo, SlotSet)]) -> String {
+        // Masters first, so that it is clear whose the slots are.
+        let (masters, others): (Vec<_>, Vec<_>) =
+            gone.iter().partition(|(_, slots)| !slots.is_empty());
+        let nodes: Vec<NodeNo> = masters.iter().chain(&others).map(|(node, _)| *node).collect();
+        let one = nodes.len();
+        let what = match how {
+            How::Killed => verb(one, "is killed", "are killed"),
+            How::Crashed => verb(one, "crashes with SIGSEGV", "crash with SIGSEGV"),
+            How::PowerLost => verb(one, "loses its power", "lose their power"),
+            How::ShutDown => verb(one, "shuts down", "shut down"),
+            How::Failed => verb(one, "ends with an error", "end with an error"),
+            How::Paused => verb(one, "is stopped with SIGSTOP", "are stopped with SIGSTOP"),
+        };
+        let mut all = SlotSet::default();
+        gone.iter().for_each(|(_, slots)| all.unite(slots));
+        let master = match gone.iter().filter(|(_, slots)| !slots.is_empty()).count() {
+            0 => String::new(),
+            1 => format!(" (master of {})", slots(&all)),
+            _ => format!(" (masters of {})", slots(&all)),
+        };
+        let with_slots =
+            |(node, slots): &&(NodeNo, SlotSet)| !slots.is_empty() && *node != nodes[0];
+        match gone.iter().find(with_slots) {
+            None if one > 1 && !master.is_empty() => {
+                let others = self.names.list(&nodes[1..]);
+                format!("{}{master} and {others} {what}", self.name(nodes[0]))
+            }
+            _ => format!("{} {what}{master}", self.names.list(&nodes)),
+        }
+    }
+
+    pub(super) fn disturbed(&self, faults: &[Fault]) -> String {
+        match faults {
+            [Fault::Partition(groups)] => {
+                let longest = groups.iter().map(Vec::len).max().unwrap_or(0);
+                let group = |group: &Vec<NodeNo>| match group.len() > 4 && group.len() == longest {
+                    true => "the others".to_owned(),
+                    false => self.names.all(group, "and"),
+                };
+                let sides: Vec<String> = groups.iter().map(group).collect();
+                format!("the network parts: {}", sides.join(" | "))
+            }
+            [Fault::Heal] => "the network is whole again".to_owned(),
+            [Fault::Move(..), ..] if faults.iter().all(|it| matches!(it, Fault::Move(..))) => {
+                self.moved(faults)
+            }
+            [Fault::LoseConfig(node)] => format!("{} loses its nodes.conf", self.name(*node)),
+            [Fault::LoseDisk(node)] => format!("{} loses its disk", self.name(*node)),
+            [Fault::Snapshot(node)] => format!("the disk of {} is copied", self.name(*node)),
+            [Fault::Restore(node)] => format!("{} gets an old copy of its disk", self.name(*node)),
+            [Fault::Cut(ways)] => {
+                let Some((from, to)) = one_way(ways) else { return self.steps(faults) };
+                let others = self.names.all(&to, "or");
+                format!("nothing gets from {} to {others}", self.names.all(&from, "or"))
+            }
+            [Fault::Cut(there), Fault::Cut(back)] if is_mutual(there, back) => {
+                let ends: Vec<NodeNo> = faults[0].nodes();
+                format!("{} cannot reach each other", self.names.list(&ends))
+            }
+            faults => self.steps(faults),
+        }
+    }
+
+    /// Where nodes are in the end that were moved, perhaps more than once.
+    fn moved(&self, faults: &[Fault]) -> String {
+        let mut places: Vec<(NodeNo, SocketAddr)> = Vec::new();
+        for fault in faults {
+            if let Fault::Move(node, to) = *fault {
+                places.retain(|(other, _)| *other != node);
+                places.push((node, to));
+            }
+        }
+        match places.as_slice() {
+            [(node, to)] => format!("{} has the address {to} now", self.name(*node)),
+            [first, rest @ ..] if rest.len() < 4 => {
+                let rest = rest.iter().map(|(node, to)| format!("{} at {to}", self.name(*node)));
+                let rest: Vec<String> = rest.collect();
+                format!("{} is at {} now, {}", self.name(first.0), first.1, rest.join(", "))
+            }
+            all => format!("{} nodes have new addresses", all.len()),
+        }
+    }
+
+    /// Nodes that look for others where those are not any more.
+    pub(super) fn astray(&self, pairs: &[(NodeNo, NodeNo)], finds: Found) -> String {
+        let (nodes, about) = ends(pairs);
+        let (list, one) = (self.names.list(&nodes), nodes.len());
+        let is_mutual = one > 1 && about.iter().all(|node| nodes.contains(node));
+        let look = verb(one, "looks", "look");
+        let whom = match is_mutual {
+            true => "each other".to_owned(),
+            false => self.names.list(&about),
+        };
+        let old = if about.len() == 1 { "its old address" } else { "their old addresses" };
+        match finds {
+            Found::Itself if is_mutual => {
+                format!("{list} have swapped their addresses, and each dials itself")
+            }
+            Found::Itself => {
+                let has = verb(one, "has", "have");
+                let dials = verb(one, "dials itself", "each dials itself");
+                format!("{list} {has} the old address of {whom}, and {dials}")
+            }
+            Found::Other(other) => {
+                format!("{list} {look} for {whom} at {old}, where {} is now", self.name(other))
+            }
+            Found::Nothing => format!("{list} {look} for {whom} at {old}"),
+        }
+    }
+
+    /// Faults as steps of a scenario say them, if any can.
+    fn steps(&self, faults: &[Fault]) -> String {
+        let step = |faults: &[Fault]| Step::Disturb(faults.to_vec()).lines(self.roster).ok();
+        if let Some(lines) = step(faults) {
+            return lines.join("; ");
+        }
+        let one = |fault: &Fault| match fault {
+            Fault::Clock(node, 0) => format!("the clock of {} is right", self.name(*node)),
+            Fault::Clock(node, ahead) => {
+                let by = duration(Span(ahead.unsigned_abs()));
+                let way = if *ahead < 0 { "behind" } else { "ahead" };
+                format!("the clock of {} is {by} {way}", self.name(*node))
+            }
+            fault => match step(std::slice::from_ref(fault)) {
+                Some(lines) => lines.join("; "),
+                None => "something is done to the cluster".to_owned(),
+            },
+        };
+        let texts: Vec<String> = faults.iter().map(one).collect();
+        texts.join("; ")
+    }
+}
+
+/// The ends of ways that lead from each of some nodes to each of some others, if it is the same way back for
+/// none.
+fn one_way(ways: &[(Site, Site)]) -> Option<(Vec<NodeNo>, Vec<NodeNo>)> {
+    let pairs = ways.iter().map(|(from, to)| from.node().zip(to.node()));
+    let pairs: Vec<(NodeNo, NodeNo)> = pairs.collect::<Option<_>>()?;
+    let (from, to) = ends(&pairs);
+    let is_whole = from.len() * to.len() == pairs.len();
+    (is_whole && from.iter().all(|node| !to.contains(node))).then_some((from, to))
+}
+
+/// Whether two nodes are cut off from each other, one way after the other.
+fn is_mutual(there: &[(Site, Site)], back: &[(Site, Site)]) -> bool {
+    matches!((there, back), ([(a, b)], [(c, d)]) if (a, b) == (d, c))
+}

@@ -1,0 +1,88 @@
+//! When a node could not answer the others, and when it could again.
+
+use std::ops::Range;
+
+use crate::story::timeline::cuts::Cuts;
+use crate::story::{Act, Story};
+use sim_engine::network::NodeNo;
+use sim_engine::world::Fault;
+use sim_node::effect::Notice;
+use sim_store::time::{Span, Time};
+
+/// A time in which a node could not answer some or all of the others.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct Absence {
+    /// The turn with which it began.
+    pub(super) gone: usize,
+    /// When that was.
+    pub(super) from: Time,
+    /// When it was over, if it was.
+    pub(super) to: Option<Time>,
+    /// The turn with which it ended, if one did.
+    pub(super) back: Option<usize>,
+    /// Whether its process ran all the time, and only the network was cut.
+    pub(super) is_cut: bool,
+    /// The turn with which the node was away again, or the end of the turns.
+    pub(super) next: usize,
+}
+
+impl Absence {
+    /// For how long, until some time at most.
+    pub(super) fn length(&self, until: Time) -> Span {
+        self.to.unwrap_or(until).min(until).since(self.from)
+    }
+
+    /// For how long, if it was over by then.
+    pub(super) fn lasted(&self, until: Time) -> Option<Span> {
+        self.to.filter(|&to| to <= until).map(|to| to.since(self.from))
+    }
+
+    /// Whether another absence lasted from some time on, at the latest, until this one was over.
+    pub(super) fn is_covered_by(&self, other: &Absence, since: Time) -> bool {
+        let is_longer = other.to.is_none_or(|to| self.to.is_some_and(|back| to >= back));
+        other.from <= since && is_longer
+    }
+}
+
+/// When a node could not answer, within some turns.
+pub(super) fn absences(story: &Story<'_>, node: NodeNo, turns: Range<usize>) -> Vec<Absence> {
+    let (mut found, mut cuts) = (Vec::new(), Cuts::default());
+    let (mut away, mut cut): (Option<Absence>, Option<Absence>) = (None, None);
+    let end = turns.end;
+    for (at, turn) in story.turns[..end].iter().enumerate() {
+        let begin =
+            |is_cut| Absence { gone: at, from: turn.at, to: None, back: None, is_cut, next: end };
+        let over = |absence| Absence { to: Some(turn.at), back: Some(at), ..absence };
+        match turn.act {
+            Act::Ended(who, _) | Act::Crashed(who) | Act::Fault(Fault::Pause(who))
+                if who == node =>
+            {
+                away = away.or_else(|| Some(begin(false)));
+            }
+            Act::Started(who, _) | Act::Fault(Fault::Resume(who)) if who == node => {
+                found.extend(away.take().map(over));
+            }
+            Act::Notice(who, Notice::Asleep(span)) if who == node => {
+                found.push(Absence { to: Some(turn.at + span), ..begin(false) });
+            }
+            Act::Fault(ref fault) => {
+                cuts.mends_all(fault, story.plan.roster.all());
+                match cuts.is_cut_off(node) {
+                    true => cut = cut.or_else(|| Some(begin(true))),
+                    false => found.extend(cut.take().map(over)),
+                }
+            }
+            _ => {}
+        }
+    }
+    found.extend(away.into_iter().chain(cut));
+    found.retain(|absence| absence.back.is_none_or(|back| back >= turns.start));
+    found.sort_by_key(|absence| absence.gone);
+    for at in 0..found.len() {
+        let is_later = |later: &&Absence| found[at].to.is_some_and(|to| later.from >= to);
+        if let Some(next) = found[at + 1..].iter().find(is_later).map(|later| later.gone) {
+            found[at].next = next;
+        }
+    }
+    found
+}

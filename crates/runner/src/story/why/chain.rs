@@ -1,0 +1,105 @@
+//! What has led to something, as lines: those of a time line that tells nothing else.
+
+use std::collections::BTreeSet;
+
+use crate::story::timeline::Plot;
+use crate::story::timeline::sentence::Speaker;
+use crate::story::timeline::teller::{Draft, Teller};
+use crate::story::why::Inquirer;
+use sim_store::time::Time;
+
+/// More lines than this are not read.
+const LINES_MAX: usize = 9;
+
+/// One of the things that have led to something.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Reason {
+    /// When.
+    pub at: Time,
+    /// When the last node had done the same.
+    pub until: Time,
+    /// What.
+    pub text: String,
+    /// Which of the reasons had led to this one, by their places.
+    pub after: Vec<usize>,
+}
+
+/// What has led to some turns.
+pub(super) struct Chain<'i, 's> {
+    inquirer: &'i Inquirer<'s>,
+    turns: BTreeSet<usize>,
+    drafts: Vec<Draft>,
+    /// Which lines have led to each directly.
+    links: Vec<Vec<usize>>,
+}
+
+impl<'i, 's> Chain<'i, 's> {
+    pub(super) fn of(inquirer: &'i Inquirer<'s>, targets: &[usize]) -> Chain<'i, 's> {
+        let turns = inquirer.causes.all(targets.iter().copied());
+        let mut teller = Teller::new(inquirer.story, &inquirer.known, Some(&turns));
+        for (at, turn) in inquirer.story.turns.iter().enumerate() {
+            teller.tell(at, turn);
+        }
+        let mut drafts = std::mem::take(&mut teller.drafts);
+        drop(teller);
+        shorten(&mut drafts);
+        let lines: Vec<&[usize]> = drafts.iter().map(|draft| draft.told.as_slice()).collect();
+        let links = inquirer.causes.links(&lines);
+        Chain { inquirer, turns, drafts, links }
+    }
+
+    /// The last thing that has led to some turns directly, so that it reads behind "because".
+    pub(super) fn nearest(&self, targets: &[usize]) -> Option<String> {
+        let is_target = |draft: &Draft| draft.told.iter().any(|turn| targets.contains(turn));
+        let target = self.drafts.iter().rposition(is_target);
+        let parent = target.and_then(|target| self.links[target].last());
+        let before = || self.drafts.iter().rfind(|draft| !is_target(draft));
+        let cause = parent.map(|&at| &self.drafts[at]).or_else(before).or(self.drafts.last())?;
+        let text = self.text(cause);
+        let is_sentence =
+            text.starts_with("the ") || text.starts_with(|c: char| c.is_ascii_digit());
+        Some(if is_sentence { text } else { format!("of `{text}`") })
+    }
+
+    pub(super) fn turns(&self) -> &BTreeSet<usize> {
+        &self.turns
+    }
+
+    fn text(&self, draft: &Draft) -> String {
+        let (names, roster) = (&self.inquirer.names, &self.inquirer.story.plan.roster);
+        Speaker { names, roster }.sentence(&draft.plot)
+    }
+
+    pub(super) fn reasons(&self) -> Vec<Reason> {
+        let reason = |(draft, links): (&Draft, &Vec<usize>)| Reason {
+            at: draft.at,
+            until: draft.until,
+            text: self.text(draft),
+            after: links.clone(),
+        };
+        self.drafts.iter().zip(&self.links).map(reason).collect()
+    }
+}
+
+/// Leaves out what matters least until the rest can be read: the first and the last line always stay.
+fn shorten(drafts: &mut Vec<Draft>) {
+    type Kind = fn(&Plot) -> bool;
+    let kinds: [Kind; 6] = [
+        |plot| matches!(plot, Plot::Tells { .. }),
+        |plot| matches!(plot, Plot::Waits { .. }),
+        |plot| matches!(plot, Plot::Suspects { allowed: None, .. }),
+        |plot| matches!(plot, Plot::Asks(..) | Plot::Hears { .. } | Plot::Relieved { .. }),
+        |plot| matches!(plot, Plot::Votes { .. } | Plot::Clears { .. }),
+        |_| true,
+    ];
+    for is_minor in kinds {
+        let mut at = 1;
+        while drafts.len() > LINES_MAX && at + 1 < drafts.len() {
+            if is_minor(&drafts[at].plot) {
+                drafts.remove(at);
+            } else {
+                at += 1;
+            }
+        }
+    }
+}

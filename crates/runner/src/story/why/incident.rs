@@ -1,0 +1,204 @@
+//! What happens to a cluster, whichever nodes see it: a node is declared failed, a replica takes over.
+
+use crate::story::telling;
+use crate::story::why::absence::absences;
+use crate::story::why::no_failover::Hindrance;
+use crate::story::why::{Answer, Inquirer, NoAnswer};
+use crate::story::{Act, Turn};
+use sim_engine::network::NodeNo;
+use sim_node::effect::Notice;
+use sim_node::effect::notice::FailEvidence;
+use sim_store::id::NodeIx;
+use sim_store::slot::SlotSet;
+use sim_store::time::Time;
+
+/// Something that happens to the cluster.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Incident {
+    /// A node is declared failed, by a majority of the masters.
+    Failure(NodeNo),
+    /// A replica takes its master's place: this replica, or that of this master, or any.
+    Failover(Option<NodeNo>),
+    /// Slots of this node get another owner.
+    SlotsLost(NodeNo),
+    /// Slots do not move with all their keys at once, as they were to: from or to this node, or anywhere.
+    FailedMigration(Option<NodeNo>),
+}
+
+impl Inquirer<'_> {
+    /// Why something has happened. If it has not, why not.
+    pub(super) fn happened(
+        &self,
+        incident: Incident,
+        at: Option<Time>,
+    ) -> Result<Answer, NoAnswer> {
+        let Some(turn) = self.turn_with(incident, at) else { return self.missing(incident, at) };
+        let Act::Notice(node, notice) = self.story.turns[turn].act else {
+            return self.missing(incident, at);
+        };
+        let name = |node| self.names.of_node(node);
+        let claim = match notice {
+            Notice::Promoted { over, .. } => {
+                let over = self.story.node(over).map_or("its master", name);
+                format!("{} takes over from {over}", name(node))
+            }
+            Notice::Fail { about, .. } => {
+                let about = self.story.node(about).map_or("a node", name);
+                format!("{about} is declared failed")
+            }
+            Notice::Slots { from: Some(from), to, .. } => {
+                let slots = telling::the_slots(&self.moved(turn, from, to));
+                let to = to.and_then(|to| self.story.node(to)).map_or("no node", name);
+                let from = self.story.node(from).map_or("a node", name);
+                format!("{to} gets {slots} from {from}")
+            }
+            Notice::SlotMigration { from, to, slots, .. } => {
+                let [from, to] = [from, to].map(|end| self.story.node(end).map_or("a node", name));
+                format!("{to} does not get {} slots of {from}", telling::count(slots))
+            }
+            _ => return self.missing(incident, at),
+        };
+        let mut answer = self.answer(claim, &[turn]);
+        answer.from = Some(self.story.turns[turn].at);
+        answer.is_moment = true;
+        Ok(answer)
+    }
+
+    /// The first turn with which it happened; the last one before a time, if one is given.
+    fn turn_with(&self, incident: Incident, until: Option<Time>) -> Option<usize> {
+        let story = self.story;
+        let is_it = |turn: &Turn| match (incident, &turn.act) {
+            (
+                Incident::Failure(node),
+                Act::Notice(_, Notice::Fail { about, by: FailEvidence::Majority { .. } }),
+            ) => story.node(*about) == Some(node),
+            (Incident::Failover(None), Act::Notice(_, Notice::Promoted { .. })) => true,
+            (Incident::Failover(Some(node)), Act::Notice(heir, Notice::Promoted { over, .. })) => {
+                *heir == node || story.node(*over) == Some(node)
+            }
+            (
+                Incident::SlotsLost(node),
+                Act::Notice(
+                    _,
+                    Notice::Slots { from: Some(from), .. } | Notice::Promoted { over: from, .. },
+                ),
+            ) => story.node(*from) == Some(node),
+            (
+                Incident::FailedMigration(node),
+                Act::Notice(_, Notice::SlotMigration { from, to, begins: false, .. }),
+            ) => node.is_none_or(|_| [*from, *to].map(|end| story.node(end)).contains(&node)),
+            _ => false,
+        };
+        let mut all = (self.known.first..story.turns.len())
+            .filter(|&at| !story.turns[at].is_found && is_it(&story.turns[at]));
+        match until {
+            Some(until) => all.take_while(|&at| story.turns[at].at <= until).last(),
+            None => all.next(),
+        }
+    }
+
+    /// All slots that a node has got from another one since a turn.
+    fn moved(&self, since: usize, giver: NodeIx, taker: Option<NodeIx>) -> SlotSet {
+        let mut slots = SlotSet::default();
+        for turn in &self.story.turns[since..] {
+            if let Act::Notice(_, Notice::Slots { first, last, from, to }) = turn.act
+                && (from, to) == (Some(giver), taker)
+            {
+                slots.insert_run(first, last);
+            }
+        }
+        slots
+    }
+
+    /// Why something has not happened.
+    pub(super) fn missing(&self, incident: Incident, at: Option<Time>) -> Result<Answer, NoAnswer> {
+        let until = at.unwrap_or(self.story.ended);
+        let end = self.story.turns.partition_point(|turn| turn.at <= until);
+        if let Some(turn) = self.turn_with(incident, at)
+            && let Ok(Answer { claim, from, .. }) = self.happened(incident, at)
+        {
+            if let Some(answer) = self.delayed(turn) {
+                return Ok(answer);
+            }
+            let after = from.unwrap_or(self.zero).since(self.zero).as_millis();
+            let message = format!("{claim} at +{}.{:03}s", after / 1_000, after % 1_000);
+            let asked = match incident {
+                Incident::Failure(node) => format!("why did {} fail?", self.names.of_node(node)),
+                Incident::Failover(None) => "why was there a failover?".to_owned(),
+                Incident::Failover(Some(node)) => {
+                    let name = self.names.of_node(node);
+                    match self.story.turns[turn].act.node() == Some(node) {
+                        true => format!("why did {name} take over?"),
+                        false => format!("why was {name} replaced?"),
+                    }
+                }
+                Incident::SlotsLost(node) => {
+                    format!("why did {} lose its slots?", self.names.of_node(node))
+                }
+                Incident::FailedMigration(_) => "why did the migration fail?".to_owned(),
+            };
+            return Err(NoAnswer { message, hint: format!("ask \"{asked}\"") });
+        }
+        let name = |node| self.names.of_node(node);
+        let (claim, obstacle) = match incident {
+            Incident::Failure(node) => {
+                let claim = format!("{} is not declared failed", name(node));
+                (claim, self.no_failure(node, end))
+            }
+            Incident::Failover(node) => {
+                let Some(master) = self.left_alone(node, end) else {
+                    let message = "no master was away in this run".to_owned();
+                    let hint = "`sim timeline` shows what has happened".to_owned();
+                    return Err(NoAnswer { message, hint });
+                };
+                self.no_heir(master, end)
+            }
+            Incident::SlotsLost(node) => {
+                let message = format!("{} has lost no slots in this run", name(node));
+                let hint = "`sim timeline` shows what has happened".to_owned();
+                return Err(NoAnswer { message, hint });
+            }
+            Incident::FailedMigration(_) => {
+                let message = "no atomic migration of slots has failed in this run".to_owned();
+                let hint = "`sim timeline` shows what has happened".to_owned();
+                return Err(NoAnswer { message, hint });
+            }
+        };
+        let Hindrance { because, turns } = obstacle;
+        let mut answer = self.answer(claim, &turns);
+        answer.because = because.or(answer.because);
+        Ok(answer)
+    }
+
+    /// Why a replica that took over had not done so before, if something was in its way.
+    fn delayed(&self, promoted: usize) -> Option<Answer> {
+        let Turn { at, act: Act::Notice(heir, Notice::Promoted { .. }), .. } =
+            self.story.turns[promoted]
+        else {
+            return None;
+        };
+        let Hindrance { because, turns } = self.earlier_obstacle(heir, promoted)?;
+        let claim = format!("{} does not take over", self.names.of_node(heir));
+        let mut answer = self.answer(claim, &turns);
+        answer.because = because.or(answer.because);
+        answer.to = Some(at);
+        Some(answer)
+    }
+
+    /// The master that was not replaced: this one, or that of this replica, or the one that was away for longest.
+    fn left_alone(&self, node: Option<NodeNo>, end: usize) -> Option<NodeNo> {
+        if let Some(node) = node {
+            return Some(self.master_of(node, end).unwrap_or(node));
+        }
+        let view = self.view_before(self.known.first.min(end));
+        let masters =
+            view.nodes().filter(|(_, its)| its.name().is_some_and(|it| its.owns_slots(it)));
+        let time = |master: NodeNo| {
+            let all = absences(self.story, master, self.known.first.min(end)..end);
+            let lengths = all.iter().map(|absence| absence.length(self.story.ended));
+            lengths.max()
+        };
+        let away = masters.filter_map(|(master, _)| Some((time(master)?, master)));
+        away.max_by_key(|&(time, master)| (time, std::cmp::Reverse(master))).map(|(_, it)| it)
+    }
+}

@@ -1,0 +1,120 @@
+//! Why acknowledged writes are lost: clients keep books, which name what has taken each.
+
+use crate::story::telling::Names;
+use crate::story::why::{Answer, Inquirer, NoAnswer, Reason};
+use crate::story::{Act, Turn};
+use sim_engine::network::NodeNo;
+use sim_engine::workload::{Cause, Loss};
+use sim_node::effect::Notice;
+use sim_node::effect::notice::NodeRole;
+
+impl Inquirer<'_> {
+    /// Why an acknowledged write is lost.
+    pub(super) fn lost(&self, key: Option<&str>) -> Result<Answer, NoAnswer> {
+        let losses = || {
+            let all = self.story.workloads.iter();
+            all.flat_map(|its| {
+                its.losses.iter().map(move |loss| (loss, its.events[loss.event].cause))
+            })
+        };
+        let is_meant = |(loss, _): &(&Loss, Cause)| key.is_none_or(|key| loss.key == key);
+        let Some((loss, cause)) = losses().find(is_meant) else {
+            let key =
+                key.map_or_else(|| "no write".to_owned(), |key| format!("no write to `{key}`"));
+            let mut others: Vec<String> =
+                losses().map(|(loss, _)| format!("`lost {}`", loss.key)).collect();
+            others.dedup();
+            others.truncate(4);
+            let hint = match others.is_empty() {
+                true => "only what a `[[workload]]` writes can be lost: its clients keep books",
+                false => "some that are lost: ",
+            };
+            let hint = format!("{hint}{}", others.join(", "));
+            return Err(NoAnswer { message: format!("{key} is lost in this run"), hint });
+        };
+        let mut answer = self.answer(self.loss(loss), &self.takers(cause));
+        answer.because = Some(taker(&self.names, cause, "it"));
+        if let Some((at, by)) = loss.acknowledged {
+            let text = format!("{} acknowledges the write", self.names.of_node(by));
+            let place = answer.reasons.partition_point(|reason| reason.at <= at);
+            answer.reasons.insert(place, Reason { at, until: at, text, after: Vec::new() });
+            for reason in &mut answer.reasons {
+                reason.after.iter_mut().filter(|it| **it >= place).for_each(|it| *it += 1);
+            }
+        }
+        Ok(answer)
+    }
+
+    /// The turns with which acknowledged writes were lost.
+    fn takers(&self, cause: Cause) -> Vec<usize> {
+        let last = |fits: &dyn Fn(NodeNo, Notice) -> bool| {
+            self.story.turns.iter().rposition(|turn| match turn.act {
+                Act::Notice(node, notice) => fits(node, notice),
+                _ => false,
+            })
+        };
+        let promoted = |heir: NodeNo, number: u64| {
+            last(&|node, notice| match notice {
+                Notice::Promoted { epoch, .. } => node == heir && epoch.0 == number,
+                _ => false,
+            })
+        };
+        let turns = match cause {
+            Cause::Failover { heir, epoch, .. } => [promoted(heir, epoch), None],
+            Cause::Merge { master, heir, epoch, .. } => {
+                let follows = last(&|node, notice| match notice {
+                    Notice::Role { of, role: NodeRole::Replica(_) } => {
+                        node == master && self.story.node(of) == Some(master)
+                    }
+                    _ => false,
+                });
+                [promoted(heir, epoch), follows]
+            }
+            Cause::Restart(back) => {
+                let started =
+                    |turn: &Turn| matches!(turn.act, Act::Started(node, _) if node == back);
+                let started = self.story.turns.iter().rposition(started);
+                let gone = self.story.turns[..started.unwrap_or(0)].iter().rposition(|turn| {
+                    matches!(turn.act, Act::Ended(node, _) | Act::Crashed(node) if node == back)
+                });
+                [gone, started]
+            }
+            Cause::Flush(by) => {
+                [last(&|node, notice| node == by && notice == Notice::Flushed), None]
+            }
+            Cause::Unseen(_) => [None, None],
+        };
+        turns.into_iter().flatten().collect()
+    }
+
+    fn loss(&self, loss: &Loss) -> String {
+        let by = match loss.acknowledged {
+            Some((_, by)) => format!(", acknowledged by {},", self.names.of_node(by)),
+            None => String::new(),
+        };
+        format!("the write {} = {}{by} is lost", loss.key, loss.value)
+    }
+}
+
+/// What has taken acknowledged writes, in words. `it` stands for them.
+pub(in crate::story) fn taker(names: &Names, cause: Cause, it: &str) -> String {
+    let name = |node: NodeNo| names.of_node(node);
+    match cause {
+        Cause::Failover { heir, .. } => format!("{} took over without {it}", name(heir)),
+        Cause::Merge { master, heir, over, .. } => match over {
+            true => {
+                format!(
+                    "{0} had {1}'s place by then, and {1} took its data",
+                    name(heir),
+                    name(master)
+                )
+            }
+            false => format!("{} has {}'s place", name(heir), name(master)),
+        },
+        Cause::Restart(node) => format!("{} came back with less than it had", name(node)),
+        Cause::Flush(node) => format!("{} deleted all its keys", name(node)),
+        Cause::Unseen(node) => {
+            format!("{} does not have {it}, and nothing was seen that explains it", name(node))
+        }
+    }
+}

@@ -1,0 +1,93 @@
+//! Why nodes still refuse clients at the end of a run, and what would help.
+
+use crate::story::telling::the_slots;
+use crate::story::timeline::foresight::slots_of;
+use crate::story::why::Inquirer;
+use crate::story::why::chain::Chain;
+use crate::story::why::target::Spell;
+use crate::story::{Act, Turn};
+use sim_engine::network::NodeNo;
+use sim_engine::world::View;
+use sim_node::effect::Notice;
+
+/// More masters than this are not told of that no replica has replaced.
+const NOTES_MAX: usize = 2;
+
+impl Inquirer<'_> {
+    /// Why something does not end that began with some turns: no replica takes over, a node does not know that one
+    /// has, or nodes have lost each other.
+    pub(super) fn notes(&self, targets: &[usize], spell: &Spell) -> Vec<String> {
+        let is_down = |&&at: &&usize| {
+            let act = &self.story.turns[at].act;
+            matches!(act, Act::Notice(_, Notice::State { ok: false, .. }) | Act::Astray { .. })
+        };
+        let Some(&target) = targets.last().filter(|at| spell.to.is_none() && is_down(at)) else {
+            return Vec::new();
+        };
+        if let Some(help) = self.reunion(self.causes.all([target])) {
+            return vec![help];
+        }
+        let Act::Notice(first, _) = self.story.turns[target].act else { return Vec::new() };
+        let end = self.story.turns.len();
+        let view = self.view_before(end);
+        let refuses = |&node: &NodeNo| view.node(node).answers() && !view.node(node).state_ok();
+        // The first node that refused clients may serve them again, while others do not.
+        let mut members = self.story.plan.roster.members();
+        let node = Some(first).filter(refuses).or_else(|| members.find(refuses)).unwrap_or(first);
+        let its = view.node(node);
+        let voters = its.voters();
+        let failed = voters.iter().filter(|&&master| its.holds_failed(master));
+        let failed = failed.filter_map(|&master| self.story.node(master));
+        let note = |master| {
+            if let Some(note) = self.unknown_successor(&view, node, master) {
+                return Some(note);
+            }
+            let (claim, obstacle) = self.no_heir(master, end);
+            let because = obstacle.because.or_else(|| {
+                let chain = Chain::of(self, &obstacle.turns);
+                self.because(&claim, &obstacle.turns, &chain)
+            });
+            because.map(|because| format!("{claim}, because {because}"))
+        };
+        failed.take(NOTES_MAX).filter_map(note).collect()
+    }
+
+    /// That a replica has taken a master's place, but a node still takes the old master for the owner of slots.
+    fn unknown_successor(&self, view: &View, node: NodeNo, master: NodeNo) -> Option<String> {
+        let (its, old) = (view.node(node), view.node(master).name()?);
+        let promoted = |turn: &Turn| match turn.act {
+            Act::Notice(heir, Notice::Promoted { over, .. }) if over == old => {
+                Some((turn.at, heir))
+            }
+            _ => None,
+        };
+        let (at, heir) = self.story.turns.iter().rev().find_map(promoted)?;
+        let at = at.since(self.zero).as_millis();
+        let name = |node| self.names.of_node(node);
+        let took_over = format!(
+            "{} took over from {} at {}.{:03}",
+            name(heir),
+            name(master),
+            at / 1_000,
+            at % 1_000
+        );
+        let (node, master, slots) = (name(node), name(master), slots_of(its, old));
+        let new = view.node(heir);
+        let has_heard =
+            new.name().is_some_and(|heir| its.config_epoch_of(heir) == new.config_epoch());
+        // Only what a node imports does it not leave to the owner of a greater epoch (§5.8.3).
+        Some(match has_heard {
+            true => {
+                let first =
+                    slots.runs().next().map_or_else(String::new, |(first, _)| first.to_string());
+                let each = if slots.len() > 1 { ", and so on for each," } else { "" };
+                format!(
+                    "{took_over}, but {node} is importing {} and so still takes {master} for the owner: \
+                     `CLUSTER SETSLOT {first} STABLE`{each} on {node} helps",
+                    the_slots(&slots)
+                )
+            }
+            false => format!("{took_over}, but {node} has not heard of it"),
+        })
+    }
+}

@@ -1,0 +1,194 @@
+//! Questions as people ask them: "why did 7000 fail?", "why was there no failover?"
+//!
+//! Only what is understood word for word is answered. One word that is not known, and it is no such question.
+
+use crate::story::why::incident::Incident;
+use crate::story::why::question::Question;
+use crate::story::why::subject::Subject;
+use sim_engine::network::NodeNo;
+use sim_scenario::condition::{Condition, Sight, State};
+use sim_scenario::roster::Roster;
+
+/// Words that change nothing about what is meant.
+const FILLERS: &str = "why did do does was were is are has have had been be being am there a an the that this these \
+    those it its it's itself own to in of on for from as at by all any some one each \
+    i we you me us my our your mine ours \
+    can could would will should able ever yet still now again anymore more longer just so suddenly please really \
+    actually currently then today moment automatically automatic new \
+    client clients app apps application applications user users request requests command commands \
+    node nodes server servers instance instances place state marked declared considered become became \
+    go goes going went gone get gets getting got take takes taken took \
+    happen happens happened occur occurred triggered acknowledged";
+/// Words that turn a question around.
+const NEGATIONS: &str = "not no never nobody none nothing cannot can't cant couldn't didn't didnt doesn't doesnt don't \
+    dont won't wouldn't wasn't weren't isn't aren't hasn't haven't unable";
+/// "Failed to take over" means that it did not.
+const FAILED_TO: [&str; 4] = [" fail to ", " fails to ", " failed to ", " failing to "];
+/// What is asked about, and the words for it.
+const TOPICS: [(AskedTopic, &str); 11] = [
+    (
+        AskedTopic::Failure,
+        "fail fails failed failing failure down die dies died dead crash crashed unreachable offline",
+    ),
+    (
+        AskedTopic::Failover,
+        "failover failovers fail-over takeover take-over taking-over promoted promote promotion elected election \
+         replaced replace takes-over took-over taken-over fails-over failed-over win wins won chosen",
+    ),
+    (AskedTopic::Master, "master masters primary primaries"),
+    (AskedTopic::Replica, "replica replicas slave slaves demoted"),
+    (AskedTopic::Cluster, "cluster redis everything"),
+    (
+        AskedTopic::Refusal,
+        "refuse refuses refused refusing reject rejects rejected rejecting error errors clusterdown unavailable \
+         outage",
+    ),
+    (
+        AskedTopic::Service,
+        "ok serve serves served serving available up work works working healthy online",
+    ),
+    (AskedTopic::Loss, "lost lose loses losing loss missing disappear disappeared vanished"),
+    (AskedTopic::Data, "write writes writing read reads data key keys"),
+    (AskedTopic::Slots, "slot slots"),
+    (
+        AskedTopic::Migration,
+        "migration migrations migrate migrated migrating import imported export exported move moves moved moving \
+         reshard resharding",
+    ),
+];
+
+/// Whether a word is in a list.
+fn is_in(list: &str, word: &str) -> bool {
+    list.split_whitespace().any(|known| known == word)
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum AskedTopic {
+    Failure,
+    Failover,
+    Master,
+    Replica,
+    Cluster,
+    Refusal,
+    Service,
+    Loss,
+    Data,
+    Slots,
+    Migration,
+}
+
+/// Reads a question in plain words.
+///
+/// # Errors
+/// If it is none, with the first word that is not known.
+pub(super) fn read(text: &str, roster: &Roster) -> Result<Question, Option<String>> {
+    let text = text.to_lowercase().replace('’', "'").replace(" over", "-over");
+    let text = FAILED_TO.iter().fold(text, |text, failed_to| text.replace(failed_to, " not "));
+    let trim = |word: &str| word.trim_matches(['?', '!', '.', ',', '"']).to_owned();
+    let words: Vec<String> = text.split_whitespace().map(trim).collect();
+    let (mut nodes, mut topics, mut is_negated) = (Vec::new(), Vec::new(), false);
+    for word in words.iter().filter(|word| !word.is_empty() && !is_in(FILLERS, word)) {
+        if let Ok(node) = roster.find(word.strip_suffix("'s").unwrap_or(word)) {
+            nodes.push(node);
+        } else if is_in(NEGATIONS, word) {
+            is_negated = !is_negated;
+        } else {
+            let known = TOPICS.iter().find(|(_, words)| is_in(words, word));
+            let topic = known.ok_or_else(|| Some(word.clone()))?.0;
+            if !topics.contains(&topic) {
+                topics.push(topic);
+            }
+        }
+    }
+    // Data that is gone is lost; a node that has gone down is not.
+    if topics == [AskedTopic::Data] && words.iter().any(|word| word == "gone") {
+        topics.push(AskedTopic::Loss);
+    }
+    // Whatever takes or loses data is the cluster.
+    if topics.contains(&AskedTopic::Data) {
+        topics.retain(|&topic| topic != AskedTopic::Cluster);
+    }
+    question(&nodes, &topics, is_negated).ok_or(None)
+}
+
+fn question(nodes: &[NodeNo], topics: &[AskedTopic], is_negated: bool) -> Option<Question> {
+    let ask = |condition: Condition, negated: bool| {
+        let subject = Subject::Condition(condition);
+        Some(if negated { Question::WhyNot(subject) } else { Question::Why(subject) })
+    };
+    let happened = |incident: Incident| {
+        Some(match is_negated {
+            true => Question::Missing(incident),
+            false => Question::Incident(incident),
+        })
+    };
+    match (nodes, topics) {
+        (
+            &[node],
+            [AskedTopic::Failure] | [AskedTopic::Master | AskedTopic::Replica, AskedTopic::Failure],
+        ) => happened(Incident::Failure(node)),
+        (
+            &[],
+            [AskedTopic::Failover]
+            | [AskedTopic::Cluster | AskedTopic::Master | AskedTopic::Replica, AskedTopic::Failover]
+            | [AskedTopic::Failover, AskedTopic::Master | AskedTopic::Replica]
+            | [AskedTopic::Replica, AskedTopic::Failover, AskedTopic::Master]
+            | [AskedTopic::Replica, AskedTopic::Master],
+        ) => happened(Incident::Failover(None)),
+        // A failover that fails is none.
+        (&[], [AskedTopic::Failover, AskedTopic::Failure]) if !is_negated => {
+            Some(Question::Missing(Incident::Failover(None)))
+        }
+        (
+            &[node],
+            [AskedTopic::Failover]
+            | [AskedTopic::Master | AskedTopic::Replica, AskedTopic::Failover]
+            | [AskedTopic::Failover, AskedTopic::Master | AskedTopic::Replica],
+        ) => happened(Incident::Failover(Some(node))),
+        (&[node], [AskedTopic::Loss, AskedTopic::Slots]) => happened(Incident::SlotsLost(node)),
+        (&[] | &[_], [AskedTopic::Migration, AskedTopic::Failure]) if !is_negated => {
+            Some(Question::Incident(Incident::FailedMigration(nodes.first().copied())))
+        }
+        (
+            &[] | &[_],
+            [AskedTopic::Migration]
+            | [AskedTopic::Migration, AskedTopic::Slots]
+            | [AskedTopic::Slots, AskedTopic::Migration],
+        ) if is_negated => {
+            Some(Question::Incident(Incident::FailedMigration(nodes.first().copied())))
+        }
+        (&[node], [AskedTopic::Master]) => {
+            ask(Condition::Sees(node, node, Sight::Master), is_negated)
+        }
+        (&[node], [AskedTopic::Replica]) => {
+            ask(Condition::Sees(node, node, Sight::Replica), is_negated)
+        }
+        (&[node], [AskedTopic::Refusal]) => ask(Condition::State(node, State::Fail), is_negated),
+        (
+            &[],
+            [AskedTopic::Data, AskedTopic::Refusal | AskedTopic::Failure]
+            | [AskedTopic::Refusal, AskedTopic::Data],
+        ) if !is_negated => Some(Question::Refusal),
+        (&[], [AskedTopic::Data]) if is_negated => Some(Question::Refusal),
+        (
+            &[node],
+            [AskedTopic::Data, AskedTopic::Refusal] | [AskedTopic::Refusal, AskedTopic::Data],
+        ) if !is_negated => Some(Question::Refused(node, String::new())),
+        (&[node], [AskedTopic::Service]) => ask(Condition::State(node, State::Ok), is_negated),
+        (
+            &[],
+            [AskedTopic::Cluster, AskedTopic::Failure | AskedTopic::Refusal]
+            | [AskedTopic::Refusal],
+        ) => ask(Condition::Cluster(State::Ok), !is_negated),
+        (&[], [AskedTopic::Cluster, AskedTopic::Service] | [AskedTopic::Service]) => {
+            ask(Condition::Cluster(State::Ok), is_negated)
+        }
+        (
+            &[],
+            [AskedTopic::Loss]
+            | [AskedTopic::Loss, AskedTopic::Data]
+            | [AskedTopic::Data, AskedTopic::Loss],
+        ) if !is_negated => Some(Question::Lost(None)),
+        _ => None,
+    }
+}

@@ -1,0 +1,211 @@
+//! What there is to ask about a run: its main events, each with a question that can be typed.
+
+use crate::story::why::Inquirer;
+use crate::story::why::absence::{Absence, absences};
+use crate::story::{Act, Story};
+use sim_engine::network::NodeNo;
+use sim_node::effect::Notice;
+use sim_node::effect::notice::{FailEvidence, NodeRole};
+use sim_store::time::{Span, Time};
+
+/// More questions than this are not read.
+const MOST: usize = 12;
+/// More of the same kind are no help.
+const OF_A_KIND: usize = 3;
+
+/// A question that has an answer.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Prompt {
+    /// When that happened about which it asks.
+    pub at: Time,
+    /// What happened.
+    pub what: String,
+    /// The question.
+    pub question: String,
+}
+
+/// The main events of a run as questions, in order of time.
+#[must_use]
+pub fn prompts(story: &Story<'_>) -> Vec<Prompt> {
+    let inquirer = Inquirer::new(story);
+    let mut all = Vec::new();
+    for find in [
+        Inquirer::losses,
+        Inquirer::not_replaced,
+        Inquirer::takeovers,
+        Inquirer::failures,
+        Inquirer::outages,
+        Inquirer::failed_migrations,
+        Inquirer::lost_masters,
+        Inquirer::demotions,
+        Inquirer::refusals,
+    ] {
+        let mut found: Vec<Prompt> = find(&inquirer);
+        found.truncate(OF_A_KIND);
+        all.extend(found);
+    }
+    all.truncate(MOST);
+    for breach in &story.breaches {
+        let question = format!("broken {}", breach.invariant);
+        all.push(Prompt { at: breach.at, what: breach.way.to_owned(), question });
+    }
+    all.sort_by_key(|prompt| prompt.at);
+    all
+}
+
+impl Inquirer<'_> {
+    /// What is asked about the notices that fit, each question once.
+    fn asked(&self, ask: impl Fn(usize, &Act) -> Option<(String, String)>) -> Vec<Prompt> {
+        let mut found: Vec<Prompt> = Vec::new();
+        for at in self.known.first..self.story.turns.len() {
+            let turn = &self.story.turns[at];
+            if let Some((what, question)) = ask(at, &turn.act).filter(|_| !turn.is_found)
+                && found.iter().all(|other| other.question != question)
+            {
+                found.push(Prompt { at: turn.at, what, question });
+            }
+        }
+        found
+    }
+
+    fn failures(&self) -> Vec<Prompt> {
+        self.asked(|_, act| match act {
+            Act::Notice(_, Notice::Fail { about, by: FailEvidence::Majority { .. } }) => {
+                let name = self.names.of_node(self.story.node(*about)?);
+                Some((format!("{name} is declared failed"), format!("why did {name} fail?")))
+            }
+            _ => None,
+        })
+    }
+
+    fn takeovers(&self) -> Vec<Prompt> {
+        self.asked(|_, act| match act {
+            Act::Notice(heir, Notice::Promoted { over, .. }) => {
+                let (heir, over) = (self.names.of_node(*heir), self.story.node(*over)?);
+                let what = format!("{heir} takes over from {}", self.names.of_node(over));
+                Some((what, format!("why did {heir} take over?")))
+            }
+            _ => None,
+        })
+    }
+
+    fn outages(&self) -> Vec<Prompt> {
+        let view = self.view_before(self.known.first);
+        let has_slots = |node: NodeNo| {
+            let its = view.node(node);
+            its.name().is_some_and(|name| its.owns_slots(name))
+        };
+        let mut found = self.asked(|_, act| {
+            let what = match act {
+                Act::Notice(node, Notice::State { ok: false, .. }) => {
+                    format!("{} refuses clients", self.names.of_node(*node))
+                }
+                // A master that has just started refuses clients at first, and tells no observer.
+                Act::Started(node, _) if has_slots(*node) => {
+                    format!(
+                        "{} has started and refuses clients at first",
+                        self.names.of_node(*node)
+                    )
+                }
+                _ => return None,
+            };
+            Some((what, "why did the cluster fail?".to_owned()))
+        });
+        found.truncate(1);
+        found
+    }
+
+    fn failed_migrations(&self) -> Vec<Prompt> {
+        let mut found = self.asked(|_, act| match act {
+            Act::Notice(_, Notice::SlotMigration { to, begins: false, .. }) => {
+                let to = self.names.of_node(self.story.node(*to)?);
+                let what = format!("{to} does not get the slots that it was to get");
+                Some((what, "why did the migration fail?".to_owned()))
+            }
+            _ => None,
+        });
+        found.truncate(1);
+        found
+    }
+
+    fn demotions(&self) -> Vec<Prompt> {
+        self.asked(|at, act| match act {
+            Act::Notice(node, Notice::Role { of, role: NodeRole::Replica(_) })
+                if self.story.node(*of) == Some(*node) =>
+            {
+                let view = self.view_before(self.known.first.min(at));
+                let was_master = view.node(*node).role() == NodeRole::Master;
+                let name = self.names.of_node(*node);
+                let asked = (format!("{name} is a replica"), format!("why is {name} a replica?"));
+                was_master.then_some(asked)
+            }
+            _ => None,
+        })
+    }
+
+    fn refusals(&self) -> Vec<Prompt> {
+        let mut found = self.asked(|_, act| match act {
+            Act::Refused(node, command, error) if error.starts_with("CLUSTERDOWN") => {
+                let question = format!("{} refused {command}", self.names.of_node(*node));
+                let is_short = question.len() < 40 && !question.contains(['"', '\'']);
+                is_short.then(|| (format!("a client gets {error}"), question))
+            }
+            _ => None,
+        });
+        found.truncate(1);
+        found
+    }
+
+    fn lost_masters(&self) -> Vec<Prompt> {
+        self.asked(|at, act| match act {
+            Act::Astray { node, about, .. } => {
+                let master = self.master_of(*node, at)?;
+                let name = self.names.of_node(*node);
+                let question = format!("not {name} info master_link_status = up");
+                let what = format!("{name} does not find its master");
+                about.contains(&master).then_some((what, question))
+            }
+            _ => None,
+        })
+    }
+
+    /// Masters that were away, and no replica has taken their place.
+    fn not_replaced(&self) -> Vec<Prompt> {
+        let (story, first) = (self.story, self.known.first);
+        let view = self.view_before(first);
+        let masters =
+            view.nodes().filter(|(_, its)| its.name().is_some_and(|it| its.owns_slots(it)));
+        let ask = |(master, its): (_, &sim_engine::world::view::NodeView)| {
+            let has_failed = story.turns[first..].iter().any(|turn| match turn.act {
+                Act::Notice(_, Notice::Fail { about, .. }) => Some(about) == its.name(),
+                _ => false,
+            });
+            let matters = |absence: &Absence| {
+                has_failed || !absence.is_cut && absence.length(story.ended) >= Span::secs(1)
+            };
+            let absences = absences(story, master, first..story.turns.len());
+            let absence = absences.into_iter().find(matters)?;
+            let is_replaced = story.turns.iter().any(|turn| match turn.act {
+                Act::Notice(_, Notice::Promoted { over, .. }) => Some(over) == its.name(),
+                _ => false,
+            });
+            let name = self.names.of_node(master);
+            (!is_replaced).then(|| Prompt {
+                at: absence.from,
+                what: format!("{name} is away, and no replica takes over"),
+                question: format!("why was {name} not replaced?"),
+            })
+        };
+        masters.filter_map(ask).collect()
+    }
+
+    fn losses(&self) -> Vec<Prompt> {
+        let all = self.story.workloads.iter().flat_map(|clients| &clients.losses);
+        let ask = |loss: &sim_engine::workload::Loss| Prompt {
+            at: loss.acknowledged.map_or(self.zero, |(at, _)| at),
+            what: "an acknowledged write is lost".to_owned(),
+            question: format!("lost {}", loss.key),
+        };
+        all.take(1).map(ask).collect()
+    }
+}

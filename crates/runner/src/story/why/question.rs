@@ -1,0 +1,193 @@
+//! What can be asked of a run, and how it reads: a condition of scenarios, with `not` for "why not"; a lost
+//! write; a refused command; a broken invariant.
+
+use crate::story::Attention;
+use crate::story::why::incident::Incident;
+use crate::story::why::plain;
+use crate::story::why::subject::Subject;
+use sim_engine::invariants::Invariant;
+use sim_engine::network::NodeNo;
+use sim_scenario::condition::{self, Condition, Sight, State};
+use sim_scenario::diagnostic::{Diagnostic, Rejected, Topic};
+use sim_scenario::inquiry::{self, Asked, Inquiry, Test};
+use sim_scenario::phrases;
+use sim_scenario::plan::Plan;
+use sim_scenario::source::Source;
+use sim_scenario::words::{self, Cursor, Line, Word, unknown};
+
+/// A question about a run.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Question {
+    /// Why is this so?
+    Why(Subject),
+    /// Why is it not so?
+    WhyNot(Subject),
+    /// Why has this happened?
+    Incident(Incident),
+    /// Why has it not?
+    Missing(Incident),
+    /// Why was the last write to this key that is lost lost, or any if no key is named?
+    Lost(Option<String>),
+    /// Why did a node refuse a command that begins like this?
+    Refused(NodeNo, String),
+    /// Why did any node refuse a command?
+    Refusal,
+    /// Why was this invariant broken?
+    Broken(Invariant),
+}
+
+/// What a question can begin with, for hints.
+pub const FORMS: &str = "`why did 7000 fail?`, `why was there no failover?`; what can stand behind `wait until` (`7001 sees 7000 fail`, `7003 info role = master`), with \
+    `not` before it for \"why not\"; `lost KEY`; `NODE refused COMMAND`; `broken INVARIANT`";
+
+impl Question {
+    /// What has to be paid attention to in the run that is asked about.
+    #[must_use]
+    pub fn attention(&self) -> Attention {
+        match self {
+            Question::Why(subject) | Question::WhyNot(subject) => subject.attention(),
+            Question::Refused(..) | Question::Refusal => {
+                Attention { refusals: true, ..Attention::default() }
+            }
+            Question::Incident(_)
+            | Question::Missing(_)
+            | Question::Lost(_)
+            | Question::Broken(_) => Attention::default(),
+        }
+    }
+
+    /// What is asked instead where this was never so. "The cluster fails" means to most people that some node
+    /// refuses clients, not that all do.
+    #[must_use]
+    pub fn milder(&self) -> Option<Question> {
+        match self {
+            Question::Why(Subject::Condition(Condition::Cluster(State::Fail))) => {
+                Some(Question::WhyNot(Subject::Condition(Condition::Cluster(State::Ok))))
+            }
+            _ => None,
+        }
+    }
+
+    /// Reads a question.
+    ///
+    /// # Errors
+    /// If it is none, with what would be one.
+    pub fn parse(text: &str, plan: &Plan) -> Result<Question, Box<Rejected>> {
+        // As a scenario would have it, so that mistakes are shown in their places.
+        let is_plain = !text.contains(['"', '\\', '\n']);
+        let shown = if is_plain { format!("\"{text}\"") } else { text.to_owned() };
+        let source = Source::new("the question", shown);
+        if let Ok(question) = read(text, &source, plan, condition) {
+            return Ok(question);
+        }
+        // Plain words come before synonyms: "7002 failed" asks about an incident, not about a flag.
+        let unknown = match plain::read(text, &plan.roster) {
+            Ok(question) => return Ok(question),
+            Err(unknown) => unknown,
+        };
+        let reworded =
+            read(text, &source, plan, |cursor| phrases::parse_condition(cursor, condition));
+        reworded.map_err(|mistake| {
+            let is_question = text.trim_start().to_lowercase().starts_with("why");
+            let unknown = unknown.filter(|_| is_question);
+            let unknown = unknown.and_then(|word| not_understood(text, &word, &source, plan));
+            let mistake = unknown.unwrap_or_else(|| match is_question {
+                true => {
+                    let all = 0..source.file().text.len();
+                    let label = "name the node that it is about, if it is about one";
+                    Diagnostic::new("this question is not understood", all, label)
+                }
+                false => mistake,
+            });
+            let mistake = match matches!(mistake.topic, Topic::UnknownNode | Topic::Wording) {
+                true => mistake,
+                false => mistake.hint(format!("a question is {FORMS}")),
+            };
+            Box::new(Rejected { source, diagnostics: vec![mistake] })
+        })
+    }
+}
+
+/// The complaint about a word that is not known in plain questions.
+fn not_understood(text: &str, word: &str, source: &Source, plan: &Plan) -> Option<Diagnostic> {
+    let line = Line::new(text.to_owned(), 0..source.file().text.len(), source);
+    let words = line.words().ok()?;
+    let found = words.into_iter().find(|its| its.text.to_lowercase().starts_with(word))?;
+    let found = Word { text: word.to_owned(), ..found };
+    if word.starts_with(|first: char| first.is_ascii_digit()) {
+        return words::node(&found, &plan.roster).err();
+    }
+    let message = format!("a question with `{word}` is not understood");
+    Some(Diagnostic::new(message, found.span, "this word is not known"))
+}
+
+/// What a node replies as its role is what it believes of itself, and of that it is known when it changes.
+fn role(asked: &Inquiry) -> Option<Condition> {
+    let (Asked::Nodes(nodes), Test::Equal(value)) = (&asked.asked, &asked.test) else {
+        return None;
+    };
+    let [node] = nodes.as_slice() else { return None };
+    let sight = match (asked.field.as_deref()?, value.at(0).as_str()) {
+        ("role", "master") => Sight::Master,
+        ("role", "slave") => Sight::Replica,
+        _ => return None,
+    };
+    Some(Condition::Sees(*node, *node, sight))
+}
+
+fn read(
+    text: &str,
+    source: &Source,
+    plan: &Plan,
+    condition: fn(&mut Cursor<'_>) -> Result<Question, Diagnostic>,
+) -> Result<Question, Diagnostic> {
+    let line = Line::new(text.to_owned(), 0..source.file().text.len(), source);
+    let words = line.words()?;
+    let mut cursor = Cursor::new(&line, &words, &plan.roster);
+    if cursor.take_if("lost").is_some() {
+        let key = cursor.rest_words().first().map(|word| word.text.clone());
+        return Ok(Question::Lost(key));
+    }
+    if cursor.take_if("broken").is_some() {
+        let word = cursor.take("the name of an invariant")?;
+        let found = Invariant::ALL.into_iter().find(|known| known.name() == word.text);
+        return found.map(Question::Broken).ok_or_else(|| {
+            let names = Invariant::ALL.map(|known| (known.name(), ()));
+            unknown(word, "the name of an invariant", &names)
+        });
+    }
+    if words.get(1).is_some_and(|word| word.text == "refused") {
+        let node = cursor.node()?;
+        cursor.keyword("refused")?;
+        return Ok(Question::Refused(node, cursor.rest().trim().to_owned()));
+    }
+    condition(&mut cursor)
+}
+
+fn condition(cursor: &mut Cursor<'_>) -> Result<Question, Diagnostic> {
+    if inquiry::begins(cursor) {
+        let asked = inquiry::parse(cursor)?;
+        if let Some(condition) = role(&asked) {
+            let subject = Subject::Condition(condition);
+            return Ok(match asked.negated {
+                true => Question::WhyNot(subject),
+                false => Question::Why(subject),
+            });
+        }
+        let subject = Subject::Reply(Inquiry { negated: false, ..asked.clone() });
+        return Ok(if asked.negated { Question::WhyNot(subject) } else { Question::Why(subject) });
+    }
+    let condition = condition::parse(cursor)?;
+    cursor.finish()?;
+    Ok(match condition {
+        Condition::Not(inner) => Question::WhyNot(Subject::Condition(*inner)),
+        // `7000 is not master`
+        Condition::All(parts) => match parts.as_slice() {
+            [Condition::Running(_, true), Condition::Not(inner)] => {
+                Question::WhyNot(Subject::Condition((**inner).clone()))
+            }
+            _ => Question::Why(Subject::Condition(Condition::All(parts))),
+        },
+        condition => Question::Why(Subject::Condition(condition)),
+    })
+}

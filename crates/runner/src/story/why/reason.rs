@@ -1,0 +1,225 @@
+//! The reason in a few words: the evidence on which it was decided.
+
+use crate::story::telling::{millis, the_slots, verb};
+use crate::story::timeline::foresight::slots_of;
+use crate::story::timeline::sentence::was_never_linked;
+use crate::story::why::Inquirer;
+use crate::story::why::chain::Chain;
+use crate::story::{Act, Turn};
+use sim_engine::network::NodeNo;
+use sim_engine::world::View;
+use sim_node::effect::Notice;
+use sim_node::effect::notice::{Coverage, FailEvidence, Mandate, NodeRole, Suspicion};
+use sim_store::id::NodeIx;
+use sim_store::rules::majority;
+
+impl Inquirer<'_> {
+    /// The beliefs of all nodes before a turn.
+    pub(super) fn view_before(&self, turn: usize) -> View {
+        let mut view = self.story.opening().clone();
+        self.story.turns[..turn].iter().for_each(|turn| turn.act.show_to(&mut view));
+        view
+    }
+
+    /// Whose replica a node was when the first thing was done, or later if it was none then.
+    pub(super) fn master_of(&self, node: NodeNo, before: usize) -> Option<NodeNo> {
+        [self.known.first.min(before), before].into_iter().find_map(|turn| {
+            match self.view_before(turn).node(node).role() {
+                NodeRole::Replica(Some(master)) => self.story.node(master),
+                _ => None,
+            }
+        })
+    }
+
+    fn called(&self, name: NodeIx) -> &str {
+        self.story.node(name).map_or("an unknown node", |node| self.names.of_node(node))
+    }
+
+    /// That too few masters suspected a node for it to fail, if that is what these turns come to.
+    pub(super) fn too_few(&self, targets: &[usize]) -> Option<String> {
+        let mut whom = None;
+        let mut masters: Vec<NodeNo> = Vec::new();
+        let view = self.view_before(*targets.last()?);
+        for &target in targets {
+            let Act::Notice(node, Notice::Pfail { about, .. }) = self.story.turns[target].act
+            else {
+                return None;
+            };
+            whom = Some(about);
+            if view.node(node).role() == NodeRole::Master && !masters.contains(&node) {
+                masters.push(node);
+            }
+        }
+        let (whom, first) = (whom?, *masters.first()?);
+        let (count, all) = (masters.len(), view.node(first).voters().len());
+        let needed = majority(all);
+        let suspect = verb(count, "suspects", "suspect");
+        let text = format!("{count} of {all} masters {suspect} {}", self.called(whom));
+        (count < needed).then(|| format!("only {text}, and FAIL takes {needed}"))
+    }
+
+    /// That another replica was elected, if that is what these turns are.
+    pub(super) fn rival(&self, targets: &[usize]) -> Option<String> {
+        let [target] = targets else { return None };
+        let Act::Notice(rival, Notice::Promoted { by, .. }) = self.story.turns[*target].act else {
+            return None;
+        };
+        let rival = self.names.of_node(rival);
+        Some(match by {
+            Mandate::Votes { from, needed } => {
+                let count = self.story.named(from).len();
+                format!("{rival} had {count} votes first, and {needed} were enough")
+            }
+            Mandate::Nobody => format!("{rival} was told to take over"),
+        })
+    }
+
+    /// Whether all that has happened is that nodes suspect others.
+    pub(super) fn are_suspicions(&self, targets: &[usize]) -> bool {
+        let is_one =
+            |at: &usize| matches!(self.story.turns[*at].act, Act::Notice(_, Notice::Pfail { .. }));
+        targets.iter().all(is_one)
+    }
+
+    /// Why these turns were taken. Behind a claim about the same node, it is called "it".
+    pub(super) fn because(
+        &self,
+        claim: &str,
+        targets: &[usize],
+        chain: &Chain<'_, '_>,
+    ) -> Option<String> {
+        let (&first, &last) = (targets.first()?, targets.last()?);
+        let of_turn = |at: usize| match self.story.turns[at].act {
+            Act::Notice(node, notice) => {
+                let name = self.names.of_node(node);
+                let is_known = claim.split(' ').next() == Some(name);
+                self.evidence(at, node, notice, chain, if is_known { "it" } else { name })
+            }
+            _ => None,
+        };
+        let is_refused = matches!(self.story.turns[last].act, Act::Refused(..));
+        let state = self.causes.because(last).iter().copied().rev().filter(|_| is_refused);
+        let found = state.chain([first]).find_map(of_turn);
+        found.or_else(|| chain.nearest(targets))
+    }
+
+    /// Whether a replica that asked for votes before a turn did so by an order: then it does not wait before.
+    fn was_told_to_ask(&self, replica: NodeNo, turn: usize) -> bool {
+        let waited = self.story.turns[..turn].iter().rev().find_map(|turn| match turn.act {
+            Act::Notice(node, Notice::Candidate { delay, .. }) if node == replica => Some(delay),
+            _ => None,
+        });
+        waited.is_some_and(|delay| delay.0 == 0)
+    }
+
+    /// Why a node refuses clients that has just started.
+    pub(super) fn has_just_started(&self, claim: &str, turn: usize) -> Option<String> {
+        let node = self.story.turns[turn].act.node()?;
+        // Behind its start stands what it has found on its disk.
+        let its = |at: &usize| self.story.turns[*at].act.node() == Some(node);
+        let start = (0..=turn).rev().filter(its).find(|&at| !self.story.turns[at].is_found)?;
+        if !matches!(self.story.turns[start].act, Act::Started(..)) {
+            return None;
+        }
+        let mut view = self.view_before(start + 1);
+        let its_disk = self.story.turns[start + 1..].iter();
+        let its_disk = its_disk.take_while(|turn| turn.act.node() != Some(node) || turn.is_found);
+        its_disk.filter(|turn| turn.is_found).for_each(|turn| turn.act.show_to(&mut view));
+        let (its, name) = (view.node(node), self.names.of_node(node));
+        let it = if claim.split(' ').next() == Some(name) { "it" } else { name };
+        Some(match its.role() {
+            _ if its.voters().is_empty() => format!("{it} has started and knows no other master"),
+            NodeRole::Master => {
+                format!("{it} has just started, and a master waits for 2 s before it serves")
+            }
+            NodeRole::Replica(_) | NodeRole::Unknown => format!("{it} has just started"),
+        })
+    }
+
+    fn evidence(
+        &self,
+        at: usize,
+        node: NodeNo,
+        notice: Notice,
+        chain: &Chain<'_, '_>,
+        it: &str,
+    ) -> Option<String> {
+        let its = || self.view_before(at).node(node).clone();
+        Some(match notice {
+            Notice::Fail { about, .. } => {
+                let counted = |turn: &Turn| match turn.act {
+                    Act::Notice(
+                        _,
+                        Notice::Fail { about: same, by: FailEvidence::Majority { reporters, .. } },
+                    ) if same == about => Some(reporters),
+                    _ => None,
+                };
+                let mut turns = chain.turns().iter().rev();
+                let reporters = turns.find_map(|&turn| counted(&self.story.turns[turn]))?;
+                let (count, masters) = (self.story.named(reporters).len(), its().voters().len());
+                format!("{count} of {masters} masters could not reach it")
+            }
+            Notice::Pfail { about, why: Suspicion::Silent { allowed, .. } } => {
+                let silence = format!("for {}, the node timeout", millis(allowed));
+                format!("{it} has had no answer from {} {silence}", self.called(about))
+            }
+            Notice::State { ok: false, why } => match why {
+                Coverage::Minority { reachable, masters }
+                    if self.is_astray(node, chain.turns().iter().copied()) =>
+                {
+                    let reaches = format!("reaches {reachable} of {masters} masters");
+                    format!("{it} looks for the others at their old addresses, and {reaches}")
+                }
+                Coverage::Minority { masters: 0, .. } => format!("{it} knows no master with slots"),
+                Coverage::Minority { reachable, masters } => {
+                    let its = its();
+                    let all = its.known().filter(|&it| its.role_of(it) == NodeRole::Master);
+                    let kind = if all.count() > masters as usize { " with slots" } else { "" };
+                    format!("{it} reaches {reachable} of {masters} masters{kind}, not a majority")
+                }
+                Coverage::OwnerFailed(owner) => {
+                    let slots = slots_of(&its(), owner);
+                    format!(
+                        "{} have no master: {} has failed",
+                        the_slots(&slots),
+                        self.called(owner)
+                    )
+                }
+                Coverage::Unassigned(count) => format!("{count} slots have no master"),
+                Coverage::Served { .. } => return None,
+            },
+            Notice::Promoted { over, by: Mandate::Votes { from, .. }, .. } => {
+                let (count, masters) = (self.story.named(from).len(), its().voters().len());
+                let votes = format!("{count} of {masters} masters voted for {it}");
+                match self.was_told_to_ask(node, at) {
+                    true => format!("{it} was told to take over, and {votes}"),
+                    false if its().holds_failed(over) => {
+                        format!("{} had failed, and {votes}", self.called(over))
+                    }
+                    false => votes,
+                }
+            }
+            Notice::Role { of, role: NodeRole::Replica(Some(master)) }
+                if self.story.node(of) == Some(node) =>
+            {
+                format!("{} has the slots", self.called(master))
+            }
+            Notice::Promoted { .. } => format!("{it} was told to take over without votes"),
+            Notice::DataTooOld { age, .. } if was_never_linked(age) => {
+                format!("{it} had no data of its master")
+            }
+            Notice::DataTooOld { age, allowed } => {
+                let patience = its().node_timeout();
+                let (age, allowed) = (millis(age + patience), millis(allowed + patience));
+                match it {
+                    "it" => format!("its data was {age} old, and {allowed} are allowed"),
+                    _ => format!("the data of {it} was {age} old, and {allowed} are allowed"),
+                }
+            }
+            Notice::ElectionExpired { votes, needed, .. } => {
+                format!("{it} had {votes} votes in time, and needed {needed}")
+            }
+            _ => return None,
+        })
+    }
+}

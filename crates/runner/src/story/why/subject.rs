@@ -1,0 +1,88 @@
+//! Something that can be so or not, and about which it is asked why.
+
+use crate::story::why::Inquirer;
+use crate::story::why::addresses::MASTER_LINK;
+use crate::story::{Act, Attention, Turn};
+use sim_node::effect::Notice;
+use sim_scenario::condition::Condition;
+use sim_scenario::inquiry::{Asked, Inquiry, Test};
+use sim_scenario::step::Step;
+
+/// Something that can be so or not.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Subject {
+    /// A condition is met.
+    Condition(Condition),
+    /// A node would reply so.
+    Reply(Inquiry),
+}
+
+impl Subject {
+    /// What has to be paid attention to in the run that is asked about.
+    pub(super) fn attention(&self) -> Attention {
+        let (condition, reply) = match self {
+            Subject::Condition(condition) => (Some(condition.clone()), None),
+            Subject::Reply(inquiry) => (None, Some(inquiry.clone())),
+        };
+        Attention { condition, reply, refusals: false }
+    }
+}
+
+impl Inquirer<'_> {
+    /// What it means that something is so, or is not.
+    pub(super) fn claim(&self, subject: &Subject, holds: bool) -> String {
+        match subject {
+            Subject::Condition(condition) => self.condition(condition, holds),
+            Subject::Reply(Inquiry {
+                field: Some(field),
+                asked: Asked::Nodes(nodes),
+                test: Test::Equal(value),
+                ..
+            }) if field == MASTER_LINK && nodes.len() == 1 => {
+                let is_up = (value.at(0) == "up") == holds;
+                let gets = if is_up { "gets" } else { "does not get" };
+                format!("{} {gets} its master's data", self.names.of_node(nodes[0]))
+            }
+            Subject::Reply(inquiry) => self.quoted(Step::ExpectReply(inquiry.clone()), holds),
+        }
+    }
+
+    /// The same in the words of a scenario.
+    pub(super) fn quoted(&self, step: Step, holds: bool) -> String {
+        let text = self.formal(step);
+        if holds { format!("`{text}` is so") } else { format!("`{text}` is not so") }
+    }
+
+    /// The question why something is so, as it can be typed.
+    pub(super) fn question_about(&self, subject: &Subject) -> String {
+        self.formal(match subject {
+            Subject::Condition(condition) => Step::Expect(condition.clone()),
+            Subject::Reply(inquiry) => Step::ExpectReply(inquiry.clone()),
+        })
+    }
+
+    fn formal(&self, step: Step) -> String {
+        let lines = step.lines(&self.story.plan.roster);
+        let text = lines.map_or_else(|_| "this".to_owned(), |lines| lines.concat());
+        text.trim_start_matches("expect ").to_owned()
+    }
+
+    /// Whether a turn can have changed what a node replies.
+    pub(super) fn may_change(&self, inquiry: &Inquiry, turn: &Turn) -> bool {
+        let is_asked = turn.act.node().is_some_and(|node| match &inquiry.asked {
+            Asked::Nodes(nodes) => nodes.contains(&node),
+            Asked::Cluster(_) | Asked::Running => true,
+        });
+        let is_own = |name| self.story.node(name) == turn.act.node();
+        match (inquiry.field.as_deref(), &turn.act) {
+            (Some("role"), Act::Notice(_, Notice::Role { of, .. })) => is_asked && is_own(*of),
+            (Some("role"), Act::Notice(_, Notice::Promoted { .. })) => is_asked,
+            (Some("role"), Act::Notice(..) | Act::Typed(_)) => false,
+            (Some("master_link_status"), Act::Notice(_, notice)) => {
+                is_asked && matches!(notice, Notice::MasterLink { .. } | Notice::Loaded)
+            }
+            (_, Act::Typed(text)) => text.starts_with("redis-cli"),
+            _ => is_asked,
+        }
+    }
+}

@@ -1,0 +1,71 @@
+//! Why a replica that has asked for votes did not get enough (§8.4).
+
+use crate::story::Act;
+use crate::story::telling::verb;
+use crate::story::why::no_failover::{Candidacy, Hindrance};
+use sim_engine::network::NodeNo;
+use sim_engine::world::View;
+use sim_node::effect::Notice;
+use sim_node::effect::notice::NodeRole;
+
+impl Candidacy<'_, '_> {
+    /// It was not allowed to ask for votes, or did not get enough.
+    pub(super) fn refused(&self, at: usize) -> Hindrance {
+        let story = self.inquirer.story;
+        let Act::Notice(_, Notice::ElectionExpired { epoch, votes, needed }) = story.turns[at].act
+        else {
+            return Hindrance { because: None, turns: vec![at] };
+        };
+        let view = self.inquirer.view_before(at);
+        let me = view.node(self.replica).name();
+        let denials = self.notices(self.begin, |_, notice| match notice {
+            Notice::VoteRefused { to, epoch: same, .. } => Some(to) == me && same == epoch,
+            _ => false,
+        });
+        let votes_given = self.notices(self.begin, |_, notice| match notice {
+            Notice::Vote { to, epoch: same } => Some(to) == me && same == epoch,
+            _ => false,
+        });
+        let left = self.voters_left(&view);
+        let because = if left.len() < needed as usize {
+            self.too_few_voters(&view, left.len(), needed)
+        } else {
+            let answered = denials.iter().chain(&votes_given);
+            let answered: Vec<_> = answered.map(|&at| story.turns[at].act.node()).collect();
+            let deaf = left.into_iter().filter(|&node| !answered.contains(&Some(node)));
+            let deaf: Vec<NodeNo> = deaf.collect();
+            let count = format!("it had {votes} of the {needed} votes that it needed");
+            match deaf.is_empty() || !denials.is_empty() {
+                true => count,
+                false => format!("{count}: {} did not hear it", self.inquirer.names.list(&deaf)),
+            }
+        };
+        Hindrance::new(because, denials.into_iter().chain([at]).collect())
+    }
+
+    /// The masters with slots that answer.
+    fn voters_left(&self, view: &View) -> Vec<NodeNo> {
+        let voters = view.node(self.replica).voters();
+        let voters = voters.iter().filter_map(|&name| self.inquirer.story.node(name));
+        voters.filter(|&node| view.node(node).answers()).collect()
+    }
+
+    /// Too few masters with slots answer. Perhaps others would be there that have none.
+    fn too_few_voters(&self, view: &View, left: usize, needed: u32) -> String {
+        let me = view.node(self.replica);
+        let idle = view.nodes().filter(|(_, its)| {
+            let has_slots = its.name().is_none_or(|name| me.owns_slots(name));
+            its.answers() && its.role() == NodeRole::Master && !has_slots
+        });
+        let idle: Vec<NodeNo> = idle.map(|(node, _)| node).collect();
+        let list = self.inquirer.names.list(&idle);
+        match idle.len() {
+            0 => {
+                let (are, all) = (verb(left, "is", "are"), me.voters().len());
+                format!("only {left} of {all} masters {are} left to vote, and it takes {needed}")
+            }
+            1 => format!("{list} has no slots, and only masters with slots vote"),
+            _ => format!("{list} have no slots, and only masters with slots vote"),
+        }
+    }
+}

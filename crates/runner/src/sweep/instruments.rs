@@ -1,0 +1,70 @@
+//! Everything that is held against a run to measure it.
+
+use crate::sweep::clock::Clocks;
+use crate::sweep::count::{Count, WriteCounts};
+use crate::sweep::measure::{Measure, Quantity};
+use crate::sweep::service::ServedTime;
+use sim_engine::world::stats::Stats;
+use sim_engine::world::{Observer, Record, Wants};
+use sim_store::id::Ids;
+use sim_store::time::Span;
+
+/// The clocks and counters of a run.
+#[derive(Debug)]
+pub struct Instruments {
+    clocks: Clocks,
+    /// There are no counters where only times are asked for.
+    service: Option<ServedTime>,
+}
+
+impl Instruments {
+    /// Creates the observers that `measures` need.
+    pub fn new(measures: &[Measure]) -> Instruments {
+        let course = |measure: &Measure| match measure.quantity {
+            Quantity::Time(course) => Some(course),
+            Quantity::Count(_) => None,
+        };
+        let count = |measure: &Measure| match &measure.quantity {
+            Quantity::Time(_) => None,
+            Quantity::Count(count) => Some(count.needs_service()),
+        };
+        let looks = measures.iter().filter_map(count).max();
+        Instruments {
+            clocks: Clocks::new(measures.iter().filter_map(course)),
+            service: looks.map(ServedTime::new),
+        }
+    }
+
+    /// What each measure has come to when the run is over.
+    pub fn read(
+        &mut self,
+        measures: &[Measure],
+        books: &WriteCounts,
+        stats: &Stats,
+    ) -> Vec<Option<u64>> {
+        let mut times = self.clocks.read().into_iter();
+        if let Some(service) = &mut self.service {
+            service.end(stats.time);
+        }
+        let count = |count: &Count| count.read(books, self.service.as_ref()?, stats);
+        let value = |measure: &Measure| match &measure.quantity {
+            Quantity::Time(_) => times.next().flatten().map(Span::as_micros),
+            Quantity::Count(asked) => count(asked),
+        };
+        measures.iter().map(value).collect()
+    }
+}
+
+impl Observer for Instruments {
+    fn wants(&self) -> Wants {
+        let counts = self.service.as_ref().map(Observer::wants);
+        counts.into_iter().fold(self.clocks.wants(), Wants::or)
+    }
+
+    fn record(&mut self, record: &Record<'_>, ids: &Ids) {
+        self.clocks.record(record, ids);
+        if let Some(service) = &mut self.service {
+            service.record(record, ids);
+        }
+    }
+}

@@ -1,0 +1,239 @@
+//! Sweeps: one scenario under many seeds, and how long things took or how often they happened in all of them.
+//! A [`Measure`] is the time from one [`Event`] to another, or a [`Count`]. What an event is and which node sees it
+//! is defined here once, by an observer of the world; `docs/sweep.md` says it in words. A run of a sweep is the run
+//! that `sim run --seed` would make: nothing that is measured changes it.
+//!
+//! *Architecture invariant:* the result depends on the plan, the measures and the seeds only, never on
+//! how many threads there are or which of them was faster. Nothing here knows how results look.
+
+mod change;
+mod clock;
+mod count;
+mod distribution;
+pub mod event;
+mod instruments;
+mod measure;
+mod script;
+mod seeds;
+mod service;
+
+use std::cell::RefCell;
+use std::num::NonZeroUsize;
+use std::ops::ControlFlow;
+use std::rc::Rc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+pub use crate::sweep::count::{Count, TOTALS, Total, Unit};
+pub use crate::sweep::distribution::Distribution;
+pub use crate::sweep::event::Event;
+pub use crate::sweep::measure::{BadMeasure, Course, Measure, NAMED, Quantity, Victim};
+pub use crate::sweep::seeds::{BadSeeds, Seeds};
+
+use crate::runner::record::Ending;
+use crate::runner::{self, Options, Pacer};
+pub use crate::sweep::count::WriteCounts;
+pub use crate::sweep::instruments::Instruments;
+use sim_engine::stage::Stage;
+use sim_scenario::diagnostic::Diagnostic;
+use sim_scenario::plan::Plan;
+use sim_store::rng::Seed;
+use sim_store::time::{Span, Time};
+
+/// A scenario that is to run under many seeds.
+#[derive(Debug, Clone, Copy)]
+pub struct Sweep<'a> {
+    /// The scenario. Its own seed does not count.
+    pub plan: &'a Plan,
+    /// What is measured.
+    pub measures: &'a [Measure],
+    /// The seeds.
+    pub seeds: Seeds,
+}
+
+/// One run of a sweep.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Run {
+    /// Its seed.
+    pub seed: Seed,
+    /// How it ended.
+    pub ending: Ending,
+    /// What was wrong, if anything was.
+    pub failure: Option<Box<Diagnostic>>,
+    /// What each measure came to, if it occurred, in its [unit](Measure::unit).
+    pub values: Vec<Option<u64>>,
+}
+
+/// What a sweep has come to.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Results {
+    /// What was measured.
+    pub measures: Vec<Measure>,
+    /// The runs, in the order of their seeds.
+    pub runs: Vec<Run>,
+}
+
+/// The virtual time between two checks whether a run is to be cancelled.
+const CANCEL_CHECK: Span = Span::secs(10);
+
+/// Threads could not be started.
+#[derive(Debug, thiserror::Error)]
+#[error("cannot start {threads} threads: {cause}")]
+pub struct NoThreads {
+    threads: NonZeroUsize,
+    cause: rayon::ThreadPoolBuildError,
+}
+
+impl Sweep<'_> {
+    /// Runs the scenario with one seed.
+    #[must_use]
+    pub fn run_one(&self, seed: Seed) -> Run {
+        self.run_until(seed, true)
+    }
+
+    /// Runs the scenario to its end, or until the cluster is at rest and nothing could come out otherwise.
+    fn run_until(&self, seed: Seed, ends_at_rest: bool) -> Run {
+        self.run_paced(seed, ends_at_rest, None)
+    }
+
+    /// Runs the scenario with one seed. Returns `None` if it is not over shortly after `goes_on` has turned false.
+    fn run_unless_cancelled(&self, seed: Seed, goes_on: &dyn Fn() -> bool) -> Option<Run> {
+        let mut next_check = Time::ZERO + CANCEL_CHECK;
+        let mut pacer = |stage: &mut Stage| {
+            if stage.now() < next_check {
+                return ControlFlow::Continue(());
+            }
+            next_check = stage.now() + CANCEL_CHECK;
+            if goes_on() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+        };
+        Some(self.run_paced(seed, true, Some(&mut pacer)))
+            .filter(|run| run.ending != Ending::Unheard)
+    }
+
+    fn run_paced(&self, seed: Seed, ends_at_rest: bool, pacer: Option<Pacer<'_>>) -> Run {
+        let is_time = |measure: &Measure| measure.unit() == Unit::Time;
+        let ends_at_rest = ends_at_rest && self.measures.iter().all(is_time);
+        let instruments = Rc::new(RefCell::new(Instruments::new(self.measures)));
+        let options =
+            Options { seed: Some(seed), without_logs: true, ends_at_rest, ..Options::default() };
+        let mut books = WriteCounts::default();
+        let observer = Box::new(Rc::clone(&instruments));
+        let finished = runner::run_paced(self.plan, &options, &mut books, Some(observer), pacer);
+        let summary = finished.summary;
+        let values = instruments.borrow_mut().read(self.measures, &books, &summary.stats);
+        Run { seed, ending: summary.ending, failure: summary.failure.map(Box::new), values }
+    }
+
+    /// Runs the scenario with all seeds on so many threads; `done` is called after each run.
+    ///
+    /// # Errors
+    /// If the threads cannot be started.
+    pub fn run(
+        &self,
+        threads: NonZeroUsize,
+        done: &(dyn Fn() + Sync),
+    ) -> Result<Results, NoThreads> {
+        self.run_while(threads, &|| true, done)
+    }
+
+    /// The same for as long as `goes_on` says. Then the results are those of the first seeds, without a gap.
+    ///
+    /// # Errors
+    /// If the threads cannot be started.
+    pub fn run_while(
+        &self,
+        threads: NonZeroUsize,
+        goes_on: &(dyn Fn() -> bool + Sync),
+        done: &(dyn Fn() + Sync),
+    ) -> Result<Results, NoThreads> {
+        let pool = rayon::ThreadPoolBuilder::new()
+            .num_threads(threads.get())
+            .build()
+            .map_err(|cause| NoThreads { threads, cause })?;
+        // The thread that takes a place makes its run.
+        let next = AtomicUsize::new(0);
+        let place = || goes_on().then(|| next.fetch_add(1, Ordering::Relaxed));
+        let some = |_: rayon::BroadcastContext<'_>| {
+            let places = std::iter::from_fn(place).take_while(|place| *place < self.seeds.count());
+            let runs = places.map_while(|place| {
+                let run = self.run_unless_cancelled(self.seeds.at(place), goes_on)?;
+                done();
+                Some((place, run))
+            });
+            runs.collect::<Vec<(usize, Run)>>()
+        };
+        let mut runs: Vec<(usize, Run)> = pool.broadcast(some).into_iter().flatten().collect();
+        runs.sort_unstable_by_key(|(place, _)| *place);
+        let without_gap = runs.into_iter().enumerate().take_while(|(at, (place, _))| at == place);
+        let runs = without_gap.map(|(_, (_, run))| run).collect();
+        Ok(Results { measures: self.measures.to_vec(), runs })
+    }
+}
+
+impl Results {
+    /// How long a measure took, in the runs in which it occurred.
+    pub fn times(&self, measure: usize) -> impl Iterator<Item = Span> {
+        self.values(measure).map(Span)
+    }
+
+    /// What a measure came to in its unit, in the runs in which it occurred.
+    pub fn values(&self, measure: usize) -> impl Iterator<Item = u64> {
+        self.runs.iter().filter_map(move |run| run.values[measure])
+    }
+
+    /// The distribution of a measure.
+    #[must_use]
+    pub fn distribution(&self, measure: usize) -> Distribution {
+        self.times(measure).collect()
+    }
+
+    /// The runs that did not go well.
+    pub fn failures(&self) -> impl Iterator<Item = &Run> {
+        self.runs.iter().filter(|run| run.ending != Ending::Done)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_sweep_that_is_interrupted_has_the_first_seeds() {
+        let text = "[cluster]\nmasters = 1\nformed = true\n[script]\nsteps = ['wait 1s']";
+        let plan = sim_scenario::load("short", text.as_bytes(), &[]).expect("it is right");
+        let sweep = Sweep { plan: &plan, measures: &[], seeds: "5..99".parse().expect("seeds") };
+        let (done, threads) = (AtomicUsize::new(0), NonZeroUsize::new(3).expect("not 0"));
+        let count = || {
+            done.fetch_add(1, Ordering::Relaxed);
+        };
+        let goes_on = || done.load(Ordering::Relaxed) < 10;
+        let results = sweep.run_while(threads, &goes_on, &count).expect("threads");
+        assert!((10..=12).contains(&results.runs.len()), "{}", results.runs.len());
+        assert!(results.runs.iter().zip(5..).all(|(run, seed)| run.seed == Seed(seed)));
+    }
+
+    #[test]
+    #[ignore = "slow: cargo test --lib sweep:: -- --ignored"]
+    fn a_run_that_ends_at_rest_measures_what_the_whole_run_does() {
+        let scripts = [
+            r#"["wait 5s..6s", "kill 7000", "wait 60s", "expect cluster ok", "expect nodes agree"]"#,
+            r#"["wait 5s", "segfault 7000 7001", "wait 60s", "expect cluster ok"]"#,
+            r#"["wait 5s", "pause 7000", "wait 1900ms..2100ms", "resume 7000", "wait 60s"]"#,
+            r#"["wait 5s", "partition 7000 | rest", "wait 1s..9s", "heal", "wait 90s"]"#,
+            r#"["kill 7003", "wait 1s", "kill 7000", "wait 30s", "expect cluster ok"]"#,
+            r#"["wait 1s", "after 3s kill 7001 for 5s", "wait 40s", "expect 7001 running"]"#,
+        ];
+        for script in scripts {
+            let text = format!(
+                "[config]\ncluster-node-timeout = 2000\n[cluster]\nmasters = 3\n\
+                 replicas-per-master = 1\nformed = true\n[script]\nsteps = {script}"
+            );
+            let plan = sim_scenario::load("rest", text.as_bytes(), &[]).expect("it is right");
+            let measures = Measure::all_of(&plan);
+            let seeds = "0..9".parse().expect("seeds");
+            let sweep = Sweep { plan: &plan, measures: &measures, seeds };
+            for seed in (0..10).map(Seed) {
+                assert_eq!(sweep.run_until(seed, true), sweep.run_until(seed, false), "{script}");
+            }
+        }
+    }
+}

@@ -1,0 +1,87 @@
+//! How long slots were not served, and how often replicas took over.
+
+use sim_engine::world::served::{may_change, served_by};
+use sim_engine::world::{Observer, Record, View, Wants, What};
+use sim_node::effect::Notice;
+use sim_store::id::Ids;
+use sim_store::slot::SLOTS;
+use sim_store::time::{Span, Time};
+
+/// Looks which slots have a master that takes requests, from the moment on at which all have one.
+#[derive(Debug, Default)]
+pub(super) struct ServedTime {
+    /// Whether more is asked for than how often replicas took over.
+    looks: bool,
+    view: View,
+    failovers: u64,
+    begun: Option<Time>,
+    /// Until when it has counted, and how many slots are not served since then.
+    since: Time,
+    out: u16,
+    /// For how long which were not, added up over all slots.
+    missing: u128,
+    /// For how long all were.
+    whole: Span,
+}
+
+impl ServedTime {
+    pub(super) fn new(looks: bool) -> ServedTime {
+        ServedTime { looks, ..ServedTime::default() }
+    }
+
+    fn count_until(&mut self, now: Time) {
+        let passed = now.since(self.since);
+        self.since = now;
+        if self.begun.is_some() {
+            self.missing += u128::from(self.out) * u128::from(passed.as_micros());
+            if self.out == 0 {
+                self.whole = self.whole + passed;
+            }
+        }
+    }
+
+    /// The run is over.
+    pub(super) fn end(&mut self, now: Time) {
+        self.count_until(now);
+    }
+
+    pub(super) fn failovers(&self) -> u64 {
+        self.failovers
+    }
+
+    /// Rounded to whole seconds; nothing if the slots were never served.
+    pub(super) fn slot_seconds(&self) -> Option<u64> {
+        self.begun?;
+        u64::try_from((self.missing + 500_000) / 1_000_000).ok()
+    }
+
+    /// The share of time in which all slots were served, in millionths.
+    pub(super) fn up(&self) -> Option<u64> {
+        let all = u128::from(self.since.since(self.begun?).as_micros());
+        let whole = u128::from(self.whole.as_micros());
+        u64::try_from((whole * 1_000_000).checked_div(all)?).ok()
+    }
+}
+
+impl Observer for ServedTime {
+    fn wants(&self) -> Wants {
+        if self.looks { View::FULL } else { View::BRIEF }
+    }
+
+    fn record(&mut self, record: &Record<'_>, _: &Ids) {
+        if let What::Notice { notice: Notice::Promoted { .. }, .. } = record.what {
+            self.failovers += 1;
+        }
+        if !self.looks {
+            return;
+        }
+        self.view.absorb(&record.what);
+        if may_change(&record.what) {
+            self.count_until(record.at);
+            self.out = SLOTS - served_by(&self.view).len();
+            if self.out == 0 {
+                self.begun.get_or_insert(record.at);
+            }
+        }
+    }
+}

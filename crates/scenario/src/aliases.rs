@@ -1,0 +1,141 @@
+//! Rewrites other unambiguous spellings of keys and values to the canonical ones, before the schema check.
+
+use toml::Spanned;
+use toml::de::DeValue;
+
+use crate::diagnostic::{Diagnostic, Topic};
+use crate::plan::directive;
+use crate::tree::TreeTable;
+
+/// Aliases of the keys of `[cluster]`.
+const CLUSTER_KEYS: [(&str, &str); 8] = [
+    ("shards", "masters"),
+    ("primaries", "masters"),
+    ("replicas", PER_MASTER),
+    ("slaves", PER_MASTER),
+    ("cluster-replicas", PER_MASTER),
+    ("replicas_per_master", PER_MASTER),
+    ("replicas-per-shard", PER_MASTER),
+    ("first_port", "first-port"),
+];
+const PER_MASTER: &str = "replicas-per-master";
+
+/// Normalises the tables of a scenario. Returns an error for each alias that has two readings. Spans beyond
+/// `file_length` belong to overrides from the command line.
+pub(super) fn normalise(root: &mut TreeTable<'_>, file_length: usize) -> Vec<Diagnostic> {
+    let mut errors = Vec::new();
+    move_version_to_cluster(root, file_length);
+    durations_to_numbers(root);
+    if let Some(cluster) = table_mut(root, "cluster") {
+        version_to_string(cluster);
+        for (alias, canonical) in CLUSTER_KEYS {
+            errors.extend(rename(cluster, alias, canonical));
+        }
+        errors.extend(node_count(cluster));
+    }
+    if let Some(DeValue::Array(nodes)) = root.get_mut("node").map(Spanned::get_mut) {
+        for node in nodes.iter_mut() {
+            if let DeValue::Table(node) = node.get_mut() {
+                version_to_string(node);
+                durations_to_numbers(node);
+            }
+        }
+    }
+    errors
+}
+
+fn table_mut<'a, 't>(parent: &'a mut TreeTable<'t>, key: &str) -> Option<&'a mut TreeTable<'t>> {
+    match parent.get_mut(key)?.get_mut() {
+        DeValue::Table(table) => Some(table),
+        _ => None,
+    }
+}
+
+fn integer(table: &TreeTable<'_>, key: &str) -> Option<u64> {
+    let number = table.get(key)?.get_ref().as_integer()?;
+    u64::from_str_radix(number.as_str(), number.radix()).ok()
+}
+
+/// If both spellings are present, the alias stays and is reported as an unknown key.
+fn rename(cluster: &mut TreeTable<'_>, alias: &str, canonical: &'static str) -> Option<Diagnostic> {
+    let key = cluster.keys().find(|key| key.get_ref() == alias)?.clone();
+    if cluster.get(canonical).is_some() {
+        return None;
+    }
+    // `masters = 3, replicas = 3` may mean six nodes or twelve.
+    let counts = integer(cluster, "masters").zip(integer(cluster, alias));
+    let ambiguous = counts.filter(|&(masters, replicas)| {
+        matches!(alias, "replicas" | "slaves") && masters > 1 && replicas >= masters
+    });
+    let value = cluster.remove(&key)?;
+    if let Some((masters, replicas)) = ambiguous {
+        let message = format!("`{alias} = {replicas}` is ambiguous");
+        let error = Diagnostic::new(message, key.span(), "in total, or for each master?");
+        let each = replicas / masters;
+        let hint = format!("write `{PER_MASTER} = {each}` for {} in total", each * masters);
+        return Some(error.hint(hint).about(Topic::Structure));
+    }
+    cluster.insert(Spanned::new(key.span(), canonical.into()), value);
+    None
+}
+
+/// Reads `nodes = 6` as six empty nodes. In a formed cluster it would leave the number of masters open.
+fn node_count(cluster: &mut TreeTable<'_>) -> Option<Diagnostic> {
+    let count = integer(cluster, "nodes")?;
+    let key = cluster.keys().find(|key| key.get_ref() == "nodes")?.clone();
+    let value = cluster.remove(&key)?;
+    let is_formed = cluster.get("formed").is_some_and(|it| it.get_ref().as_bool() != Some(false));
+    if is_formed || cluster.get("masters").is_some() || cluster.get(PER_MASTER).is_some() {
+        let message = format!("`nodes = {count}` is only for empty nodes");
+        let error = Diagnostic::new(message, key.span(), "how many of them are masters?");
+        let hint = format!("write for example `masters = 3` and `{PER_MASTER} = 1`");
+        return Some(error.hint(hint).about(Topic::Structure));
+    }
+    cluster.insert(Spanned::new(key.span(), "masters".into()), value);
+    let unformed = Spanned::new(key.span(), DeValue::Boolean(false));
+    cluster.insert(Spanned::new(key.span(), "formed".into()), unformed);
+    None
+}
+
+/// Treats a top-level `version` as that of `[cluster]`. If the file has both, the first stays and is reported as an
+/// unknown key.
+fn move_version_to_cluster(root: &mut TreeTable<'_>, file_length: usize) {
+    let Some(key) = root.keys().find(|key| key.get_ref() == "version").cloned() else { return };
+    let start = |table: &TreeTable<'_>| table.get("version").map(|value| value.span().start);
+    let (outer, inner) = (start(root), table_mut(root, "cluster").and_then(|it| start(it)));
+    if inner.is_some() && outer.max(inner) <= Some(file_length) {
+        return;
+    }
+    let Some(value) = root.remove(&key) else { return };
+    if root.get("cluster").is_none() {
+        let empty = Spanned::new(key.span(), DeValue::Table(TreeTable::new()));
+        root.insert(Spanned::new(key.span(), "cluster".into()), empty);
+    }
+    if let Some(cluster) = table_mut(root, "cluster").filter(|_| outer > inner) {
+        cluster.insert(key, value);
+    }
+}
+
+/// Reads `version = 8.10` from its digits: as a floating-point number it would equal 8.1.
+fn version_to_string(table: &mut TreeTable<'_>) {
+    let Some(value) = table.get_mut("version").map(Spanned::get_mut) else { return };
+    let digits = match value {
+        DeValue::Float(number) => number.as_str().to_owned(),
+        DeValue::Integer(number) if number.radix() == 10 => number.as_str().to_owned(),
+        _ => return,
+    };
+    *value = DeValue::String(digits.into());
+}
+
+/// Converts `cluster-node-timeout = "3s"` in the `config` of a table to the directive's own unit.
+fn durations_to_numbers(parent: &mut TreeTable<'_>) {
+    let Some(config) = table_mut(parent, "config") else { return };
+    let keys: Vec<_> = config.keys().cloned().collect();
+    for key in keys {
+        let Some(value) = config.get_mut(&key).map(Spanned::get_mut) else { continue };
+        let number = value.as_str().and_then(|text| directive::in_own_unit(key.get_ref(), text));
+        if let Some(number) = number {
+            *value = DeValue::String(number.to_string().into());
+        }
+    }
+}

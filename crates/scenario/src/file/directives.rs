@@ -1,0 +1,141 @@
+//! Directives of redis.conf in a scenario file.
+
+use std::fmt;
+
+use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
+use serde::de::{self, Deserialize, Deserializer, MapAccess, Visitor};
+use serde::ser::{Error as _, Serialize, SerializeMap as _, Serializer};
+
+use crate::located::Located;
+
+/// Directives in the order of the file.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct Directives(pub Vec<Directive>);
+
+impl Directives {
+    /// Whether there are none.
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+}
+
+/// A line of redis.conf.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Directive {
+    /// The first word.
+    pub name: Located<String>,
+    /// The rest of the line.
+    pub value: Located<String>,
+}
+
+impl Directive {
+    /// A directive and its value.
+    #[must_use]
+    pub fn new(name: impl Into<String>, value: impl Into<String>) -> Directive {
+        Directive { name: Located::new(name.into()), value: Located::new(value.into()) }
+    }
+
+    /// Whether it goes by this name.
+    #[must_use]
+    pub fn is(&self, name: &str) -> bool {
+        self.name.value.eq_ignore_ascii_case(name)
+    }
+}
+
+impl JsonSchema for Directives {
+    fn schema_name() -> std::borrow::Cow<'static, str> {
+        "Directives".into()
+    }
+
+    fn json_schema(_: &mut SchemaGenerator) -> Schema {
+        json_schema!({
+            "description": "Directives of redis.conf: names and values.",
+            "type": "object",
+            "additionalProperties": { "type": ["string", "integer", "boolean"] },
+        })
+    }
+}
+
+impl<'de> Deserialize<'de> for Directives {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Directives, D::Error> {
+        deserializer.deserialize_map(DirectivesVisitor)
+    }
+}
+
+struct DirectivesVisitor;
+
+impl<'de> Visitor<'de> for DirectivesVisitor {
+    type Value = Directives;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("a table of directives")
+    }
+
+    fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Directives, A::Error> {
+        let mut directives = Vec::new();
+        while let Some((name, value)) = map.next_entry::<Located<String>, Located<Scalar>>()? {
+            let value = Located { value: value.value.0, span: value.span };
+            directives.push(Directive { name, value });
+        }
+        directives.sort_by_key(|directive: &Directive| directive.name.span.start);
+        Ok(Directives(directives))
+    }
+}
+
+impl Serialize for Directives {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let mut map = serializer.serialize_map(Some(self.0.len()))?;
+        for (number, Directive { name, value }) in self.0.iter().enumerate() {
+            if self.0[..number].iter().any(|before| before.name == *name) {
+                return Err(S::Error::custom(format!("`{}` is given twice", name.value)));
+            }
+            map.serialize_key(&name.value)?;
+            let number = value.value.parse::<i64>();
+            match value.value.as_str() {
+                "yes" => map.serialize_value(&true)?,
+                "no" => map.serialize_value(&false)?,
+                text => match number.ok().filter(|number| number.to_string() == text) {
+                    Some(number) => map.serialize_value(&number)?,
+                    None => map.serialize_value(text)?,
+                },
+            }
+        }
+        map.end()
+    }
+}
+
+/// A value as redis.conf spells it.
+struct Scalar(String);
+
+impl<'de> Deserialize<'de> for Scalar {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Scalar, D::Error> {
+        deserializer.deserialize_any(ScalarVisitor)
+    }
+}
+
+struct ScalarVisitor;
+
+impl Visitor<'_> for ScalarVisitor {
+    type Value = Scalar;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("a word, a number, or true or false")
+    }
+
+    fn visit_bool<E: de::Error>(self, value: bool) -> Result<Scalar, E> {
+        Ok(Scalar(if value { "yes" } else { "no" }.to_owned()))
+    }
+
+    fn visit_i64<E: de::Error>(self, value: i64) -> Result<Scalar, E> {
+        Ok(Scalar(value.to_string()))
+    }
+
+    fn visit_u64<E: de::Error>(self, value: u64) -> Result<Scalar, E> {
+        Ok(Scalar(value.to_string()))
+    }
+
+    fn visit_str<E: de::Error>(self, value: &str) -> Result<Scalar, E> {
+        Ok(Scalar(value.to_owned()))
+    }
+}

@@ -1,0 +1,19 @@
+//! The `[test]` table.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::located::Located;
+
+/// Settings for `sim test`. Other commands ignore them.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields, rename_all = "kebab-case")]
+pub struct TestTable {
+    /// Limits the snapshot to the commands and steps that contain one of these phrases, with their output:
+    /// `["cluster info", "cluster nodes"]`. By default the snapshot is the whole transcript.
+    pub only: Option<Located<Vec<Located<String>>>>,
+    /// The exit code that the run must have: 0 (the default), 1 for a failed assertion, or 3 for a timeout.
+    pub exit_code: Option<Located<u32>>,
+    /// The reason why the scenario runs only with `--include-ignored`, for example `takes several minutes`.
+    pub ignore: Option<Located<String>>,
+}

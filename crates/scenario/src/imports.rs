@@ -1,0 +1,205 @@
+//! Files that a scenario names: a CLUSTER NODES listing, a redis.conf and its includes.
+//!
+//! Each file becomes part of the scenario's [`Source`], so that an error in it has a location. A scenario may come from a
+//! stranger, so the number and size of its files are limited, and no message quotes a file outside its directory.
+
+use crate::diagnostic::{Diagnostic, Topic};
+use crate::file::ScenarioFile;
+use crate::listing;
+use crate::located::Located;
+use crate::redis_conf;
+use crate::source::{Bytes, Source};
+use crate::text;
+
+/// The maximum number of files and directories that one scenario may read. A few lines of `include` can
+/// otherwise name exponentially many.
+const READS_MAX: usize = 1_000;
+/// The maximum total size of those files.
+const BYTES_MAX: usize = 64 << 20;
+
+/// Reads a file by the name that a scenario gives it, or returns the reason why it cannot be read.
+///
+/// A name that ends with `/` is a directory. The result then lists its entries, one per line, with a `/` after
+/// each subdirectory. A missing directory is empty.
+pub type Files<'a> = &'a dyn Fn(&str) -> Result<Vec<u8>, String>;
+
+/// Provides the files that a scenario names.
+pub trait FileSource {
+    /// Reads a file or lists a directory, as described for [`Files`].
+    ///
+    /// # Errors
+    /// Returns the reason why the file cannot be read.
+    fn read(&self, name: &str) -> Result<Vec<u8>, String>;
+
+    /// Returns true if the file is outside the scenario's directory. Errors and notes never quote such a file.
+    fn is_outside(&self, _name: &str) -> bool {
+        false
+    }
+}
+
+impl FileSource for Files<'_> {
+    fn read(&self, name: &str) -> Result<Vec<u8>, String> {
+        self(name)
+    }
+}
+
+/// Reads the files of one scenario.
+pub(super) struct Imports<'a> {
+    files: &'a dyn FileSource,
+    reads: usize,
+    bytes: usize,
+    outside: Vec<OutsideFile>,
+}
+
+/// A file outside the scenario's directory.
+struct OutsideFile {
+    /// The position of its text in the source.
+    text: Bytes,
+    /// The name, inside the directory, through which it was reached.
+    named_at: Bytes,
+}
+
+impl<'a> Imports<'a> {
+    pub(super) fn new(files: &'a dyn FileSource) -> Imports<'a> {
+        Imports { files, reads: 0, bytes: 0, outside: Vec::new() }
+    }
+
+    /// Replaces the file names in `file` with the contents of the files. Returns notes about directives that have no effect.
+    pub(super) fn resolve(
+        &mut self,
+        file: &mut ScenarioFile,
+        source: &mut Source,
+        mistakes: &mut Vec<Diagnostic>,
+    ) -> Vec<String> {
+        let nodes = file.cluster.as_ref().and_then(|cluster| cluster.value.nodes.as_ref());
+        if let Some(nodes) = nodes {
+            match self.text_of(nodes, listing::is_text(&nodes.value), source) {
+                Ok(text) => {
+                    let table = file.cluster.as_mut().map(|cluster| &mut cluster.value);
+                    table.into_iter().for_each(|table| table.nodes = Some(text.clone()));
+                }
+                Err(mistake) => {
+                    mistakes.push(mistake.about(Topic::Structure));
+                    // Any further error about the cluster would only be a consequence of this one.
+                    file.cluster = None;
+                }
+            }
+        }
+        let Some(conf) = &file.redis_conf else { return Vec::new() };
+        let value = conf.value.trim();
+        // Both a file name and a one-line redis.conf can contain spaces.
+        let is_text =
+            value.contains('\n') || value.contains(' ') && self.files.read(value).is_err();
+        match self.text_of(conf, is_text, source) {
+            Ok(text) => {
+                let mut settings = redis_conf::read(&text, source, self, mistakes);
+                settings.directives.append(&mut file.config.0);
+                file.config.0 = settings.directives;
+                settings.notes
+            }
+            Err(mistake) => {
+                mistakes.push(mistake);
+                Vec::new()
+            }
+        }
+    }
+
+    /// Returns the value itself if it is inline text, and otherwise the contents of the file that it names.
+    fn text_of(
+        &mut self,
+        given: &Located<String>,
+        is_text: bool,
+        source: &mut Source,
+    ) -> Result<Located<String>, Diagnostic> {
+        if is_text {
+            let inside = source.text(&given.span).find(&given.value);
+            let span = inside.map_or(given.span.clone(), |at| {
+                let start = given.span.start + at;
+                start..start + given.value.len()
+            });
+            return Ok(Located { value: given.value.clone(), span });
+        }
+        self.import(&given.value, &source.inside_quotes(&given.span), source)
+    }
+
+    /// Reads the file that is named at `place` and adds it to the source.
+    pub(super) fn import(
+        &mut self,
+        name: &str,
+        place: &Bytes,
+        source: &mut Source,
+    ) -> Result<Located<String>, Diagnostic> {
+        const HINT: &str = "a path is relative to the scenario's directory, or absolute";
+        if name.trim().is_empty() {
+            return Err(Diagnostic::new("missing file name", place.clone(), "empty").hint(HINT));
+        }
+        let bytes = self.read(name).map_err(|why| {
+            Diagnostic::new(format!("cannot read {name}"), place.clone(), why).hint(HINT)
+        })?;
+        match text::decode(&bytes) {
+            (text, Some(damage)) if text.is_empty() => {
+                Err(Diagnostic::new(damage.message, place.clone(), damage.label)
+                    .maybe_hint(damage.hint))
+            }
+            // Bytes in a legacy code page can only be part of a comment.
+            (text, _) => {
+                let start = source.add(name, text.clone());
+                let span = start..start + text.len();
+                if self.files.is_outside(name) {
+                    let parent = self.outside_at(place);
+                    let named_at = parent.map_or(place, |parent| &parent.named_at).clone();
+                    self.outside.push(OutsideFile { text: span.clone(), named_at });
+                }
+                Ok(Located { span, value: text })
+            }
+        }
+    }
+
+    /// Reads a file or lists a directory, within the limits.
+    pub(super) fn read(&mut self, name: &str) -> Result<Vec<u8>, String> {
+        self.reads += 1;
+        let bytes = if self.is_exhausted() { Vec::new() } else { self.files.read(name)? };
+        self.bytes += bytes.len();
+        if self.is_exhausted() {
+            let mib = BYTES_MAX >> 20;
+            return Err(format!("a scenario may read at most {READS_MAX} files and {mib} MiB"));
+        }
+        Ok(bytes)
+    }
+
+    /// Returns true once a read has been refused because of the limits.
+    pub(super) fn is_exhausted(&self) -> bool {
+        self.reads > READS_MAX || self.bytes > BYTES_MAX
+    }
+
+    /// Returns true if the span lies in a file outside the scenario's directory.
+    pub(super) fn is_outside(&self, span: &Bytes) -> bool {
+        self.outside_at(span).is_some()
+    }
+
+    fn outside_at(&self, span: &Bytes) -> Option<&OutsideFile> {
+        self.outside.iter().find(|file| (file.text.start..=file.text.end).contains(&span.start))
+    }
+
+    /// Removes the contents of outside files from the source and from the errors. The errors in each such file are
+    /// replaced by one that gives only the line of the first.
+    pub(super) fn withhold(&self, source: &mut Source, mistakes: &mut Vec<Diagnostic>) {
+        let mut replacements = Vec::new();
+        for file in &self.outside {
+            let starts = mistakes.iter().map(|mistake| mistake.span.start);
+            let inside = starts.filter(|at| (file.text.start..=file.text.end).contains(at));
+            let Some(first) = inside.min() else { continue };
+            let place = source.place(first);
+            let message = format!("error in line {} of {}", place.line, place.name);
+            let label = "the file is outside the scenario's directory, so its content is not shown";
+            let hint = "copy the file into the scenario's directory to see the details";
+            replacements.push(Diagnostic::new(message, file.named_at.clone(), label).hint(hint));
+        }
+        mistakes.retain(|mistake| !self.is_outside(&mistake.span));
+        for mistake in mistakes.iter_mut() {
+            mistake.context.retain(|(span, _)| !self.is_outside(span));
+        }
+        mistakes.extend(replacements);
+        self.outside.iter().for_each(|file| source.blank(file.text.start));
+    }
+}

@@ -1,0 +1,412 @@
+//! Scenarios: files that read like the terminal sessions they replay.
+//!
+//! The loader ([`load`]) turns text into a [`Plan`]:
+//! checked, resolved, plain data made before anything runs. Every mistake it finds is a
+//! [`Diagnostic`] that points at words. [`runner`] carries out the steps of a plan.
+//!
+//! *Architecture invariant:* a step only says what is to be done. Nothing here runs, and nothing knows of terminals,
+//! colours or output formats.
+//!
+//! The language is described in `docs/scenario.md`.
+
+mod aliases;
+mod characters;
+mod composed;
+pub mod condition;
+pub mod diagnostic;
+pub mod draft;
+pub mod file;
+pub mod files;
+mod imports;
+pub mod inquiry;
+pub mod listing;
+pub mod located;
+pub mod phrases;
+pub mod plan;
+mod redis_conf;
+pub mod relocate;
+pub mod roster;
+pub mod schema;
+mod shape;
+pub mod shell;
+pub mod source;
+mod spelling;
+pub mod step;
+pub mod suggest;
+pub mod template;
+mod text;
+mod tree;
+pub mod units;
+pub mod visible;
+pub mod words;
+
+use serde::de::DeserializeOwned;
+use serde_json::Value;
+use toml::Spanned;
+
+pub use crate::composed::{Added, compose, compose_from};
+use crate::diagnostic::{Diagnostic, Rejected, Topic};
+use crate::file::ScenarioFile;
+use crate::imports::Imports;
+pub use crate::imports::{FileSource, Files};
+use crate::plan::Plan;
+use crate::source::Source;
+use crate::tree::TreeTable;
+
+/// Reads a scenario. `name` is what messages call it; `overrides` are `key=value` pairs that go over
+/// the file's own values.
+///
+/// # Errors
+/// If anything is wrong with it: everything that is, as far as one mistake does not hide another.
+pub fn load(name: &str, bytes: &[u8], overrides: &[String]) -> Result<Plan, Box<Rejected>> {
+    load_with(name, bytes, overrides, &|_| Err("no files can be read here".to_owned()))
+}
+
+/// The same for one that may name files, which `files` reads.
+///
+/// # Errors
+/// If anything is wrong with it or with them.
+pub fn load_with(
+    name: &str,
+    bytes: &[u8],
+    overrides: &[String],
+    files: Files<'_>,
+) -> Result<Plan, Box<Rejected>> {
+    load_from(name, bytes, overrides, &files)
+}
+
+/// Like [`load_with`], for a source that distinguishes files outside the scenario's directory.
+///
+/// # Errors
+/// Returns all errors in the scenario and its files.
+pub fn load_from(
+    name: &str,
+    bytes: &[u8],
+    overrides: &[String],
+    files: &dyn FileSource,
+) -> Result<Plan, Box<Rejected>> {
+    let (file, source, mistakes) = read(name, bytes, overrides)?;
+    finish(file, source, mistakes, files)
+}
+
+/// Makes a plan of tables that a program has filled in. Nothing in it can point at a text, so it is for runs without
+/// messages. None, if anything is wrong with them: [`load`] of their text says what.
+pub fn load_tables(file: ScenarioFile) -> Option<Plan> {
+    let no_files: Files<'_> = &|_| Err(String::new());
+    finish(file, Source::new("", String::new()), Vec::new(), &no_files).ok()
+}
+
+fn finish(
+    mut file: ScenarioFile,
+    mut source: Source,
+    mut mistakes: Vec<Diagnostic>,
+    files: &dyn FileSource,
+) -> Result<Plan, Box<Rejected>> {
+    let mut imports = Imports::new(files);
+    let notes = imports.resolve(&mut file, &mut source, &mut mistakes);
+    match plan::build(file, source, mistakes) {
+        Ok(mut plan) => {
+            plan.notes.splice(0..0, notes);
+            imports.withhold(&mut plan.source, &mut Vec::new());
+            Ok(plan)
+        }
+        Err((mut source, mut mistakes)) => {
+            imports.withhold(&mut source, &mut mistakes);
+            reject(source, mistakes)
+        }
+    }
+}
+
+/// Reads the tables of a scenario and leaves open what their values mean, so that they can be changed and
+/// [written back](ScenarioFile::to_toml). Comments are lost.
+///
+/// # Errors
+/// If it is no TOML, or has keys or types that no scenario has.
+pub fn parse(
+    name: &str,
+    bytes: &[u8],
+    overrides: &[String],
+) -> Result<ScenarioFile, Box<Rejected>> {
+    match read(name, bytes, overrides)? {
+        (mut file, source, mistakes) if mistakes.is_empty() => {
+            plan::unformed::make_explicit(&mut file, source);
+            Ok(file)
+        }
+        (_, source, mistakes) => reject(source, mistakes),
+    }
+}
+
+/// Returns the error that rejects `source` with these diagnostics.
+pub fn reject<T>(source: Source, diagnostics: Vec<Diagnostic>) -> Result<T, Box<Rejected>> {
+    let named = diagnostics.into_iter().map(|mistake| mistake.name_odd_characters(&source));
+    let mut diagnostics: Vec<Diagnostic> = named.collect();
+    diagnostics.sort_by_key(|diagnostic| diagnostic.span.start);
+    // What is wrong with a value that many nodes share is found at each of them.
+    diagnostics.dedup();
+    // The parser guesses the value after a syntax error, so other errors about that value are noise.
+    let line =
+        |it: &Diagnostic| (source.piece(it.span.start).start, source.place(it.span.start).line);
+    let broken: Vec<_> =
+        diagnostics.iter().filter(|it| it.topic == Topic::Syntax).map(line).collect();
+    if !broken.is_empty() {
+        diagnostics.retain(|it| it.topic == Topic::Syntax || !broken.contains(&line(it)));
+    }
+    Err(Box::new(Rejected { source, diagnostics }))
+}
+
+/// The tables of a scenario without what does not fit, and the mistakes in that.
+fn read(
+    name: &str,
+    bytes: &[u8],
+    overrides: &[String],
+) -> Result<(ScenarioFile, Source, Vec<Diagnostic>), Box<Rejected>> {
+    let form = FileKind { schema: &schema::SCHEMA, called: "the scenario", if_empty: Some(empty) };
+    normalised_tables(name, bytes, overrides, &form, aliases::normalise)
+}
+
+/// A kind of file in TOML.
+pub struct FileKind<'a> {
+    /// Which tables and keys there are.
+    pub schema: &'a Value,
+    /// What messages call it.
+    pub called: &'static str,
+    /// What is said if there is nothing in it, unless that is as good as anything.
+    pub if_empty: Option<fn() -> Diagnostic>,
+}
+
+/// The tables of a file without what does not fit, and the mistakes in that.
+pub fn tables<T: DeserializeOwned>(
+    name: &str,
+    bytes: &[u8],
+    overrides: &[String],
+    form: &FileKind<'_>,
+) -> Result<(T, Source, Vec<Diagnostic>), Box<Rejected>> {
+    normalised_tables(name, bytes, overrides, form, |_, _| Vec::new())
+}
+
+/// Reads the tables of a file, and lets `normalise` rewrite them before the schema check.
+fn normalised_tables<T: DeserializeOwned>(
+    name: &str,
+    bytes: &[u8],
+    overrides: &[String],
+    form: &FileKind<'_>,
+    normalise: fn(&mut TreeTable<'_>, usize) -> Vec<Diagnostic>,
+) -> Result<(T, Source, Vec<Diagnostic>), Box<Rejected>> {
+    let (text, damage) = text::decode(bytes);
+    let mut source = Source::new(name, text);
+    let is_empty = source.file().text.trim().is_empty();
+    let empty = form.if_empty.filter(|_| is_empty).map(|mistake| mistake());
+    if let Some(mistake) = damage.or(empty) {
+        return reject(source, vec![mistake]);
+    }
+    let mut mistakes = Vec::new();
+    let mut pairs: Vec<tree::Pair> = Vec::new();
+    for pair in overrides {
+        pairs.extend(tree::read_pair(&mut source, pair).map_err(|error| mistakes.push(error)).ok());
+    }
+    let text = source.file().toml.clone();
+    let (mut table, syntax_errors) = tree::parse(&text);
+    if !syntax_errors.iter().all(|error| tree::is_recoverable(&text, error)) {
+        return reject(source, mistakes.into_iter().chain(syntax_errors).collect());
+    }
+    for pair in &pairs {
+        mistakes.extend(tree::put_over(&mut table, pair).err());
+    }
+    // Any key may be missing or wrong after these errors.
+    let mut mistakes: Vec<Diagnostic> =
+        mistakes.into_iter().map(|it| it.about(Topic::Structure)).collect();
+    let end = text.trim_end().len();
+    mistakes.extend(normalise(&mut table, text.len()));
+    mistakes.extend(shape::check(&mut table, form.schema, end..end, form.called));
+    mistakes.extend(syntax_errors);
+    if form.schema["properties"].get("script").is_some() {
+        tree::ensure_script(&mut table);
+    }
+    tree::dates_to_strings(&mut table);
+    match deserialize(table) {
+        Ok(file) => Ok((file, source, mistakes)),
+        Err(mistake) if mistakes.is_empty() => reject(source, vec![mistake]),
+        Err(_) => reject(source, mistakes),
+    }
+}
+
+/// What the shape's check has let through fits the types; should it not, the complaint is shown all
+/// the same.
+fn deserialize<T: DeserializeOwned>(table: TreeTable<'_>) -> Result<T, Diagnostic> {
+    let root = toml::de::Deserializer::from(Spanned::new(0..0, table));
+    T::deserialize(root).map_err(|error| {
+        Diagnostic::new(error.message(), error.span().unwrap_or(0..0), "this does not fit")
+    })
+}
+
+fn empty() -> Diagnostic {
+    Diagnostic::new("this scenario is empty", 0..0, "expected `[script]`, at least")
+        .hint("a scenario needs nodes (`[cluster]` or `[[node]]`) and a `[script]` of steps")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use proptest::prelude::*;
+
+    /// A scenario with something of everything.
+    const RICH: &str = include_str!("../tests/data/rich.toml");
+
+    /// Pieces that a mutation puts in.
+    const TOKENS: [&str; 28] = [
+        "\"",
+        "'",
+        "\n",
+        "[",
+        "]",
+        "[[node]]\n",
+        "=",
+        "{",
+        "}",
+        "> ",
+        " -> ",
+        " | ",
+        "\\",
+        "\u{0}",
+        "ü",
+        "7000",
+        "99999999999999999999",
+        "-1",
+        "at ",
+        "+1h ",
+        "wait until ",
+        "not ",
+        "rest",
+        "9e9",
+        "ms",
+        "..",
+        "%",
+        "#",
+    ];
+
+    /// Loads the text, and shows what is wrong with it.
+    fn exercise(bytes: &[u8]) {
+        if let Err(rejected) = load("a.toml", bytes, &[]) {
+            assert!(!rejected.diagnostics.is_empty());
+            assert!(rejected.render().contains("error"));
+        }
+    }
+
+    #[test]
+    fn a_rich_scenario_is_accepted() {
+        let plan = load("rich.toml", RICH.as_bytes(), &[]);
+        assert!(plan.is_ok(), "{}", plan.unwrap_err().render());
+    }
+
+    #[test]
+    fn deep_nesting_never_panics() {
+        for (open, close) in [("[", "]"), ("{a=", "}"), ("a.", "")] {
+            let text = format!("a={}1{}", open.repeat(100_000), close.repeat(100_000));
+            exercise(text.as_bytes());
+        }
+        exercise(format!("{}a=1", "a.".repeat(100_000)).as_bytes());
+        exercise(format!("[{}a]", "a.".repeat(100_000)).as_bytes());
+    }
+
+    proptest! {
+        #[test]
+        fn reading_arbitrary_bytes_never_panics(bytes in prop::collection::vec(any::<u8>(), 0..200)) {
+            exercise(&bytes);
+        }
+
+        #[test]
+        fn a_mutated_scenario_never_panics(
+            edits in prop::collection::vec((any::<prop::sample::Index>(), 0_usize..30, 0..TOKENS.len()), 1..6)
+        ) {
+            let mut bytes = RICH.as_bytes().to_vec();
+            for (at, cut, token) in edits {
+                let at = at.index(bytes.len());
+                let end = (at + cut).min(bytes.len());
+                bytes.splice(at..end, TOKENS[token].bytes());
+            }
+            exercise(&bytes);
+        }
+
+        #[test]
+        fn a_step_of_random_words_never_panics(
+            words in prop::collection::vec(
+                prop::sample::select(WORDS.to_vec()).prop_map(str::to_owned).boxed()
+                    .prop_union("\\PC{0,6}".boxed()),
+                0..8,
+            )
+        ) {
+            let step = toml::Value::String(words.join(" "));
+            exercise(format!("[cluster]\nmasters=3\n[script]\nsteps=[{step}]\n").as_bytes());
+        }
+
+        #[test]
+        fn an_override_never_panics(pair in "\\PC{0,20}") {
+            let _ = load("a.toml", RICH.as_bytes(), &[pair]).map_err(|rejected| rejected.render());
+        }
+    }
+
+    const WORDS: [&str; 62] = [
+        "redis-cli",
+        "abort",
+        "after",
+        "3:",
+        "in",
+        "background:",
+        "for",
+        "redis-server",
+        "--cluster",
+        "create",
+        "reshard",
+        "-p",
+        "7000",
+        "7001",
+        "7002",
+        "7000/redis.conf",
+        "cat",
+        "start",
+        "kill",
+        "restart",
+        "resume",
+        "partition",
+        "|",
+        "->",
+        "cut",
+        "delay",
+        "5ms",
+        "1s..2s",
+        "drop",
+        "10%",
+        "FAIL",
+        "hold",
+        "release",
+        "crash",
+        "before",
+        "after",
+        "fsync",
+        "send",
+        "slow",
+        "disk",
+        "lose",
+        "nodes.conf",
+        "move",
+        "swizzle",
+        "flap",
+        "every",
+        "wait",
+        "until",
+        "within",
+        "cluster",
+        "ok",
+        "not",
+        "sees",
+        "fail",
+        "knows",
+        "3",
+        "slot",
+        "owner",
+        "expect",
+        "key",
+        "=",
+        "at",
+    ];
+}

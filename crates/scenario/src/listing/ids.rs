@@ -1,0 +1,110 @@
+//! Node ids, whole or shortened: `9a1f0c3e...` stands for the one id of the text that begins so.
+
+use std::cell::Cell;
+use std::collections::BTreeSet;
+
+use crate::listing::Problem;
+use crate::listing::host::ListedHost;
+use sim_store::id::NodeId;
+
+const DIGITS: usize = 40;
+/// A shorter one is no id: `a`, `12`.
+const FEWEST_DIGITS: usize = 4;
+/// How people say that something was left out.
+const ELLIPSES: [&str; 4] = ["...", "\u{2026}", "..", "*"];
+
+/// What may stand around an id.
+const WRAPPING: [char; 9] = ['"', '\'', '`', ',', ';', '(', ')', '[', ']'];
+
+/// The whole ids of a text.
+#[derive(Debug, Default)]
+pub(super) struct ListedIds {
+    whole: BTreeSet<NodeId>,
+    /// Whether digits were made up.
+    is_filled: Cell<bool>,
+}
+
+impl ListedIds {
+    pub(super) fn of(text: &str) -> ListedIds {
+        let is_digit = |c: char| c.is_ascii_hexdigit();
+        let runs = text.split(|c: char| !is_digit(c)).filter(|run| run.len() == DIGITS);
+        ListedIds { whole: runs.filter_map(parse).collect(), is_filled: Cell::new(false) }
+    }
+
+    /// The id that a word is or stands for.
+    pub(super) fn read(&self, word: &str) -> Result<NodeId, Problem> {
+        let word = word.trim_matches(WRAPPING);
+        if let Some(id) = whole(word) {
+            return Ok(id);
+        }
+        let cut = ELLIPSES.iter().find_map(|dots| word.split_once(dots));
+        let (head, tail) = cut.unwrap_or((word, ""));
+        let is_hex = |text: &str| text.bytes().all(|byte| byte.is_ascii_hexdigit());
+        if head.len() < FEWEST_DIGITS
+            || head.len() + tail.len() >= DIGITS
+            || !is_hex(head)
+            || !is_hex(tail)
+        {
+            return Err(Problem::NoId);
+        }
+        let filled = |digit: &str| {
+            parse(&format!("{head}{}{tail}", digit.repeat(DIGITS - head.len() - tail.len())))
+        };
+        let (Some(first), Some(last)) = (filled("0"), filled("f")) else {
+            return Err(Problem::NoId);
+        };
+        let ends = tail.to_ascii_lowercase();
+        let mut meant = self.whole.range(first..=last).filter(|id| id.to_string().ends_with(&ends));
+        match (meant.next(), meant.next()) {
+            (Some(&id), None) => Ok(id),
+            (Some(_), Some(_)) => Err(Problem::SeveralIds),
+            // Beside whole ids one without dots is mistyped.
+            (None, _) if cut.is_none() && !self.whole.is_empty() => Err(Problem::NoId),
+            (None, _) => {
+                self.is_filled.set(true);
+                Ok(first)
+            }
+        }
+    }
+
+    /// An id for a node whose own is not told.
+    pub(super) fn made_up(&self, host: &str, port: u16) -> Option<NodeId> {
+        self.is_filled.set(true);
+        of_text(host, port)
+    }
+
+    /// What was made up, in words.
+    pub(super) fn note(&self) -> Option<String> {
+        let text = "ids are shortened or missing here: the other digits are made up";
+        self.is_filled.get().then(|| text.to_owned())
+    }
+}
+
+fn parse(digits: &str) -> Option<NodeId> {
+    digits.to_ascii_lowercase().parse().ok()
+}
+
+/// The whole id at the end of a word: quotes or brackets may stand before it.
+pub(super) fn whole(word: &str) -> Option<NodeId> {
+    let digits = word.get(word.len().checked_sub(DIGITS)?..)?;
+    let before = word[..word.len() - DIGITS].chars().next_back();
+    let is_whole = before.is_none_or(|before| !before.is_alphanumeric());
+    parse(digits).filter(|_| is_whole)
+}
+
+/// An id that hangs on an address alone.
+pub(super) fn of_address(host: &ListedHost, port: u16) -> Option<NodeId> {
+    match host {
+        ListedHost::Ip(ip) => of_text(&ip.to_string(), port),
+        ListedHost::Name(name) => of_text(name, port),
+    }
+}
+
+fn of_text(host: &str, port: u16) -> Option<NodeId> {
+    let (mut low, mut high) = (0xcbf2_9ce4_8422_2325_u64, 0x6c62_272e_07bb_0142_u64);
+    for byte in host.bytes().chain(port.to_be_bytes()) {
+        low = (low ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3);
+        high = (high ^ low.rotate_left(29)).wrapping_mul(0x0100_0000_01b3);
+    }
+    parse(&format!("{low:016x}{high:016x}{:08x}", low as u32 ^ (high >> 32) as u32))
+}

@@ -1,0 +1,161 @@
+//! Which server has printed a text, or reads one as its configuration.
+
+use std::fmt;
+
+use sim_node::config;
+use sim_store::rules::Version;
+use sim_store::rules::version::Release;
+
+/// What a text says of the server that it comes from.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Origin {
+    /// Its release.
+    Release(Release),
+    /// Only that it is Valkey.
+    Valkey,
+    /// Only that it is Redis 7.0 or older.
+    OldRedis,
+}
+
+/// What stands before the number of a release, in INFO, in logs and behind `--version`.
+const NUMBERS: [(&str, Product); 6] = [
+    ("redis_version:", Product::Redis),
+    ("valkey_version:", Product::Valkey),
+    ("Redis version=", Product::Redis),
+    ("Valkey version=", Product::Valkey),
+    ("Redis server v=", Product::Redis),
+    ("Valkey server v=", Product::Valkey),
+];
+
+/// The same of the server that has written a file. That may be another one, which ran before.
+const WRITERS: [(&str, Product); 2] = [
+    ("Loading RDB produced by version ", Product::Redis),
+    ("Loading RDB produced by Valkey version ", Product::Valkey),
+];
+
+/// What only some servers write.
+const FORMS: [(&str, Origin); 8] = [
+    ("PRIMARY <-> REPLICA", Origin::Valkey),
+    ("new primary", Origin::Valkey),
+    ("cluster_voting_nodes_", Origin::Valkey),
+    ("Primary[0]", Origin::Valkey),
+    ("Valkey configuration file", Origin::Valkey),
+    // Later versions write it as a notice: `* Cluster state changed: ok`.
+    ("# Cluster state changed: ok", Origin::OldRedis),
+    ("# Configuration change detected.", Origin::OldRedis),
+    ("# Start of election delayed", Origin::OldRedis),
+];
+
+#[derive(Debug, Clone, Copy)]
+enum Product {
+    Redis,
+    Valkey,
+}
+
+impl Origin {
+    /// What a text says of its server: INFO, a log, the output of a command, or several of them. The last number counts,
+    /// as a log may go back to before an upgrade, and Valkey names a version of Redis first.
+    #[must_use]
+    pub fn of(text: &str) -> Option<Origin> {
+        let last = |marks: &[(&str, Product)]| {
+            let found = marks.iter().filter_map(|(mark, product)| {
+                let at = text.rfind(mark)?;
+                Some((at, release(*product, &text[at + mark.len()..])?))
+            });
+            found.max_by_key(|(at, _)| *at).map(|(_, release)| Origin::Release(release))
+        };
+        let by_form = || FORMS.iter().find(|(form, _)| text.contains(form)).map(|(_, told)| *told);
+        last(&NUMBERS).or_else(|| last(&WRITERS)).or_else(by_form)
+    }
+
+    /// What a redis.conf says of the server that reads it: some directives are known to some servers only.
+    #[must_use]
+    pub fn of_conf(text: &str) -> Option<Origin> {
+        let names = text.lines().filter_map(|line| line.split_whitespace().next());
+        let is_valkeys = |name: &str| {
+            config::later(name)
+                .is_some_and(|later| !later.since.is_in(Release::Redis(u8::MAX, 0, 0)))
+        };
+        let mut names = names.filter(|name| !name.starts_with('#'));
+        Origin::of(text).or_else(|| names.any(is_valkeys).then_some(Origin::Valkey))
+    }
+
+    /// The name of the version whose rules are the nearest.
+    #[must_use]
+    pub fn version(self) -> &'static str {
+        let (name, _) = match self {
+            Origin::Release(release) => Version::nearest(release),
+            Origin::Valkey => Version::nearest(Release::Valkey(u8::MAX, 0, 0)),
+            Origin::OldRedis => Version::nearest(Release::Redis(7, 0, 0)),
+        };
+        name
+    }
+}
+
+/// `Valkey 9.1.2`
+impl fmt::Display for Origin {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Origin::Release(Release::Redis(major, minor, patch)) => {
+                write!(f, "Redis {major}.{minor}.{patch}")
+            }
+            Origin::Release(Release::Valkey(major, minor, patch)) => {
+                write!(f, "Valkey {major}.{minor}.{patch}")
+            }
+            Origin::Valkey => f.write_str("Valkey"),
+            Origin::OldRedis => f.write_str("Redis 7.0 or older"),
+        }
+    }
+}
+
+/// `9.1.2` at the beginning of a text.
+fn release(product: Product, text: &str) -> Option<Release> {
+    let number = text.split(|c: char| !c.is_ascii_digit() && c != '.').next()?;
+    let mut parts = number.split('.').map(|part| part.parse::<u8>().ok());
+    let (major, minor) = (parts.next()??, parts.next()??);
+    let patch = parts.next().flatten().unwrap_or(0);
+    Some(match product {
+        Product::Redis => Release::Redis(major, minor, patch),
+        Product::Valkey => Release::Valkey(major, minor, patch),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn info_names_the_release() {
+        let info = "# Server\r\nredis_version:7.0.15\r\nredis_git_sha1:00000000\r\n";
+        assert_eq!(Origin::of(info), Some(Origin::Release(Release::Redis(7, 0, 15))));
+        let valkey = "redis_version:7.2.4\nserver_name:valkey\nvalkey_version:9.1.2\n";
+        assert_eq!(Origin::of(valkey), Some(Origin::Release(Release::Valkey(9, 1, 2))));
+    }
+
+    #[test]
+    fn the_last_start_in_a_log_counts() {
+        let log = "1:C 1 Jan 2026 * Redis version=7.2.6, bits=64\n\
+                   1:C 2 Jan 2026 * Redis version=8.10.2, bits=64\n\
+                   1:S 2 Jan 2026 * Loading RDB produced by version 7.2.6\n";
+        assert_eq!(Origin::of(log), Some(Origin::Release(Release::Redis(8, 10, 2))));
+        let (_, rest) = log.rsplit_once("1:S").unwrap();
+        assert_eq!(Origin::of(rest), Some(Origin::Release(Release::Redis(7, 2, 6))));
+    }
+
+    #[test]
+    fn forms_of_some_servers_tell_them() {
+        let name = |text| Origin::of(text).map(|origin| origin.version());
+        assert_eq!(name("1:S 2 Jan 2026 * PRIMARY <-> REPLICA sync started"), Some("valkey-9.1"));
+        assert_eq!(name("1:S 2 Jan 2026 # Cluster state changed: ok"), Some("redis-7.0"));
+        assert_eq!(name("1:S 2 Jan 2026 * Cluster state changed: ok"), None);
+        assert_eq!(name("07c37df 127.0.0.1:7000@17000 myself,master - 0 0 1 connected"), None);
+    }
+
+    #[test]
+    fn a_configuration_is_of_the_server_that_knows_its_directives() {
+        let name = |text| Origin::of_conf(text).map(|origin| origin.version());
+        assert_eq!(name("port 6379\ncluster-blacklist-ttl 30\n"), Some("valkey-9.1"));
+        assert_eq!(name("# Valkey configuration file example.\nport 6379\n"), Some("valkey-9.1"));
+        assert_eq!(name("port 6379\ncluster-port 16379\n# cluster-blacklist-ttl 30\n"), None);
+    }
+}

@@ -1,0 +1,214 @@
+//! CLUSTER SHARDS, CLUSTER SLOTS, and the dictionary that redis-py makes of CLUSTER NODES.
+
+mod dictionary;
+mod go;
+mod shards;
+mod slots;
+
+use crate::listing::chatter;
+use crate::listing::entry::{ListedEntry, Wrong};
+use crate::listing::ids::{self, ListedIds};
+use crate::listing::lines::TextLine;
+use crate::listing::values::{self, ListedValue, numbering};
+use crate::listing::{Place, Problem};
+use sim_store::slot::{Slot, SlotSet};
+
+/// What a reply is the answer to.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum ReplyForm {
+    Shards,
+    Slots,
+    Dictionary,
+    /// CLUSTER SHARDS as Go prints it, without names.
+    GoShards,
+}
+
+/// What `console.log` prints in the place of what stands too deep.
+const FOLDED: [&str; 2] = ["Array", "Object"];
+
+/// So many values tell what a reply is.
+const TELLING: usize = 5;
+/// So many lines are looked at for them.
+const TELLING_LINES: usize = 12;
+
+/// Whether a line has the structs of go-redis, in which an id stands before an address, too.
+pub(super) fn is_of_go(line: TextLine<'_>) -> bool {
+    go::structs(line).is_some()
+}
+
+/// What reply begins with the first of these lines, if any does.
+pub(super) fn begins(lines: &[TextLine<'_>]) -> Option<ReplyForm> {
+    let first = lines.first()?;
+    if let Some((form, _)) = go::structs(*first) {
+        return Some(form);
+    }
+    if !is_part(first.text) {
+        return None;
+    }
+    let mut first = Vec::new();
+    for line in lines.iter().take(TELLING_LINES).take_while(|line| is_part(line.text)) {
+        values::add(*line, TELLING, &mut first);
+    }
+    let text = |at: usize| first.get(at).map_or("", |value: &ListedValue<'_>| value.text);
+    let number = |at: usize| first.get(at).and_then(ListedValue::number::<u16>);
+    let is_range = |at: usize| matches!((number(at), number(at + 1)), (Some(a), Some(b)) if a <= b);
+    match text(0) {
+        "slots" if is_range(1) || matches!(text(1), "nodes" | "from" | "Object") => {
+            Some(ReplyForm::Shards)
+        }
+        "from" if number(1).is_some() && text(2) == "to" => Some(ReplyForm::Slots),
+        "nodes" if shards::KEYS.contains(&text(1)) => Some(ReplyForm::Shards),
+        "id" if text(2) == "nodes" => Some(ReplyForm::Shards),
+        _ if dictionary::KEYS.contains(&text(1)) && text(0).contains(':') => {
+            Some(ReplyForm::Dictionary)
+        }
+        _ if is_range(0)
+            && (slots::LABELS.contains(&text(2))
+                || number(2).is_none() && number(3).is_some()
+                // Without an endpoint.
+                || number(2).is_some() && ids::whole(text(3)).is_some()) =>
+        {
+            Some(ReplyForm::Slots)
+        }
+        _ => None,
+    }
+}
+
+/// Whether a line can be a part of a reply, and is nothing that stands around one.
+fn is_part(text: &str) -> bool {
+    let text = text.trim();
+    if text.is_empty() || numbering(text) > 0 {
+        return true;
+    }
+    if chatter::is_around(text) {
+        return false;
+    }
+    let is_key = |word: &str| word.ends_with(':') && !word[..word.len() - 1].contains(':');
+    let mut words = text.split_whitespace();
+    let first = words.next().unwrap_or_default();
+    text.starts_with(['[', ']', '{', '}', '(', ')', '"', '\'', ',', '-'])
+        || words.next().is_none()
+        || is_key(first)
+        || text.starts_with("b'")
+        || text.starts_with("b\"")
+}
+
+/// How many lines a reply has. redis-cli numbers each line, or none; a list ends with its last bracket.
+fn extent(lines: &[TextLine<'_>]) -> usize {
+    if lines.first().is_some_and(|line| numbering(line.text) > 0) {
+        let is_numbered =
+            |line: &&TextLine<'_>| numbering(line.text) > 0 || line.text.trim().is_empty();
+        return lines.iter().take_while(is_numbered).count();
+    }
+    let (mut open, mut has_brackets) = (0_i64, false);
+    for (at, line) in lines.iter().enumerate() {
+        if !is_part(line.text) {
+            return at;
+        }
+        for c in line.text.chars() {
+            match c {
+                '[' | '{' | '(' => (open, has_brackets) = (open + 1, true),
+                ']' | '}' | ')' => open -= 1,
+                _ => {}
+            }
+        }
+        if has_brackets && open <= 0 {
+            return at + 1;
+        }
+    }
+    lines.len()
+}
+
+/// Reads a reply. Says how many of the lines belong to it.
+pub(super) fn read(
+    form: ReplyForm,
+    lines: &[TextLine<'_>],
+    ids: &ListedIds,
+) -> (Result<Vec<ListedEntry>, Wrong>, usize) {
+    let of_go = lines.first().and_then(|line| go::structs(*line));
+    let whole = of_go.as_ref().map(|(_, line)| std::slice::from_ref(line));
+    let lines = whole.unwrap_or(&lines[..extent(lines)]);
+    let mut values = Vec::new();
+    for line in lines {
+        values::add(*line, usize::MAX, &mut values);
+    }
+    let count = lines.len();
+    if let Some(place) = folded(&values) {
+        return (Err((Problem::Folded, place)), count);
+    }
+    values.retain(|value| !is_folded(value));
+    let reply = ReplyRest { values: &values, ids };
+    let entries = match form {
+        ReplyForm::GoShards => go::read(lines[0], ids),
+        ReplyForm::Shards => shards::read(reply),
+        ReplyForm::Slots => slots::read(reply),
+        ReplyForm::Dictionary => dictionary::read(reply),
+    };
+    (entries, count)
+}
+
+/// Where `console.log` has left out nodes. Behind an id it is only what else is known of the node.
+fn folded(values: &[ListedValue<'_>]) -> Option<Place> {
+    let is_known = |at: usize| at > 0 && ids::whole(values[at - 1].text).is_some();
+    let at = (0..values.len()).find(|&at| is_folded(&values[at]) && !is_known(at))?;
+    Some(values[at].place())
+}
+
+fn is_folded(value: &ListedValue<'_>) -> bool {
+    value.opens && value.closes && FOLDED.contains(&value.text)
+}
+
+/// What is left of a reply.
+struct ReplyRest<'v, 't> {
+    values: &'v [ListedValue<'t>],
+    ids: &'v ListedIds,
+}
+
+impl<'t> ReplyRest<'_, 't> {
+    fn peek(&self) -> Option<ListedValue<'t>> {
+        self.values.first().copied()
+    }
+
+    fn text(&self, at: usize) -> &'t str {
+        self.values.get(at).map_or("", |value| value.text)
+    }
+
+    fn next(&mut self) -> Option<ListedValue<'t>> {
+        let (first, rest) = self.values.split_first()?;
+        self.values = rest;
+        Some(*first)
+    }
+
+    /// Passes over names that stand before values.
+    fn pass(&mut self, names: &[&str]) {
+        while names.contains(&self.text(0)) {
+            self.next();
+        }
+    }
+
+    /// Ranges of slots, as long as there are numbers: `0 5460`, or `93` alone in brackets.
+    fn slots(&mut self) -> Result<SlotSet, Wrong> {
+        let mut slots = SlotSet::default();
+        let is_number = |value: &ListedValue<'_>| value.number::<u64>().is_some();
+        loop {
+            self.pass(&["from"]);
+            let Some(first) = self.peek().filter(is_number) else { break };
+            self.next();
+            self.pass(&["to"]);
+            let last = if first.opens && first.closes { Some(first) } else { self.next() };
+            let Some(last) = last else {
+                return cut_off(first.place(), "the last slot of a range");
+            };
+            let slot = |value: ListedValue<'_>| value.number().and_then(Slot::new);
+            match (slot(first), slot(last)) {
+                (Some(from), Some(to)) if from <= to => slots.insert_run(from, to),
+                _ => return Err((Problem::NoSlots, first.at..last.place().end)),
+            }
+        }
+        Ok(slots)
+    }
+}
+
+fn cut_off<T>(behind: Place, missing: &'static str) -> Result<T, Wrong> {
+    Err((Problem::CutOff(missing), behind.end..behind.end))
+}

@@ -1,0 +1,86 @@
+//! What redis-py makes of CLUSTER NODES: a dictionary from addresses to names with values.
+
+use crate::listing::Problem;
+use crate::listing::entry::{self, ListedEntry, ListedOpenSlot, Wrong};
+use crate::listing::lines::TextWord;
+use crate::listing::reply::{ReplyRest, cut_off};
+use sim_store::slot::{Slot, SlotSet};
+
+/// What can be said of a node first.
+pub(super) const KEYS: [&str; 2] = ["node_id", "connected"];
+
+pub(super) fn read(mut reply: ReplyRest<'_, '_>) -> Result<Vec<ListedEntry>, Wrong> {
+    let mut entries = Vec::new();
+    while !reply.values.is_empty() {
+        entries.push(node(&mut reply)?);
+    }
+    Ok(entries)
+}
+
+fn node(reply: &mut ReplyRest<'_, '_>) -> Result<ListedEntry, Wrong> {
+    let Some(address) = reply.next() else { return Err((Problem::NoAddress, 0..0)) };
+    let (host, port, _) = entry::endpoint(TextWord { text: address.text, at: address.at })?;
+    let (mut id, mut flags, mut master, mut epoch, mut host_name) = (None, None, None, 0, None);
+    let (mut slots, mut open) = (SlotSet::default(), Vec::new());
+    let mut end = address.place();
+    while let Some(key) = reply.peek().filter(|key| !key.text.contains(':')) {
+        reply.next();
+        match key.text {
+            "slots" => slots = reply.slots()?,
+            "migrations" => open = migrations(reply),
+            _ => {
+                let Some(value) = reply.next() else {
+                    return cut_off(key.place(), "the value of this");
+                };
+                end = value.place();
+                let read =
+                    || reply.ids.read(value.text).map_err(|problem| (problem, value.place()));
+                match key.text {
+                    "node_id" => id = Some(read()?),
+                    "master_id" if value.text != "-" => master = Some(read()?),
+                    "flags" => {
+                        flags = Some(
+                            entry::flags(value.text).ok_or((Problem::NoFlags, value.place()))?,
+                        )
+                    }
+                    "epoch" => epoch = value.number().ok_or((Problem::NoNumber, value.place()))?,
+                    "hostname" => host_name = Some(value.text).filter(|name| !name.is_empty()),
+                    _ => {}
+                }
+            }
+        }
+    }
+    let Some(id) = id else { return cut_off(end, "the node's id") };
+    let Some(flags) = flags else { return cut_off(end, "the node's flags") };
+    let host_name = host_name.map(str::to_owned);
+    let place = address.at..end.end;
+    Ok(ListedEntry {
+        id,
+        host,
+        port,
+        host_name,
+        flags,
+        master,
+        config_epoch: epoch,
+        slots,
+        open,
+        place,
+    })
+}
+
+/// `[{'slot': '93', 'node_id': 'ID', 'state': 'migrating'}]`
+fn migrations(reply: &mut ReplyRest<'_, '_>) -> Vec<ListedOpenSlot> {
+    let mut open = Vec::new();
+    while reply.peek().is_some_and(|key| key.opens) && reply.values.len() >= 6 {
+        let pairs = &reply.values[..6];
+        let value = |name: &str| {
+            pairs.chunks(2).find(|pair| pair[0].text == name).map_or("", |pair| pair[1].text)
+        };
+        if let Some(slot) = value("slot").parse().ok().and_then(Slot::new) {
+            let other = reply.ids.read(value("node_id")).ok();
+            open.push(ListedOpenSlot { slot, other, is_importing: value("state") == "importing" });
+        }
+        reply.values = &reply.values[6..];
+    }
+    open
+}

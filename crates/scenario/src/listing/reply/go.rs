@@ -1,0 +1,93 @@
+//! What Go prints of the structs of go-redis: `[{0 5460 [{ID 10.0.0.1:6379 map[]}]}]`, with or without the names of
+//! the fields. It is one line, which a log may begin with a date.
+
+use crate::listing::Problem;
+use crate::listing::entry::{ListedEntry, Wrong};
+use crate::listing::ids::ListedIds;
+use crate::listing::lines::TextLine;
+use crate::listing::reply::{ReplyForm, shards};
+use crate::listing::values::ListedValue;
+use sim_store::slot::{Slot, SlotSet};
+
+/// How the structs begin, and what they are.
+const BEGINNINGS: [(&str, ReplyForm); 6] = [
+    ("[{Slots:", ReplyForm::Shards),
+    ("[]redis.ClusterShard{", ReplyForm::Shards),
+    ("[{[{", ReplyForm::GoShards),
+    ("[{[] [{", ReplyForm::GoShards),
+    ("[{Start:", ReplyForm::Slots),
+    ("[]redis.ClusterSlot{", ReplyForm::Slots),
+];
+
+/// The fields of a node, as CLUSTER SHARDS calls them. Any text may be empty.
+const FIELDS: [&str; 9] = [
+    "id",
+    "endpoint",
+    "ip",
+    "hostname",
+    "port",
+    "tls-port",
+    "role",
+    "replication-offset",
+    "health",
+];
+
+/// The structs in a line, without what stands before them.
+pub(super) fn structs<'t>(line: TextLine<'t>) -> Option<(ReplyForm, TextLine<'t>)> {
+    let from = |at: usize| TextLine { text: &line.text[at..], at: line.at + at };
+    let known = BEGINNINGS.iter().find_map(|(beginning, form)| {
+        let at = line.text.find(beginning)?;
+        Some((*form, from(at)))
+    });
+    let is_range = |at: &usize| line.text[at + 2..].starts_with(|c: char| c.is_ascii_digit());
+    known.or_else(|| line.text.find("[{").filter(is_range).map(|at| (ReplyForm::Slots, from(at))))
+}
+
+/// Reads shards without the names of their fields: `[{[{0 5460}] [{ID 10.0.0.1 10.0.0.1  6379 0 master 224 online}]}]`.
+pub(super) fn read(line: TextLine<'_>, ids: &ListedIds) -> Result<Vec<ListedEntry>, Wrong> {
+    let mut entries = Vec::new();
+    for shard in parts(line, "]} {[") {
+        let [slots, nodes @ ..] = &parts(shard, "] [{")[..] else { continue };
+        let slots = ranges(*slots)?;
+        let mut members = Vec::new();
+        for node in nodes.iter().flat_map(|nodes| parts(*nodes, "} {")) {
+            let end = node.text.find('}').unwrap_or(node.text.len());
+            let words = parts(TextLine { text: &node.text[..end], ..node }, " ");
+            if words.len() != FIELDS.len() {
+                let end = node.at + end;
+                return Err((Problem::CutOff("the rest of this node"), end..end));
+            }
+            let values = words.iter().map(|word| ListedValue::new(word.text, word.at));
+            let said: Vec<_> = FIELDS.into_iter().zip(values).collect();
+            members.push(shards::member(&said, ids)?);
+        }
+        entries.extend(shards::shard(slots, members));
+    }
+    Ok(entries)
+}
+
+/// `0 5460} {7000 7001`, with other brackets around it.
+fn ranges(line: TextLine<'_>) -> Result<SlotSet, Wrong> {
+    let mut slots = SlotSet::default();
+    let numbers = line.text.split(|c: char| !c.is_ascii_digit()).filter(|part| !part.is_empty());
+    let numbers: Vec<Option<Slot>> =
+        numbers.map(|part| part.parse().ok().and_then(Slot::new)).collect();
+    for range in numbers.chunks(2) {
+        match range {
+            [Some(first), Some(last)] if first <= last => slots.insert_run(*first, *last),
+            _ => return Err((Problem::NoSlots, line.place())),
+        }
+    }
+    Ok(slots)
+}
+
+/// The parts of a line between these marks.
+fn parts<'t>(line: TextLine<'t>, mark: &str) -> Vec<TextLine<'t>> {
+    let mut at = line.at;
+    let part = |text: &'t str| {
+        let part = TextLine { text, at };
+        at += text.len() + mark.len();
+        part
+    };
+    line.text.split(mark).map(part).collect()
+}

@@ -1,0 +1,159 @@
+//! CLUSTER SHARDS: for each shard its slots, and its nodes as names with values.
+
+use crate::listing::Problem;
+use crate::listing::entry::{ListedEntry, ListedFlags, ListedHealth, Wrong};
+use crate::listing::host::ListedHost;
+use crate::listing::ids::ListedIds;
+use crate::listing::reply::{ReplyRest, cut_off};
+use crate::listing::values::ListedValue;
+use sim_store::id::NodeId;
+use sim_store::slot::SlotSet;
+
+/// What can be said of a node first.
+pub(super) const KEYS: [&str; 5] = ["id", "endpoint", "availability-zone", "health", "hostname"];
+
+/// All that is said of a node. An empty value is an empty line or none in raw output.
+const NAMES: [&str; 10] = [
+    "id",
+    "port",
+    "tls-port",
+    "ip",
+    "endpoint",
+    "hostname",
+    "availability-zone",
+    "role",
+    "replication-offset",
+    "health",
+];
+
+/// A node of a shard.
+pub(super) struct ShardMember<'t> {
+    id: NodeId,
+    host: Option<ListedHost>,
+    port: u16,
+    host_name: Option<String>,
+    is_master: bool,
+    health: &'t str,
+    offset: u64,
+    first: ListedValue<'t>,
+    last: ListedValue<'t>,
+}
+
+pub(super) fn read(mut reply: ReplyRest<'_, '_>) -> Result<Vec<ListedEntry>, Wrong> {
+    let mut entries = Vec::new();
+    // Which of the two names stands first differs: some libraries sort them.
+    let first_key = reply.text(0);
+    while !reply.values.is_empty() {
+        let (mut slots, mut members) = (SlotSet::default(), Vec::new());
+        let mut is_first = true;
+        while let Some(key) = reply.peek().filter(|key| is_first || key.text != first_key) {
+            is_first = false;
+            reply.next();
+            match key.text {
+                "slots" => slots = reply.slots()?,
+                // Valkey, if the names are sorted: the id of the shard.
+                "id" => _ = reply.next(),
+                "nodes" => members = nodes(&mut reply, key)?,
+                _ => return Err((Problem::NoShard, key.place())),
+            }
+        }
+        entries.extend(shard(slots, members));
+    }
+    Ok(entries)
+}
+
+fn nodes<'t>(
+    reply: &mut ReplyRest<'_, 't>,
+    key: ListedValue<'t>,
+) -> Result<Vec<ShardMember<'t>>, Wrong> {
+    let mut members = Vec::new();
+    while reply.peek().is_some_and(|key| !matches!(key.text, "slots" | "nodes")) {
+        members.extend(node(reply)?);
+    }
+    if members.is_empty() { cut_off(key.place(), "the nodes of this shard") } else { Ok(members) }
+}
+
+/// One node: it ends where one of its names stands again. Behind the last one Valkey puts the id of the shard.
+fn node<'t>(reply: &mut ReplyRest<'_, 't>) -> Result<Option<ShardMember<'t>>, Wrong> {
+    let mut said: Vec<(&str, ListedValue<'t>)> = Vec::new();
+    while let Some(key) = reply.peek() {
+        let is_over = matches!(key.text, "slots" | "nodes")
+            || said.iter().any(|(known, _)| *known == key.text);
+        if is_over {
+            break;
+        }
+        reply.next();
+        let is_empty = matches!(reply.text(0), "slots" | "nodes") || NAMES.contains(&reply.text(0));
+        if is_empty {
+            said.push((key.text, ListedValue { text: "", ..key }));
+            continue;
+        }
+        let Some(value) = reply.next() else { return cut_off(key.place(), "the value of this") };
+        said.push((key.text, value));
+    }
+    if matches!(&said[..], [("id", _)]) {
+        return Ok(None);
+    }
+    member(&said, reply.ids).map(Some)
+}
+
+/// A node of which this was said.
+pub(super) fn member<'t>(
+    said: &[(&str, ListedValue<'t>)],
+    ids: &ListedIds,
+) -> Result<ShardMember<'t>, Wrong> {
+    let (Some(first), Some(last)) = (said.first(), said.last()) else {
+        return Err((Problem::NoShard, 0..0));
+    };
+    let (first, last) = (first.1, last.1);
+    let value = |name: &str| said.iter().find(|(key, _)| *key == name).map(|(_, value)| *value);
+    let must = |name: &str, missing| value(name).map_or_else(|| cut_off(last.place(), missing), Ok);
+    let id = must("id", "the node's id")?;
+    let role = must("role", "the node's role")?;
+    let is_open = |port: &ListedValue<'_>| port.text != "0";
+    let port = value("port").filter(is_open).or(value("tls-port"));
+    let port = port.map_or_else(|| cut_off(last.place(), "the node's port"), Ok)?;
+    let name = value("hostname").map(|name| name.text).filter(|name| !name.is_empty());
+    let addresses = ["ip", "endpoint", "hostname"].into_iter().filter_map(value);
+    let host = addresses.filter_map(|value| ListedHost::read(value.text).ok().flatten()).next();
+    Ok(ShardMember {
+        id: ids.read(id.text).map_err(|problem| (problem, id.place()))?,
+        host,
+        port: port.number().ok_or((Problem::NoNumber, port.place()))?,
+        host_name: name.map(str::to_owned),
+        is_master: match role.text {
+            "master" | "primary" => true,
+            "slave" | "replica" => false,
+            _ => return Err((Problem::NoFlags, role.place())),
+        },
+        health: value("health").map_or("online", |health| health.text),
+        offset: value("replication-offset").and_then(|offset| offset.number()).unwrap_or(0),
+        first,
+        last,
+    })
+}
+
+/// Right after a failover two nodes of a shard are called masters. The slots are those of the one that runs; the
+/// other one becomes its replica as soon as it hears of that.
+pub(super) fn shard(slots: SlotSet, members: Vec<ShardMember<'_>>) -> Vec<ListedEntry> {
+    let masters = members.iter().filter(|member| member.is_master);
+    let runs = |member: &ShardMember<'_>| !member.health.starts_with("fail");
+    let master = masters.max_by_key(|member| (runs(member), member.offset)).map(|master| master.id);
+    let entry = |member: ShardMember<'_>| {
+        let is_master = Some(member.id) == master;
+        let health = if runs(&member) { ListedHealth::Reached } else { ListedHealth::Failed };
+        ListedEntry {
+            id: member.id,
+            host: member.host,
+            port: member.port,
+            host_name: member.host_name,
+            flags: ListedFlags { health, ..ListedFlags::default() },
+            master: master.filter(|_| !is_master),
+            config_epoch: 0,
+            slots: if is_master { slots.clone() } else { SlotSet::default() },
+            open: Vec::new(),
+            place: member.first.at.min(member.last.at)..member.last.place().end,
+        }
+    };
+    members.into_iter().map(entry).collect()
+}

@@ -1,0 +1,334 @@
+//! Translates the wordings that Redis users try first into the canonical grammar of steps and conditions.
+//!
+//! The parsers know one spelling of each step. All others are rows of two tables, `steps` and `conditions`: a
+//! pattern with its canonical replacement, or with a hint if the wording has no single meaning.
+//!
+//! A pattern matches the beginning of a line, in any letter case. A quoted word is not a keyword.
+//!
+//! | token | matches |
+//! |---|---|
+//! | `a\|b`, `[a\|b]` | one of these words; the same, but optional |
+//! | `'a\|b` | one of these words, also in quotes |
+//! | `NAME=a\|b` | one of these words, captured as `NAME` |
+//! | `NODE`, `PEER`; `NODES`, `PEERS` | one node; a list of nodes, zones and hosts |
+//! | `SUBJECT` | the nodes that a condition is about, with `not` before or after them |
+//! | `ANY` | as few words as possible |
+//! | `NOT` | an optional `not` |
+//! | `EOL`; `END` | the end of the line; also a pipe, `for` or `within`. Both consume nothing |
+//! | other uppercase names | one word of a class; see `is_in_class` |
+//!
+//! In a replacement, `$NAME` inserts a capture, `$name` inserts it in lowercase, and `+` joins two pieces into one word.
+//! The words after the match are kept. Captured words keep their location in the file.
+
+mod conditions;
+mod steps;
+
+use std::ops::Range;
+
+use crate::condition::fields;
+use crate::diagnostic::{Diagnostic, Topic};
+use crate::step;
+use crate::units;
+use crate::words::{Cursor, Line, Word};
+
+/// Bounds the rewriting of a line such as `is a a a …`. Real phrases need fewer than ten passes.
+const PASSES_MAX: usize = 24;
+
+/// A pattern and its replacement.
+type Synonym = (&'static str, &'static str);
+/// A pattern, the problem with that wording, and what to write instead.
+type Advice = (&'static str, &'static str, &'static str);
+
+/// Rewrites a step to its canonical wording. No pattern matches a canonical step.
+pub(super) fn normalise_step(line: Line) -> Line {
+    rewrite(&line, steps::SYNONYMS).unwrap_or(line)
+}
+
+/// Replaces the error for a step by a specific one if the wording is a known mistake.
+pub(super) fn explain_step(line: &Line, error: Diagnostic) -> Diagnostic {
+    advise(line, steps::ADVICE).unwrap_or(error)
+}
+
+/// Parses the rest of a line as a condition, first as written and then with its synonyms replaced. This order keeps
+/// the meaning of a key that is spelled like a synonym: `7000 leader = a`.
+///
+/// # Errors
+/// If neither reading is a condition.
+pub fn parse_condition<T>(
+    cursor: &mut Cursor<'_>,
+    parse: impl Fn(&mut Cursor<'_>) -> Result<T, Diagnostic>,
+) -> Result<T, Diagnostic> {
+    let whole = |cursor: &mut Cursor<'_>| parse(cursor).and_then(|it| cursor.finish().map(|()| it));
+    let rest = cursor.clone();
+    let error = match whole(cursor) {
+        Ok(parsed) => return Ok(parsed),
+        Err(error) => error,
+    };
+    cursor.rest_words();
+    let Some(written) = rest.rest_of_line() else { return Err(error) };
+    let line = separate_operators(written.clone());
+    let line = rewrite(&line, conditions::SYNONYMS).unwrap_or(line);
+    let outcome = match line.text == written.text {
+        true => Err(error),
+        false => whole(&mut Cursor::new(&line, &line.words()?, cursor.roster())),
+    };
+    outcome.map_err(|error| match advise(&line, conditions::ADVICE) {
+        Some(advice) => Diagnostic { span: written.whole(), ..advice },
+        None => error,
+    })
+}
+
+/// Splits `cluster_state:ok` and `cluster_size>=3` into a field, an operator and a value.
+fn separate_operators(mut line: Line) -> Line {
+    const SIGNS: [char; 5] = [':', '=', '<', '>', '!'];
+    let Ok(words) = line.words() else { return line };
+    // The text that a reply is compared with stays intact.
+    let is_test = |word: &Word| ["=", "==", "contains", "matches"].contains(&word.text.as_str());
+    let before_test = words.iter().take_while(|word| !is_test(word)).take(6);
+    let found = before_test.filter(|word| !word.quoted).find_map(|word| {
+        let (name, rest) = word.text.split_at(word.text.find(SIGNS)?);
+        let sign = &rest[..rest.len() - rest.trim_start_matches(SIGNS).len()];
+        let is_verbatim = line.text[word.at..].starts_with(&word.text);
+        (is_verbatim && fields::is_reserved(name)).then_some((word.at + name.len(), sign))
+    });
+    if let Some((at, sign)) = found {
+        let operator = if sign == ":" { "=" } else { sign };
+        line.replace(at..at + sign.len(), &format!(" {operator} "));
+    }
+    line
+}
+
+/// Applies the first synonym that changes the line, until none does. Returns `None` if none ever did.
+fn rewrite(line: &Line, synonyms: &[Synonym]) -> Option<Line> {
+    let mut rewritten: Option<Line> = None;
+    for _ in 0..PASSES_MAX {
+        let line = rewritten.as_ref().unwrap_or(line);
+        let Ok(words) = line.words() else { break };
+        let next = starts(&words).find_map(|start| {
+            synonyms.iter().find_map(|(pattern, replacement)| {
+                let found = PhraseMatch::find(pattern, line, &words, start)?;
+                Some(found.replace(replacement)).filter(|next| next.text != line.text)
+            })
+        });
+        match next {
+            Some(next) => rewritten = Some(next),
+            None => break,
+        }
+    }
+    rewritten
+}
+
+fn advise(line: &Line, advice: &[Advice]) -> Option<Diagnostic> {
+    let words = line.words().ok()?;
+    let start = starts(&words).last()?;
+    advice.iter().find_map(|(pattern, problem, hint)| {
+        let found = PhraseMatch::find(pattern, line, &words, start)?;
+        let phrase = found.part(start..found.end)?;
+        let message = format!("cannot interpret `{}`", phrase.text);
+        let error = Diagnostic::new(message, phrase.span, found.fill(problem));
+        Some(error.hint(found.fill(hint)).about(Topic::Wording))
+    })
+}
+
+/// The indices at which a phrase can begin: the first word, and the words after `at TIME` and `after DURATION`.
+fn starts(words: &[Word]) -> impl Iterator<Item = usize> {
+    let is_time = |pair: &&[Word]| matches!(pair[0].text.as_str(), "at" | "after");
+    (0..=words.chunks_exact(2).take(2).take_while(is_time).count()).map(|pairs| 2 * pairs)
+}
+
+/// The words that a pattern matched.
+struct PhraseMatch<'a> {
+    line: &'a Line,
+    words: &'a [Word],
+    start: usize,
+    end: usize,
+    captures: Vec<(&'static str, Range<usize>)>,
+}
+
+impl<'a> PhraseMatch<'a> {
+    fn find(
+        pattern: &'static str,
+        line: &'a Line,
+        words: &'a [Word],
+        start: usize,
+    ) -> Option<PhraseMatch<'a>> {
+        let mut found = PhraseMatch { line, words, start, end: start, captures: Vec::new() };
+        found.extend(pattern, start).then_some(found)
+    }
+
+    /// Matches the tokens of `pattern` against the words from index `at` on.
+    fn extend(&mut self, pattern: &'static str, at: usize) -> bool {
+        if pattern.is_empty() {
+            self.end = at;
+            return true;
+        }
+        let (token, rest) = pattern.split_once(' ').unwrap_or((pattern, ""));
+        let optional = token.strip_prefix('[').and_then(|token| token.strip_suffix(']'));
+        let token = optional.unwrap_or(token);
+        let is_named = token.starts_with(|first: char| first.is_ascii_uppercase());
+        let (name, choices) = match token.split_once('=') {
+            _ if !is_named => ("", Some(token)),
+            Some((name, choices)) => (name, Some(choices)),
+            None => (token, None),
+        };
+        let ahead = &self.words[at..];
+        let lengths = match choices {
+            Some(choices) => is_one_of(ahead.first(), choices).then_some(1..2),
+            None if name == "ANY" => Some(0..ahead.len() + 1),
+            None => length_of(name, ahead).map(|length| length..length + 1),
+        };
+        for length in lengths.into_iter().flatten().chain(optional.map(|_| 0)) {
+            if self.extend(rest, at + length) {
+                self.captures.push((name, at..at + length));
+                return true;
+            }
+        }
+        false
+    }
+
+    /// Returns a run of words as it is written, or `None` if the run is empty.
+    fn part(&self, words: Range<usize>) -> Option<Line> {
+        let begin = self.words[words.clone()].first()?.at;
+        let next = self.words.get(words.end).map_or(self.line.text.len(), |word| word.at);
+        Some(self.line.part(begin..begin + self.line.text[begin..next].trim_end().len()))
+    }
+
+    fn capture(&self, name: &str) -> Option<Line> {
+        let (_, words) = self.captures.iter().find(|(it, _)| it.eq_ignore_ascii_case(name))?;
+        let mut part = self.part(words.clone())?;
+        if name.starts_with(|first: char| first.is_ascii_lowercase()) {
+            part.text.make_ascii_lowercase();
+        }
+        Some(part)
+    }
+
+    fn replace(&self, replacement: &str) -> Line {
+        let anchor = self.words.get(self.start).map_or(0, |word| word.at);
+        let piece = |piece: &str| match piece.strip_prefix('$') {
+            Some(name) => self.capture(name),
+            None => Some(self.line.inserted(anchor, piece)),
+        };
+        let word = |word: &str| Line::join(word.split('+').filter_map(piece), "");
+        let before = self.part(0..self.start);
+        let after = self.part(self.end..self.words.len());
+        let parts = before.into_iter().chain(replacement.split_whitespace().filter_map(word));
+        self.line.reworded(Line::join(parts.chain(after), " "))
+    }
+
+    /// Inserts the captures into a message.
+    fn fill(&self, message: &str) -> String {
+        let mut pieces = message.split('$');
+        let mut filled = pieces.next().unwrap_or_default().to_owned();
+        for piece in pieces {
+            let end = piece.find(|c: char| !c.is_ascii_alphabetic()).unwrap_or(piece.len());
+            filled.extend(self.capture(&piece[..end]).map(|part| part.text));
+            filled.push_str(&piece[end..]);
+        }
+        filled
+    }
+}
+
+fn is_one_of(word: Option<&Word>, choices: &str) -> bool {
+    let quotable = choices.strip_prefix('\'');
+    let mut choices = quotable.unwrap_or(choices).split('|');
+    let word = word.filter(|word| !word.quoted || quotable.is_some());
+    word.is_some_and(|word| choices.any(|choice| word.text.eq_ignore_ascii_case(choice)))
+}
+
+/// Returns how many of the words an uppercase token consumes, or `None` if it does not match.
+fn length_of(token: &str, words: &[Word]) -> Option<usize> {
+    let not = |at: usize| usize::from(is_one_of(words.get(at), "not"));
+    match token {
+        "END" => {
+            let first = words.first();
+            let is_pipe = first.is_some_and(|word| !word.quoted && word.text == "|");
+            (first.is_none() || is_pipe || is_one_of(first, "for|within")).then_some(0)
+        }
+        "EOL" => words.is_empty().then_some(0),
+        "NOT" => Some(not(0)),
+        "NODES" | "PEERS" => node_list(words),
+        "SUBJECT" => {
+            let subject = &words[not(0)..];
+            let length = is_one_of(subject.first(), "all|others").then_some(1);
+            let end = not(0) + length.or_else(|| node_list(subject))?;
+            Some(end + not(end))
+        }
+        "WORD" | "FIRST" => words.first().map(|_| 1),
+        class => {
+            words.first().filter(|word| !word.quoted && is_in_class(class, &word.text)).map(|_| 1)
+        }
+    }
+}
+
+fn is_in_class(class: &str, word: &str) -> bool {
+    let lowercase = || word.to_ascii_lowercase();
+    match class {
+        "NODE" | "PEER" => looks_like_node(word),
+        "NUMBER" => word.starts_with(|c: char| c.is_ascii_digit()) && word.parse::<f64>().is_ok(),
+        "PROMPT" => word.strip_suffix([':', '>']).is_some_and(looks_like_node),
+        "PORT" => word.parse::<u16>().is_ok(),
+        "UNIT" => units::is_unit_of_time(word),
+        "DURATION" => units::span_range(word).is_ok(),
+        "VERB" => step::verbs().any(|verb| verb != word && verb.eq_ignore_ascii_case(word)),
+        // Any Redis command, and one that is not also a step.
+        "COMMAND" => step::is_redis_command(word),
+        "REDIS" => step::is_redis_command(word) && !step::verbs().any(|it| it == lowercase()),
+        // A number of CLUSTER INFO, the same without its prefix, and a field of INFO.
+        "FIELD" => fields::is_counter(&lowercase()),
+        "SHORT" => fields::is_short_counter(&lowercase()),
+        "INFO" => fields::is_info_field(&lowercase()) && lowercase() != "role",
+        _ => unreachable!("a pattern has the unknown token {class}"),
+    }
+}
+
+/// Recognises a port, an address with a port, or a name from `let`. The parser checks later that the node exists.
+fn looks_like_node(word: &str) -> bool {
+    let port = word.rsplit_once(':').map_or(word, |(_, port)| port);
+    let is_port = !port.is_empty() && port.bytes().all(|byte| byte.is_ascii_digit());
+    (is_port || word.starts_with('{') && word.ends_with('}')) && !word.contains(',')
+}
+
+/// Returns the number of words in a list such as `7000,7001`, `7000, 7001 and 7002` or `zone a`.
+fn node_list(words: &[Word]) -> Option<usize> {
+    let is_nodes = |at: usize| {
+        let mut parts = words.get(at).filter(|it| !it.quoted).map(|it| it.text.split(','));
+        parts.as_mut().is_some_and(|parts| parts.all(|it| it.is_empty() || looks_like_node(it)))
+    };
+    let mut length = 0;
+    loop {
+        let is_group = is_one_of(words.get(length), "zone|host") && length + 1 < words.len();
+        let is_and = length > 0 && is_one_of(words.get(length), "and") && is_nodes(length + 1);
+        length += match () {
+            () if is_nodes(length) => 1,
+            () if is_group || is_and => 2,
+            () => return (length > 0).then_some(length),
+        };
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// An unknown token would panic only for the rare line that reaches it, and a wrong capture would vanish silently.
+    #[test]
+    fn every_token_is_known_and_every_reference_is_captured() {
+        let synonyms = steps::SYNONYMS.iter().chain(conditions::SYNONYMS).copied();
+        let advice = steps::ADVICE.iter().chain(conditions::ADVICE);
+        let advice =
+            advice.flat_map(|&(pattern, problem, hint)| [(pattern, problem), (pattern, hint)]);
+        let word = Word { text: "x".into(), span: 0..0, at: 0, quoted: false, meant: Vec::new() };
+        for (pattern, text) in synonyms.chain(advice) {
+            let tokens = pattern.split(' ').map(|token| token.trim_matches(['[', ']']));
+            let named: Vec<&str> = tokens.filter(|it| it.starts_with(char::is_uppercase)).collect();
+            for token in named.iter().filter(|token| !token.contains('=') && **token != "ANY") {
+                length_of(token, std::slice::from_ref(&word));
+            }
+            for reference in text.split('$').skip(1) {
+                let name = reference.split(|c: char| !c.is_ascii_alphabetic()).next().unwrap();
+                let is_it = |token: &&str| token.split('=').next() == Some(&name.to_uppercase());
+                assert!(named.iter().any(is_it), "`{pattern}` does not capture ${name}");
+            }
+        }
+    }
+}

@@ -1,0 +1,195 @@
+//! Other wordings of steps.
+
+use crate::phrases::{Advice, Synonym};
+
+pub(super) const SYNONYMS: &[Synonym] = &[
+    ("VERB", "$verb"),
+    // Time.
+    ("after NUMBER UNIT", "after $NUMBER+$UNIT"),
+    ("sleep NUMBER EOL", "wait $NUMBER+s"),
+    ("sleep", "wait"),
+    ("wait [for] NUMBER UNIT EOL", "wait $NUMBER+$UNIT"),
+    ("wait for DURATION EOL", "wait $DURATION"),
+    ("wait for|until redis-cli", "wait for redis-cli"),
+    ("wait for|till WORD", "wait until $WORD"),
+    ("wait FIRST=cluster|all|nodes|slot|not", "wait until $FIRST"),
+    ("wait NODE NEXT=is|becomes|sees|knows|state|role|running", "wait until $NODE $NEXT"),
+    ("await", "wait until"),
+    ("wait ANY within|timeout NUMBER UNIT EOL", "wait $ANY within $NUMBER+$UNIT"),
+    ("wait ANY timeout DURATION EOL", "wait $ANY within $DURATION"),
+    (
+        "FAULT=kill|stop|segfault|pause|partition|cut|reboot|power-off ANY for NUMBER UNIT EOL",
+        "$FAULT $ANY for $NUMBER+$UNIT",
+    ),
+    ("assert", "expect"),
+    ("expect ANY within NUMBER UNIT EOL", "wait until $ANY within $NUMBER+$UNIT"),
+    ("expect ANY within DURATION EOL", "wait until $ANY within $DURATION"),
+    // Processes.
+    ("kill [-s] -9|-kill|-sigkill|kill|sigkill", "kill"),
+    ("kill [-s] -15|-term|-sigterm|term|sigterm", "stop"),
+    ("kill [-s] -11|-segv|-sigsegv|segv|sigsegv", "segfault"),
+    ("kill [-s] -stop|-sigstop|sigstop", "pause"),
+    ("kill [-s] -cont|-sigcont|sigcont", "resume"),
+    ("sigkill", "kill"),
+    ("sigterm|terminate", "stop"),
+    ("sigsegv", "segfault"),
+    ("sigstop|freeze|suspend", "pause"),
+    ("sigcont|unfreeze|unpause", "resume"),
+    ("poweroff", "power-off"),
+    ("power off", "power-off"),
+    ("crash [node|nodes] NODES END", "kill $NODES"),
+    ("crash all END", "kill all"),
+    (
+        "ACTION=start|stop|kill|segfault|restart|pause|resume|reboot|power-off|isolate|log node|nodes NODES",
+        "$ACTION $NODES",
+    ),
+    ("ACTION=start|stop|kill|restart|pause|resume all nodes", "$ACTION all"),
+    (
+        "ACTION=start|stop|kill|segfault|restart|pause|resume NODES after DURATION EOL",
+        "after $DURATION $ACTION $NODES",
+    ),
+    ("logs", "log"),
+    // The network.
+    ("isolate NODES END", "partition $NODES | rest"),
+    ("partition|isolate NODES from [the] rest|others", "partition $NODES | rest"),
+    ("partition|isolate NODES from PEERS END", "partition $NODES | $PEERS"),
+    ("heal [the] all|network|partition|partitions EOL", "heal"),
+    // Names.
+    ("let WORD = any primary", "let $WORD = any master"),
+    ("let WORD = any slave", "let $WORD = any replica"),
+    ("let WORD = primary of", "let $WORD = master of"),
+    ("let WORD = slave of", "let $WORD = replica of"),
+    ("let WORD = NODE FIRST ANY EOL", "let $WORD = $FIRST $ANY of $NODE"),
+    ("let WORD = current epoch", "let $WORD = cluster_current_epoch"),
+    ("let WORD = currentepoch|current-epoch", "let $WORD = cluster_current_epoch"),
+    ("let WORD = config|my epoch", "let $WORD = cluster_my_epoch"),
+    ("let WORD = configepoch|config-epoch|config_epoch", "let $WORD = cluster_my_epoch"),
+    ("let WORD = SHORT", "let $WORD = cluster_+$short"),
+    ("let WORD = FIELD on|from|at", "let $WORD = $field of"),
+    // Redis commands.
+    ("show|print|run NAME=cluster|info", "$NAME"),
+    ("valkey-cli", "redis-cli"),
+    ("valkey-server", "redis-server"),
+    ("[cluster] failover [on] NODE [MODE=force|takeover] END", "on $NODE cluster failover $MODE"),
+    ("failover MODE=force|takeover [on] NODE END", "on $NODE cluster failover $MODE"),
+    ("NODE failover [MODE=force|takeover] END", "on $NODE cluster failover $MODE"),
+    ("NODE REDIS", "on $NODE $REDIS"),
+    ("REDIS ANY on NODES END", "on $NODES $REDIS $ANY"),
+    ("REDIS ANY on all END", "on all $REDIS $ANY"),
+    // These commands take a node ID, so a port can only stand for the ID of its node.
+    (
+        "on NODE NAME=cluster SUB=forget|replicate|replicas PORT END",
+        "on $NODE $NAME $SUB {+$PORT+.id}",
+    ),
+    // A trailing node cannot be an argument of these commands.
+    (
+        "NAME=cluster SUB=info|nodes|slots|shards|links|myid|bumpepoch|failover|reset \
+         [MODE=force|takeover|soft|hard] [at|from|of|-p] NODES END",
+        "on $NODES $NAME $SUB $MODE",
+    ),
+    ("NAME=info ANY NODES END", "on $NODES $NAME $ANY"),
+    ("NAME=role|dbsize|ping|shutdown|save|bgsave|flushall NODES END", "on $NODES $NAME"),
+    ("NAME=debug SUB=segfault NODES END", "on $NODES $NAME $SUB"),
+];
+
+const MANAGER: &str = "this is a command of `redis-cli --cluster`";
+
+pub(super) const ADVICE: &[Advice] = &[
+    (
+        "add-node|add|addnode|add_node|join",
+        MANAGER,
+        "declare the node in a `[[node]]`, `start 7006`, then \
+         `redis-cli --cluster add-node 127.0.0.1:7006 127.0.0.1:7000` and `wait until 7006 joined`",
+    ),
+    (
+        "reshard",
+        MANAGER,
+        "write `redis-cli --cluster reshard 127.0.0.1:7000 --cluster-from {7000.id} --cluster-to {7001.id} \
+         --cluster-slots 100 --cluster-yes`",
+    ),
+    ("NAME=rebalance|fix", MANAGER, "write `redis-cli --cluster $name 127.0.0.1:7000`"),
+    ("del-node|remove", MANAGER, "write `redis-cli --cluster del-node 127.0.0.1:7000 {7005.id}`"),
+    (
+        "create|form",
+        MANAGER,
+        "set `formed = true` in `[cluster]`, or write `redis-cli --cluster create …`",
+    ),
+    (
+        "check|verify|ensure",
+        "no step begins with this word",
+        "`expect CONDITION` asserts a condition; `redis-cli --cluster check 127.0.0.1:7000` checks the slots",
+    ),
+    (
+        "promote NODE",
+        "a replica is promoted by a failover",
+        "write `cluster failover on $NODE`, or kill its master",
+    ),
+    (
+        "failover|promote",
+        "a manual failover is sent to a replica",
+        "write `cluster failover on 7003`, with the port of the replica",
+    ),
+    (
+        "fail|down NODES",
+        "a node can fail in several ways",
+        "write `kill $NODES`, `pause $NODES` or `partition $NODES | rest`",
+    ),
+    (
+        "disconnect|split|netsplit|block",
+        "no step begins with this word",
+        "write `partition 7000 7003 | rest`",
+    ),
+    (
+        "reconnect|unpartition|unisolate|rejoin",
+        "no step begins with this word",
+        "`heal` ends all partitions",
+    ),
+    (
+        "heal NODES EOL",
+        "`heal` takes paths, not nodes",
+        "`heal` alone ends all partitions; `heal 7000 <-> 7001` restores one path",
+    ),
+    (
+        "recover|revive",
+        "no step begins with this word",
+        "`restart` starts a dead node, `resume` continues a paused one, and `heal` ends a partition",
+    ),
+    (
+        "reset NODE",
+        "the process, or its cluster state?",
+        "write `restart $NODE` or `cluster reset on $NODE`",
+    ),
+    (
+        "ACTION=stop|kill|crash|segfault|restart|pause|isolate [a|the|any|random] master|primary|replica|slave|owner",
+        "a step names nodes by their ports",
+        "write `$action 7000`, or `let victim = any master` and then `$action {victim}`",
+    ),
+    (
+        "cut NODE PEER END",
+        "a cut has a direction",
+        "write `cut $NODE <-> $PEER`, or `->` for one direction",
+    ),
+    ("PROMPT", "no step begins with this word", "`on 7000 cluster info` runs a command on a node"),
+    (
+        "show|print",
+        "no step begins with this word",
+        "a Redis command prints its reply, `log 7000` a log, and `# TEXT` a comment",
+    ),
+    ("NAME=yes|no EOL", "an answer to redis-cli begins with `> `", "write `> $NAME`"),
+    ("let WORD = id|myid of NODE", "an ID is written in braces", "write `let $WORD = {$NODE.id}`"),
+    (
+        "let WORD = epoch",
+        "a node has two epochs",
+        "write `cluster_current_epoch of 7000` for currentEpoch, or `cluster_my_epoch of 7000` for configEpoch",
+    ),
+    (
+        "SUBJECT is|sees|knows|state|role",
+        "this is a condition, not a step",
+        "put `expect` or `wait until` before it",
+    ),
+    (
+        "cluster is|ok|fail|down",
+        "this is a condition, not a step",
+        "put `expect` or `wait until` before it",
+    ),
+];

@@ -1,0 +1,41 @@
+//! Wrong rules that nodes follow: `defects` in `[cluster]` and `[[node]]`, and in what plans are drawn from.
+
+use crate::diagnostic::Diagnostic;
+use crate::located::Located;
+use crate::plan::ValueReader;
+use crate::source::Source;
+use crate::suggest;
+use sim_store::rules::{Defect, Defects};
+
+pub(super) fn read(
+    given: Option<&Located<Vec<Located<String>>>>,
+    reader: &mut ValueReader<'_>,
+) -> Defects {
+    let names = given.map_or(&[][..], |names| names.value.as_slice());
+    named(names, reader.source, &mut reader.mistakes).into_iter().collect()
+}
+
+/// The defects of these names, in their order.
+pub fn named(
+    names: &[Located<String>],
+    source: &Source,
+    mistakes: &mut Vec<Diagnostic>,
+) -> Vec<Defect> {
+    let mut defects = Vec::new();
+    for (at, name) in names.iter().enumerate() {
+        if let Some(first) = names[..at].iter().find(|other| other.value == name.value) {
+            let message = format!("defect `{}` is named twice", name.value);
+            let mistake = Diagnostic::new(message, name.span.clone(), "again here");
+            mistakes.push(mistake.see(first.span.clone(), "first here"));
+        } else if let Some(defect) = Defect::named(&name.value) {
+            defects.push(defect);
+        } else {
+            let names = Defect::ALL.iter().map(|defect| defect.name());
+            let message = format!("there is no defect `{}`", name.value);
+            let place = source.inside_quotes(&name.span);
+            let mistake = Diagnostic::new(message, place, "expected the name of a defect");
+            mistakes.push(mistake.maybe_hint(suggest::hint(&name.value, names)));
+        }
+    }
+    defects
+}

@@ -1,0 +1,111 @@
+//! What is said of a directive of redis.conf that is wrong.
+
+use crate::diagnostic::Diagnostic;
+use crate::file::Directive;
+use crate::{shape, suggest, units};
+use sim_node::config::{self, ConfigError};
+use sim_store::rules::Version;
+
+/// Directives that take a time as a number, by the microseconds of their unit.
+const TIMES: [(&str, u64, &[&str]); 3] = [
+    ("microseconds", 1, &["slowlog-log-slower-than", "rdb-key-save-delay", "key-load-delay"]),
+    (
+        "milliseconds",
+        1_000,
+        &["cluster-node-timeout", "lua-time-limit", "latency-monitor-threshold", "watchdog-period"],
+    ),
+    (
+        "seconds",
+        1_000_000,
+        &[
+            "repl-timeout",
+            "timeout",
+            "tcp-keepalive",
+            "repl-ping-replica-period",
+            "repl-ping-slave-period",
+            "min-replicas-max-lag",
+            "min-slaves-max-lag",
+            "repl-backlog-ttl",
+            "repl-diskless-sync-delay",
+        ],
+    ),
+];
+
+/// Returns the diagnostic for a directive that `version` rejects.
+pub fn bad_directive(directive: &Directive, error: &ConfigError, version: Version) -> Diagnostic {
+    let Directive { name, value } = directive;
+    let server = format!("{} {version}", version.product());
+    match error {
+        ConfigError::Unknown(_) => {
+            if let Some(later) = config::later(&name.value) {
+                let message = format!("{server} has no directive `{}`", later.name);
+                let label = format!("it is {}", later.since);
+                return Diagnostic::new(message, name.span.clone(), label).hint(
+                    "`version` in `[cluster]` or `[[node]]` takes another server: see `sim versions`",
+                );
+            }
+            let known = config::directives().flat_map(|known| known.names());
+            let known = known.filter(|known| *known != name.value);
+            let same = shape::config_directive(&name.value).filter(|same| *same != name.value);
+            let near = same.or_else(|| suggest::nearest(&name.value, known));
+            let message = format!("redis.conf has no directive `{}`", name.value);
+            Diagnostic::new(message, name.span.clone(), format!("not in {server}"))
+                .maybe_hint(near.map(|near| format!("did you mean `{near}`?")))
+        }
+        ConfigError::NotModelled(known) => {
+            let message = format!("the directive `{known}` is not modelled");
+            let label = format!("{server} knows it, a virtual node does not");
+            Diagnostic::new(message, name.span.clone(), label)
+        }
+        ConfigError::Value { mismatch, .. } => {
+            let message = format!("`{}` cannot be `{}`", name.value, value.value);
+            Diagnostic::new(message, value.span.clone(), mismatch.to_string())
+                .maybe_hint(as_number(&name.value, &value.value))
+        }
+    }
+}
+
+/// The name of a directive's unit of time, and its length in microseconds.
+fn unit_of(directive: &str) -> Option<(&'static str, u64)> {
+    let is_here = |names: &[&str]| names.iter().any(|name| name.eq_ignore_ascii_case(directive));
+    TIMES.iter().find(|(_, _, names)| is_here(names)).map(|&(unit, micros, _)| (unit, micros))
+}
+
+/// Converts a duration such as `5s` to a whole number of the directive's unit.
+pub(crate) fn in_own_unit(directive: &str, value: &str) -> Option<u64> {
+    let (_, micros) = unit_of(directive)?;
+    let time = units::duration(value).ok()?.as_micros();
+    (time % micros == 0).then_some(time / micros)
+}
+
+/// A duration such as `5s` as the number that redis.conf takes for it: `in milliseconds: 5000`.
+fn as_number(directive: &str, value: &str) -> Option<String> {
+    let (unit, _) = unit_of(directive).filter(|_| units::duration(value).is_ok())?;
+    Some(match in_own_unit(directive, value) {
+        Some(number) => format!("in {unit}: {number}"),
+        None => format!("a whole number of {unit}"),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_duration_is_told_which_number_it_is() {
+        let hint = |directive, value| as_number(directive, value).unwrap_or_default();
+        assert_eq!(hint("cluster-node-timeout", "5s"), "in milliseconds: 5000");
+        assert_eq!(hint("repl-timeout", "1m"), "in seconds: 60");
+        assert_eq!(hint("repl-timeout", "1ms"), "a whole number of seconds");
+        assert_eq!(hint("cluster-node-timeout", "soon"), "");
+        assert_eq!(hint("maxclients", "5s"), "");
+    }
+
+    #[test]
+    fn each_time_is_a_directive() {
+        let known: Vec<_> = config::directives().flat_map(|known| known.names()).collect();
+        for name in TIMES.iter().flat_map(|(_, _, names)| *names) {
+            assert!(known.contains(name), "{name}");
+        }
+    }
+}

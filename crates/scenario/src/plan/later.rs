@@ -1,0 +1,85 @@
+//! Commands in a script that came after Redis 6.2: what a node of an older version says to them is an error, and some of
+//! them are not modelled.
+
+use std::collections::BTreeSet;
+
+use crate::diagnostic::Diagnostic;
+use crate::inquiry::Asked;
+use crate::plan::{NodePlan, PlannedStep};
+use crate::roster::Roster;
+use crate::source::Source;
+use crate::step::{Command, Manner, Step, not_modelled};
+use sim_engine::admin::split_args;
+use sim_engine::network::NodeNo;
+use sim_node::clients::command::{is_later_and_not_modelled, later};
+
+/// Notes about commands that a node does not have, and mistakes about those that it has and that are not modelled.
+pub(super) fn commands(
+    steps: &[PlannedStep],
+    roster: &Roster,
+    nodes: &[NodePlan],
+    source: &Source,
+) -> (Vec<String>, Vec<Diagnostic>) {
+    let mut notes = BTreeSet::new();
+    let mut mistakes = Vec::new();
+    for step in steps {
+        for (node, words) in sent(&step.step, roster) {
+            let Some((since, name)) = later(&words) else { continue };
+            let Some(NodePlan { config, .. }) = nodes.get(node.index()) else { continue };
+            let name = name.replace('|', " ");
+            if since.is_in(config.version.release()) {
+                if is_later_and_not_modelled(&words) {
+                    mistakes.push(not_modelled(&name, step.span.clone()));
+                }
+                continue;
+            }
+            let server = format!("{} {}", config.version.product(), config.version);
+            if !matches!(step.step, Step::Command(_)) {
+                // An error is no answer to these.
+                let message = format!("{server} has no command `{name}`");
+                let label = format!("it is {since}");
+                mistakes.push(Diagnostic::new(message, step.span.clone(), label));
+                continue;
+            }
+            let (place, node) = (source.place(step.span.start), roster.name(node));
+            notes.insert((
+                step.span.start,
+                format!(
+                    "{}:{}: `{name}` is an error: it is {since}, and {node} is {server}",
+                    place.name, place.line
+                ),
+            ));
+        }
+    }
+    (notes.into_iter().map(|(_, note)| note).collect(), mistakes)
+}
+
+/// The commands that a step sends, each with a node that gets it.
+fn sent(step: &Step, roster: &Roster) -> Vec<(NodeNo, Vec<String>)> {
+    match step {
+        Step::Command(Command::RedisCli(cli)) => {
+            let node = match cli.manner {
+                Manner::Direct(node) => node,
+                _ => roster.find(&cli.port().to_string()).ok(),
+            };
+            let node = node.unwrap_or(NodeNo(0));
+            let typed = cli.typed.iter().filter(|_| cli.is_session()).map(|line| {
+                let words = split_args(line.text.as_bytes()).unwrap_or_default();
+                words.iter().map(|word| String::from_utf8_lossy(word).into_owned()).collect()
+            });
+            std::iter::once(cli.command().to_vec())
+                .chain(typed)
+                .map(|words| (node, words))
+                .collect()
+        }
+        Step::Send(inquiry) | Step::ExpectReply(inquiry) | Step::WaitReply(inquiry, _) => {
+            let node = match &inquiry.asked {
+                Asked::Nodes(nodes) => nodes.first().copied().unwrap_or(NodeNo(0)),
+                Asked::Running => NodeNo(0),
+                Asked::Cluster(node) => *node,
+            };
+            vec![(node, inquiry.command_at(0).collect())]
+        }
+        _ => Vec::new(),
+    }
+}

@@ -1,0 +1,557 @@
+//! The nodes of a plan: `[cluster]`, `[[node]]` and the directives of `[config]`.
+
+mod listed;
+
+pub(crate) use listed::mistakes_in as listing_mistakes;
+pub(super) use listed::place;
+
+use std::collections::BTreeMap;
+use std::net::{IpAddr, SocketAddr};
+
+use crate::diagnostic::{Diagnostic, Topic};
+use crate::file::{ClusterTable, Directive, Directives, NodeTable, NodesConf, ScenarioFile};
+use crate::located::Located;
+use crate::plan::directive::bad_directive;
+use crate::plan::{Formation, Header, NodePlan, ValueReader, defects, start, versions};
+use crate::roster::{GroupKind, HOME, Roster};
+use crate::source::Bytes;
+use crate::units;
+use sim_engine::network::NodeNo;
+use sim_engine::world::{self, FormedMaster};
+use sim_node::config::{Config, Mode, rewrite};
+use sim_store::id::{Endpoint, NodeId};
+use sim_store::rules::{Defects, Version};
+use sim_store::slot::SLOTS;
+use sim_store::time::Wall;
+
+const BUS_OFFSET: u16 = Endpoint::BUS_PORT_OFFSET;
+const PORT_MAX: u16 = u16::MAX - BUS_OFFSET;
+/// The greatest process id of a 64-bit Linux.
+const PID_MAX: u32 = 4_194_304;
+/// Every node knows every other one, so memory grows with the square of their number.
+const NODES_MAX: u64 = 10_000;
+
+/// The directive that makes a server a node of a cluster, or a plain one.
+const CLUSTER_ENABLED: &str = "cluster-enabled";
+
+/// The nodes of a scenario.
+pub(super) struct Nodes {
+    pub(super) roster: Roster,
+    pub(super) nodes: Vec<NodePlan>,
+    /// The cluster that runs from the beginning, if one does, and its members.
+    pub(super) formed: Option<Formed>,
+    /// False if an error may have left out nodes, or changed how they start.
+    pub(super) is_complete: bool,
+}
+
+type Formed = (Formation, Vec<FormedMaster>);
+
+pub(super) fn read(file: &ScenarioFile, header: &Header, reader: &mut ValueReader<'_>) -> Nodes {
+    let of_all = file.cluster.as_ref().map(|cluster| &cluster.value);
+    let (version, rules) = (
+        of_all.and_then(|cluster| cluster.version.as_ref()),
+        of_all.and_then(|cluster| cluster.rules.as_ref()),
+    );
+    let mut builder = Builder {
+        version: versions::read(Version::default(), version, rules, reader),
+        defects: defects::read(of_all.and_then(|cluster| cluster.defects.as_ref()), reader),
+        header,
+        roster: Roster::default(),
+        nodes: Vec::new(),
+        places: Vec::new(),
+        ids: BTreeMap::new(),
+        shared: &file.config,
+        reader,
+    };
+    builder.try_out(&file.config);
+    let before = builder.reader.mistakes.len();
+    let formed = file.cluster.as_ref().and_then(|cluster| match &cluster.value.nodes {
+        Some(listing) => builder.listed(listing, &cluster.value),
+        None if is_about_all_nodes(&cluster.value) && !file.node.is_empty() => None,
+        None => builder.cluster(&cluster.value, &cluster.span),
+    });
+    for node in &file.node {
+        builder.node(&node.value);
+    }
+    if builder.roster.is_empty() && builder.reader.mistakes.is_empty() {
+        let end = file.script.span.start;
+        let mistake = Diagnostic::new("this scenario has no nodes", end..end, "before the script");
+        builder
+            .reader
+            .complain(mistake.hint("add `[cluster]` with `masters = 3`, or some `[[node]]`"));
+    }
+    let (earlier, own) = builder.reader.mistakes.split_at(before);
+    let is_complete = !builder.roster.is_empty()
+        && own.is_empty()
+        && earlier.iter().all(|mistake| mistake.topic != Topic::Structure);
+    Nodes { roster: builder.roster, nodes: builder.nodes, formed, is_complete }
+}
+
+/// Whether `[cluster]` only says which servers the nodes are that are listed.
+fn is_about_all_nodes(cluster: &ClusterTable) -> bool {
+    let ClusterTable { version, rules, defects, .. } = cluster;
+    let about_all = ClusterTable {
+        version: version.clone(),
+        rules: rules.clone(),
+        defects: defects.clone(),
+        ..ClusterTable::default()
+    };
+    *cluster == about_all && (version.is_some() || rules.is_some())
+}
+
+struct Builder<'a, 's> {
+    header: &'a Header,
+    /// Which server every node is.
+    version: Version,
+    /// Wrong rules that every node follows.
+    defects: Defects,
+    roster: Roster,
+    nodes: Vec<NodePlan>,
+    /// Where each node's address stands in the file.
+    places: Vec<Bytes>,
+    ids: BTreeMap<NodeId, Bytes>,
+    shared: &'a Directives,
+    reader: &'a mut ValueReader<'s>,
+}
+
+impl Builder<'_, '_> {
+    /// Complains about the directives that every node gets, once.
+    fn try_out(&mut self, directives: &Directives) {
+        let mut config = Config::of(self.version);
+        for directive in &directives.0 {
+            self.set(&mut config, directive, 0);
+        }
+    }
+
+    fn cluster(&mut self, cluster: &ClusterTable, table: &Bytes) -> Option<Formed> {
+        let masters = cluster.masters.value;
+        let replicas = cluster.replicas_per_master.as_ref().map_or(0, |replicas| replicas.value);
+        let first = cluster.first_port.as_ref().map_or(7_000, |port| port.value);
+        let formed = cluster.formed.as_ref().is_some_and(|formed| formed.value);
+        let span = cluster.masters.span.clone();
+        if masters == 0 && span.is_empty() {
+            // A number that was wrong is not missing.
+            if self.reader.mistakes.iter().any(|mistake| mistake.topic == Topic::Structure) {
+                return None;
+            }
+            let message = "`cluster` needs `masters`, or `nodes`";
+            let mistake = Diagnostic::new(message, table.clone(), "missing here");
+            let hint = "`masters` is the number of masters; `nodes` is the CLUSTER NODES output of an existing cluster";
+            self.reader.complain(mistake.hint(hint));
+            return None;
+        }
+        if let Some(zones) = &cluster.zone_hosts {
+            let message = "`zone-hosts` has no effect";
+            let mistake = Diagnostic::new(message, zones.span.clone(), "these nodes have no hosts");
+            self.reader.complain(mistake.hint("`zones` deals them to zones"));
+        }
+        if masters == 0 {
+            let mistake = Diagnostic::new("a cluster of no nodes", span, "expected 1 or more");
+            self.reader.complain(mistake);
+            return None;
+        }
+        if !(1..=PORT_MAX).contains(&first) {
+            let place = cluster.first_port.as_ref().map_or(0..0, |port| port.span.clone());
+            self.port_out_of_range("first-port", place);
+            return None;
+        }
+        self.must_be_in_cluster_mode();
+        let count = u64::from(masters) * (1 + u64::from(replicas));
+        // The greater number is the one that makes them too many.
+        let greater = cluster.replicas_per_master.as_ref().filter(|given| given.value > masters);
+        let greater = greater.map_or(&span, |given| &given.span);
+        if let Some(mistake) = too_many(masters, count, first, formed, greater) {
+            self.reader.complain(mistake);
+            return None;
+        }
+        for port in (first..=PORT_MAX).take(count as usize) {
+            let config = self.configure(port, &Directives::default(), self.version);
+            self.add(SocketAddr::new(HOME, port), config, span.clone());
+        }
+        if let Some(zones) = &cluster.zones {
+            self.deal(&zones.value, &zones.span, masters as usize);
+        }
+        let (start, spread) = start::of(cluster, formed, self.header, self.reader);
+        // What is too many for this was refused above.
+        let running = u32::try_from(count).ok().filter(|_| formed)?;
+        let masters = world::Formation::even(masters, replicas).masters;
+        Some((Formation { running, current_epoch: None, start, spread }, masters))
+    }
+
+    /// Complains about shared directives that make the nodes of `[cluster]` plain servers.
+    fn must_be_in_cluster_mode(&mut self) {
+        let said = self.shared.0.iter().rfind(|directive| directive.is(CLUSTER_ENABLED));
+        let Some(said) = said.filter(|said| said.value.value.eq_ignore_ascii_case("no")) else {
+            return;
+        };
+        let message = "plain servers cannot form a cluster";
+        let label = "the nodes of `[cluster]` have to be in cluster mode";
+        let mistake = Diagnostic::new(message, said.value.span.clone(), label);
+        let hint =
+            "set it for a `[[node]]` beside the cluster: config = { cluster-enabled = false }";
+        self.reader.complain(mistake.hint(hint));
+    }
+
+    /// Deals the nodes of a cluster to zones. The replicas of a master follow it at the distance of
+    /// the number of masters; each is one zone farther on.
+    fn deal(&mut self, zones: &[Located<String>], span: &Bytes, masters: usize) {
+        if zones.is_empty() {
+            let mistake = Diagnostic::new("there are no zones", span.clone(), "expected some");
+            self.reader.complain(mistake.hint("for example zones = [\"a\", \"b\", \"c\"]"));
+            return;
+        }
+        for (at, zone) in zones.iter().enumerate() {
+            if let Some(first) = zones[..at].iter().find(|other| other.value == zone.value) {
+                let message = format!("zone `{}` is named twice", zone.value);
+                let mistake = Diagnostic::new(message, zone.span.clone(), "again here");
+                self.reader.complain(mistake.see(first.span.clone(), "first here"));
+            }
+        }
+        let wrong = zones.iter().filter(|zone| !self.is_name(GroupKind::Zone, zone)).count();
+        if wrong > 0 {
+            return;
+        }
+        for (at, node) in self.roster.all().enumerate() {
+            let zone = &zones[(at % masters + at / masters) % zones.len()];
+            self.join(GroupKind::Zone, zone, node);
+        }
+        for zone in zones {
+            if self.roster.group(GroupKind::Zone, &zone.value).is_empty() {
+                let message = format!("no node is in zone `{}`", zone.value);
+                let label = "there are fewer nodes than zones";
+                self.reader.complain(Diagnostic::new(message, zone.span.clone(), label));
+            }
+        }
+    }
+
+    /// Puts a node into a zone or on a host.
+    fn join(&mut self, kind: GroupKind, name: &Located<String>, node: NodeNo) {
+        if self.is_name(kind, name) {
+            self.roster.join(kind, &name.value, node);
+        }
+    }
+
+    /// Whether a zone or a host can have this name. Complains if not.
+    fn is_name(&mut self, kind: GroupKind, name: &Located<String>) -> bool {
+        let is_name = is_group_name(&name.value);
+        if !is_name {
+            let message = format!("this is no name of a {}", kind.word());
+            let span = self.reader.inside_quotes(&name.span);
+            let label = "expected letters, digits, `-`, `_` and `.`";
+            self.reader.complain(Diagnostic::new(message, span, label));
+        }
+        is_name
+    }
+
+    /// A plain server has no bus port above its own.
+    fn port_is_possible(&mut self, port: &Located<u16>, mode: Mode) {
+        match mode {
+            Mode::Cluster if !(1..=PORT_MAX).contains(&port.value) => {
+                self.port_out_of_range("port", port.span.clone());
+            }
+            Mode::Standalone if port.value == 0 => {
+                let label = "port 0 cannot be used";
+                let mistake = Diagnostic::new("`port` is out of range", port.span.clone(), label);
+                self.reader.complain(mistake);
+            }
+            _ => {}
+        }
+    }
+
+    fn port_out_of_range(&mut self, key: &str, place: Bytes) {
+        let label = format!("not between 1 and {PORT_MAX}: the bus port is {BUS_OFFSET} higher");
+        self.reader.complain(Diagnostic::new(format!("`{key}` is out of range"), place, label));
+    }
+
+    fn node(&mut self, node: &NodeTable) {
+        let port = node.port.value;
+        let version =
+            versions::read(self.version, node.version.as_ref(), node.rules.as_ref(), self.reader);
+        let mut config = self.configure(port, &node.config, version);
+        config.defects = config.defects.and(defects::read(node.defects.as_ref(), self.reader));
+        self.port_is_possible(&node.port, config.mode);
+        if config.mode == Mode::Standalone {
+            self.has_no_identity(node);
+        }
+        let address = SocketAddr::new(self.ip(node), port);
+        if node.member.as_ref().is_some_and(|member| member.value) {
+            return self.change_member(node, address, config);
+        }
+        let added = self.add(address, config, node.port.span.clone());
+        let id = node.id.as_ref().and_then(|id| self.id(id));
+        let pids = self.pids(node);
+        let nodes_conf = node.nodes_conf.as_ref().and_then(|conf| self.nodes_conf(conf, id));
+        let offset = self.clock_offset(node.clock_offset.as_ref());
+        if let Some(last) = self.roster.all().last().filter(|_| added) {
+            let groups = [(GroupKind::Zone, &node.zone), (GroupKind::Host, &node.host)];
+            for (kind, name) in groups {
+                if let Some(name) = name {
+                    self.join(kind, name, last);
+                }
+            }
+        }
+        if let Some(plan) = self.nodes.last_mut().filter(|_| added) {
+            let real = node.real.as_ref().is_some_and(|real| real.value);
+            *plan = NodePlan { id, pids, nodes_conf, clock_offset: offset, real, ..plan.clone() };
+        }
+    }
+
+    /// A node of `[cluster]` is not quite like the others.
+    fn change_member(&mut self, node: &NodeTable, address: SocketAddr, config: Config) {
+        let Some(member) = self.roster.at(address) else {
+            let message = format!("`[cluster]` has no node {address}");
+            let label = "`member = true` changes one that it has";
+            self.reader.complain(Diagnostic::new(message, node.port.span.clone(), label));
+            return;
+        };
+        if let Some(real) = node.real.as_ref().filter(|real| real.value) {
+            let message = "a node of `[cluster]` is no real server";
+            let label = "a real one is a `[[node]]` beside them";
+            self.reader.complain(Diagnostic::new(message, real.span.clone(), label));
+        }
+        let id = node.id.as_ref().map(|id| ("id", &id.span));
+        let nodes_conf = node.nodes_conf.as_ref().map(|conf| ("nodes-conf", &conf.span));
+        for (key, span) in id.into_iter().chain(nodes_conf) {
+            let message = format!("`{key}` of a node of `[cluster]` cannot be set");
+            let label = "it has one already";
+            self.reader.complain(Diagnostic::new(message, span.clone(), label));
+        }
+        let (pids, offset) = (self.pids(node), self.clock_offset(node.clock_offset.as_ref()));
+        for (kind, name) in [(GroupKind::Zone, &node.zone), (GroupKind::Host, &node.host)] {
+            if let Some(name) = name {
+                self.join(kind, name, member);
+            }
+        }
+        self.roster.configure(member, &config);
+        let plan = &mut self.nodes[member.index()];
+        *plan = NodePlan { config, pids, clock_offset: offset, ..plan.clone() };
+    }
+
+    /// Complains about what only a node of a cluster has.
+    fn has_no_identity(&mut self, node: &NodeTable) {
+        let id = node.id.as_ref().map(|id| &id.span);
+        let nodes_conf = node.nodes_conf.as_ref().map(|conf| &conf.span);
+        let defects = node.defects.as_ref().map(|defects| &defects.span);
+        for (what, span) in [("id", id), ("nodes.conf", nodes_conf), ("cluster rules", defects)] {
+            if let Some(span) = span {
+                let message = format!("a plain server has no {what}");
+                let label = "this one has `cluster-enabled = false`";
+                self.reader.complain(Diagnostic::new(message, span.clone(), label));
+            }
+        }
+    }
+
+    /// The node's clock has to show a date that a scenario could start at.
+    fn clock_offset(&mut self, text: Option<&Located<String>>) -> i64 {
+        let offset = self.reader.unit("a duration", text, 0, units::signed_duration);
+        let shown = self.header.start.0.checked_add_signed(offset);
+        if let Some(text) = text.filter(|_| !shown.map(Wall).is_some_and(units::can_be_lived_in)) {
+            let span = self.reader.inside_quotes(&text.span);
+            let message = "the clock is out of range";
+            let label = "what it shows is not between the years 1970 and 2099";
+            self.reader.complain(Diagnostic::new(message, span, label));
+        }
+        offset
+    }
+
+    /// Adds a node; false if its address is taken.
+    fn add(&mut self, address: SocketAddr, config: Config, place: Bytes) -> bool {
+        let added = match self.roster.add(address) {
+            Ok(added) => added,
+            Err(taken) => {
+                let message = format!("two nodes have the address {address}");
+                let first = self.places[taken.index()].clone();
+                let mistake = Diagnostic::new(message, place, "again here");
+                self.reader.complain(mistake.see(first, "first here"));
+                return false;
+            }
+        };
+        self.roster.configure(added, &config);
+        self.bus_port_is_free(added, &place);
+        self.places.push(place);
+        self.nodes.push(NodePlan {
+            address,
+            config,
+            id: None,
+            pids: Vec::new(),
+            nodes_conf: None,
+            clock_offset: 0,
+            real: false,
+        });
+        true
+    }
+
+    /// Complains if a node's bus port is another's port for clients: one of them could not listen.
+    fn bus_port_is_free(&mut self, node: NodeNo, place: &Bytes) {
+        let address = self.roster.address(node);
+        let at = |port: Option<u16>| self.roster.at(SocketAddr::new(address.ip(), port?));
+        let above = at(address.port().checked_add(BUS_OFFSET));
+        let above = above.filter(|_| self.roster.is_member(node));
+        let below = at(address.port().checked_sub(BUS_OFFSET));
+        let below = below.filter(|&below| self.roster.is_member(below));
+        let Some(other) = above.or(below) else { return };
+        let port = address.port().max(self.roster.address(other).port());
+        let message = format!("port {port} is taken twice");
+        let label = format!("the bus port of {} is {port}", port - BUS_OFFSET);
+        let first = self.places[other.index()].clone();
+        let mistake = Diagnostic::new(message, place.clone(), label);
+        self.reader.complain(mistake.see(first, "the other node"));
+    }
+
+    /// A node's configuration: the shared directives, then its own over them.
+    fn configure(&mut self, port: u16, own: &Directives, version: Version) -> Config {
+        let mut config = Config { port, defects: self.defects, ..Config::of(version) };
+        let mut lines = vec![("port".to_owned(), port.to_string())];
+        for directive in &self.shared.0 {
+            // What is wrong with these was said already.
+            let value = for_port(&directive.value.value, port);
+            if config.set(&directive.name.value, &value).is_ok() {
+                lines.push((directive.name.value.clone(), value));
+            }
+        }
+        for directive in &own.0 {
+            if let Some(value) = self.set(&mut config, directive, port) {
+                let name = &directive.name.value;
+                match lines.iter_mut().find(|(other, _)| other.eq_ignore_ascii_case(name)) {
+                    Some(line) => line.1 = value,
+                    None => lines.push((name.clone(), value)),
+                }
+            }
+        }
+        let is_said = lines.iter().any(|(name, _)| name.eq_ignore_ascii_case("cluster-enabled"));
+        if config.mode == Mode::Cluster && !is_said {
+            // Redis's own default is `no`: no process would be a cluster node if its file did not say so.
+            lines.insert(1, ("cluster-enabled".to_owned(), "yes".to_owned()));
+        }
+        config.lines = lines.iter().flat_map(|(name, value)| rewrite::lines(name, value)).collect();
+        config
+    }
+
+    fn set(&mut self, config: &mut Config, directive: &Directive, port: u16) -> Option<String> {
+        let Directive { name, value } = directive;
+        if directive.is("port") {
+            let message = "the port of a node is not a directive here";
+            let mistake = Diagnostic::new(message, name.span.clone(), "set in the wrong place");
+            self.reader.complain(mistake.hint("say `port = …` in its `[[node]]`"));
+            return None;
+        }
+        let text = for_port(&value.value, port);
+        match config.set(&name.value, &text) {
+            Ok(()) => Some(text),
+            Err(error) => {
+                self.reader.complain(bad_directive(directive, &error, config.version));
+                None
+            }
+        }
+    }
+
+    fn ip(&mut self, node: &NodeTable) -> IpAddr {
+        let Some(ip) = &node.ip else { return HOME };
+        self.reader.unit("an address of one node", Some(ip), HOME, units::address)
+    }
+
+    fn id(&mut self, text: &Located<String>) -> Option<NodeId> {
+        let span = self.reader.inside_quotes(&text.span);
+        let Ok(id) = text.value.parse::<NodeId>() else {
+            let digit = |c: &char| matches!(c, '0'..='9' | 'a'..='f');
+            let label = match text.value.chars().find(|c| !digit(c)) {
+                Some(other) => format!("`{}` cannot be in it", other.escape_debug()),
+                None => format!("{} digits", text.value.len()),
+            };
+            let mistake = Diagnostic::new("this is not a node id", span, label);
+            self.reader.complain(mistake.hint("a node id is 40 lowercase hexadecimal digits"));
+            return None;
+        };
+        if let Some(first) = self.ids.insert(id, span.clone()) {
+            let mistake = Diagnostic::new("two nodes have the same id", span, "again here");
+            self.reader.complain(mistake.see(first, "first here"));
+        }
+        Some(id)
+    }
+
+    fn pids(&mut self, node: &NodeTable) -> Vec<u32> {
+        let mut pids: Vec<&Located<u32>> = node.pid.iter().collect();
+        if let Some(list) = &node.pids {
+            if let Some(pid) = &node.pid {
+                let message = "`pid` and `pids` set the same thing";
+                let mistake = Diagnostic::new(message, list.span.clone(), "use only one of them");
+                self.reader.complain(mistake.see(pid.span.clone(), "the other"));
+            }
+            pids.extend(&list.value);
+        }
+        for pid in &pids {
+            if !(1..=PID_MAX).contains(&pid.value) {
+                let label = format!("not between 1 and {PID_MAX}");
+                let message = "a process id is out of range";
+                self.reader.complain(Diagnostic::new(message, pid.span.clone(), label));
+            }
+        }
+        pids.iter().map(|pid| pid.value).collect()
+    }
+
+    fn nodes_conf(&mut self, conf: &Located<NodesConf>, id: Option<NodeId>) -> Option<String> {
+        match (&conf.value, id) {
+            (NodesConf::Exists(false), _) => None,
+            (NodesConf::Exists(true), Some(id)) => Some(format!(
+                "{id} :0@0 myself,master - 0 0 0 connected\nvars currentEpoch 0 lastVoteEpoch 0\n"
+            )),
+            (NodesConf::Exists(true), None) => {
+                let message = "the nodes.conf of an existing node holds its id";
+                let mistake = Diagnostic::new(message, conf.span.clone(), "which one?");
+                self.reader.complain(mistake.hint("give the node an `id`"));
+                None
+            }
+            (NodesConf::Text(text), id) => {
+                self.check_myself(text, id, &conf.span);
+                Some(text.clone())
+            }
+        }
+    }
+
+    /// The id in the file is the one that counts; another one next to it is a mistake.
+    fn check_myself(&mut self, text: &str, id: Option<NodeId>, span: &Bytes) {
+        let myself = text.lines().find(|line| line.contains("myself"));
+        let own = myself.and_then(|line| line.split(' ').next()?.parse::<NodeId>().ok());
+        if let (Some(id), Some(own)) = (id, own)
+            && id != own
+        {
+            let message = "the node's `id` is not that of its nodes.conf";
+            let label = format!("in this text it is {own}");
+            self.reader.complain(Diagnostic::new(message, span.clone(), label));
+        }
+    }
+}
+
+/// Why there cannot be a cluster of so many nodes, if there cannot.
+fn too_many(
+    masters: u32,
+    count: u64,
+    first: u16,
+    formed: bool,
+    span: &Bytes,
+) -> Option<Diagnostic> {
+    let room = u64::from(PORT_MAX) + 1 - u64::from(first);
+    let (message, label) = if formed && masters > u32::from(SLOTS) {
+        let message = format!("{masters} masters cannot share {SLOTS} slots");
+        (message, "each of them needs a slot".to_owned())
+    } else if count > room {
+        let message = format!("there are not enough ports for {count} nodes");
+        (message, format!("ports {first} to {PORT_MAX} are enough for {room}"))
+    } else if count > NODES_MAX {
+        (format!("{count} nodes are too many"), format!("{NODES_MAX} at most, replicas included"))
+    } else {
+        return None;
+    };
+    Some(Diagnostic::new(message, span.clone(), label))
+}
+
+/// Whether a zone or a host can be called so.
+fn is_group_name(name: &str) -> bool {
+    let is_word = |c: char| c.is_alphanumeric() || matches!(c, '-' | '_' | '.');
+    !name.is_empty() && name.chars().all(is_word)
+}
+
+/// `{port}` in a directive stands for the node's port.
+fn for_port(value: &str, port: u16) -> String {
+    value.replace("{port}", &port.to_string())
+}

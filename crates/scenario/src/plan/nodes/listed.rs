@@ -1,0 +1,181 @@
+//! `[cluster] nodes`: a cluster that there is, as CLUSTER NODES lists it.
+
+use std::collections::BTreeMap;
+
+use crate::diagnostic::Diagnostic;
+use crate::file::{ClusterTable, Directive, Directives, ZoneHosts};
+use crate::listing::{self, ListedNode, Mistake, Place};
+use crate::located::Located;
+use crate::plan::nodes::{Builder, Formed};
+use crate::plan::{Formation, start};
+use crate::roster::GroupKind;
+use crate::source::Bytes;
+use sim_engine::network::NodeNo;
+use sim_engine::world::FormedMaster;
+use sim_node::config::Mode;
+use sim_node::wire::packet::Epoch;
+use sim_store::id::NodeId;
+
+impl Builder<'_, '_> {
+    /// The cluster of a listing. Nodes that are down stand behind those that run.
+    pub(super) fn listed(
+        &mut self,
+        text: &Located<String>,
+        cluster: &ClusterTable,
+    ) -> Option<Formed> {
+        self.only_the_listing_makes_nodes(cluster);
+        self.must_be_in_cluster_mode();
+        let listing = match listing::read(&text.value) {
+            Ok(listing) => listing,
+            Err(mistakes) => {
+                self.reader.mistakes.extend(mistakes_in(text, mistakes));
+                return None;
+            }
+        };
+        let (up, down): (Vec<&ListedNode>, Vec<&ListedNode>) =
+            listing.nodes.iter().partition(|node| node.is_up);
+        if up.is_empty() {
+            let message = "all nodes of this cluster are down";
+            let mistake =
+                Diagnostic::new(message, text.span.clone(), "no node is left to do anything");
+            self.reader.complain(mistake);
+            return None;
+        }
+        let mut numbers = BTreeMap::new();
+        for node in up.iter().chain(&down) {
+            numbers.insert(node.id, self.listed_node(node, place(text, &node.place))?);
+        }
+        if let Some(zones) = &cluster.zone_hosts {
+            self.zones_of_hosts(&zones.value, &listing.nodes, &numbers);
+        }
+        let (start, spread) = start::of(cluster, true, self.header, self.reader);
+        let running = u32::try_from(up.len()).ok()?;
+        let current_epoch = listing.current_epoch.map(Epoch);
+        let formation = Formation { running, current_epoch, start, spread };
+        Some((formation, masters(&listing.nodes, &numbers)))
+    }
+
+    /// Complains about keys that say how many nodes there are, or what they are.
+    fn only_the_listing_makes_nodes(&mut self, cluster: &ClusterTable) {
+        let masters = Some(&cluster.masters.span).filter(|span| !span.is_empty());
+        let keys = [
+            ("masters", masters),
+            ("replicas-per-master", cluster.replicas_per_master.as_ref().map(|key| &key.span)),
+            ("first-port", cluster.first_port.as_ref().map(|key| &key.span)),
+            ("formed", cluster.formed.as_ref().map(|key| &key.span)),
+            ("zones", cluster.zones.as_ref().map(|key| &key.span)),
+        ];
+        for (key, span) in keys {
+            let Some(span) = span else { continue };
+            let message = format!("`{key}` has no effect");
+            let label = "`nodes` says who is in the cluster";
+            let mistake = Diagnostic::new(message, span.clone(), label);
+            let hint =
+                (key == "zones").then(|| "`zone-hosts` says which hosts a zone has".to_owned());
+            self.reader.complain(mistake.maybe_hint(hint));
+        }
+    }
+
+    fn listed_node(&mut self, node: &ListedNode, place: Bytes) -> Option<NodeNo> {
+        let port = Located { value: node.address.port(), span: place.clone() };
+        self.port_is_possible(&port, Mode::Cluster);
+        let own =
+            node.never_takes_over.then(|| Directive::new("cluster-replica-no-failover", "yes"));
+        let config =
+            self.configure(port.value, &Directives(own.into_iter().collect()), self.version);
+        if !self.add(node.address, config, place) {
+            return None;
+        }
+        self.nodes.last_mut()?.id = Some(node.id);
+        let number = self.roster.all().last()?;
+        let ip = node.address.ip().to_string();
+        for host in [Some(&ip), node.host_name.as_ref()].into_iter().flatten() {
+            self.roster.join(GroupKind::Host, host, number);
+        }
+        if let Some(name) = &node.host_name {
+            let name = format!("{name}:{}", node.address.port());
+            self.roster.also_call(number, &name, listing::is_made_up(node.address.ip()));
+        }
+        Some(number)
+    }
+
+    /// Puts the nodes of each zone's hosts into it.
+    fn zones_of_hosts(
+        &mut self,
+        zones: &ZoneHosts,
+        nodes: &[ListedNode],
+        numbers: &BTreeMap<NodeId, NodeNo>,
+    ) {
+        let mut taken: BTreeMap<NodeNo, Bytes> = BTreeMap::new();
+        for (zone, hosts) in zones {
+            let zone = Located { value: zone.clone(), span: hosts.span.clone() };
+            for host in &hosts.value {
+                let mut its = nodes.iter().filter(|node| is_on(node, &host.value)).peekable();
+                if its.peek().is_none() {
+                    let message = format!("no node is on host `{}`", host.value);
+                    let span = self.reader.inside_quotes(&host.span);
+                    let mistake = Diagnostic::new(message, span, "not in the listing");
+                    self.reader
+                        .complain(mistake.hint("an address, or the beginning of some: `10.0.1.*`"));
+                }
+                for number in its.filter_map(|node| numbers.get(&node.id)) {
+                    if let Some(first) = taken.insert(*number, host.span.clone()) {
+                        let message = format!("node {} is in two zones", self.roster.name(*number));
+                        let mistake = Diagnostic::new(message, host.span.clone(), "again here");
+                        self.reader.complain(mistake.see(first, "first here"));
+                        return;
+                    }
+                    self.join(GroupKind::Zone, &zone, *number);
+                }
+            }
+        }
+    }
+}
+
+/// Whether a node is on a host, or on one whose name begins so.
+fn is_on(node: &ListedNode, host: &str) -> bool {
+    let ip = node.address.ip().to_string();
+    let names = [Some(ip.as_str()), node.host_name.as_deref()];
+    names.into_iter().flatten().any(|name| match host.strip_suffix('*') {
+        Some(beginning) => name.starts_with(beginning),
+        None => name == host,
+    })
+}
+
+fn masters(nodes: &[ListedNode], numbers: &BTreeMap<NodeId, NodeNo>) -> Vec<FormedMaster> {
+    let of = |master: &ListedNode| {
+        let listing::ListedRole::Master(slots) = &master.role else { return None };
+        let replicas = nodes.iter().filter(|node| node.master() == Some(master.id));
+        Some(FormedMaster {
+            node: *numbers.get(&master.id)?,
+            config_epoch: Epoch(master.config_epoch),
+            slots: slots.as_ref().clone(),
+            replicas: replicas.filter_map(|node| numbers.get(&node.id).copied()).collect(),
+        })
+    };
+    nodes.iter().filter_map(of).collect()
+}
+
+/// Where a part of a listing stands. Inside of a string with escapes that is not known.
+pub(in crate::plan) fn place(text: &Located<String>, part: &Place) -> Bytes {
+    match text.span.len() == text.value.len() {
+        true => text.span.start + part.start..text.span.start + part.end,
+        false => text.span.clone(),
+    }
+}
+
+/// What is wrong with a listing that stands here.
+pub(crate) fn mistakes_in(text: &Located<String>, mistakes: Vec<Mistake>) -> Vec<Diagnostic> {
+    mistakes.into_iter().map(|mistake| diagnostic(text, mistake)).collect()
+}
+
+fn diagnostic(text: &Located<String>, mistake: Mistake) -> Diagnostic {
+    let Mistake { problem, place: part, see } = mistake;
+    let hint = problem.hint().map(str::to_owned);
+    let found = Diagnostic::new(problem.to_string(), place(text, &part), problem.expected());
+    let found = found.maybe_hint(hint);
+    match see {
+        Some((other, label)) => found.see(place(text, &other), label),
+        None => found,
+    }
+}

@@ -1,0 +1,240 @@
+//! What real clients and servers did in a session, as a scenario keeps it: a line for each connection, command and end.
+//!
+//! ```text
+//! +5.003210s 1 connects to 127.0.0.1:7000 from 50312
+//! +5.003412s 1: SET cart:1 apples
+//! +6.100000s 1 closes
+//! +7.000000s link 0 from 127.0.0.1:7100 to 127.0.0.1:17000
+//! +7.000120s link 0: 52436d62 …
+//! +7.000130s link 1 is accepted
+//! +7.000140s link 1 closes
+//! ```
+//!
+//! A `link` is a connection of a real server. What it says there are packets of the cluster bus, or replies.
+
+mod bytes;
+
+use std::fmt::Write as _;
+use std::sync::Arc;
+
+use crate::diagnostic::Diagnostic;
+use crate::located::Located;
+use crate::plan::ValueReader;
+use crate::plan::nodes::place;
+use sim_engine::codec::split_args;
+use sim_engine::stage::external::{ClientAct, ExternalAct, RecordedAct};
+use sim_engine::world::remote::RemoteAct;
+use sim_store::time::Time;
+
+/// A recording, each line of which has to be right.
+pub(super) fn read(
+    text: Option<&Located<String>>,
+    reader: &mut ValueReader<'_>,
+) -> Vec<RecordedAct> {
+    let Some(text) = text else { return Vec::new() };
+    let (mut acts, mut begin) = (Vec::new(), 0);
+    for line in text.value.split_inclusive('\n') {
+        let end = begin + line.trim_end().len();
+        if !line.trim().is_empty() {
+            let last = acts.last().map_or(Time::ZERO, |last: &RecordedAct| last.at);
+            match act(line.trim()).filter(|act| act.at >= last) {
+                Some(act) => acts.push(act),
+                None => {
+                    let label = "expected a later time, a client and what it does";
+                    let message = "this line of the recording is not understood";
+                    let hint = "for example `+5.003412s 1: SET key value`";
+                    let mistake = Diagnostic::new(message, place(text, &(begin..end)), label);
+                    reader.complain(mistake.hint(hint));
+                    return acts;
+                }
+            }
+        }
+        begin += line.len();
+    }
+    acts
+}
+
+fn act(line: &str) -> Option<RecordedAct> {
+    let (at, rest) = timed(line)?;
+    let act = match rest.strip_prefix("link ") {
+        Some(rest) => act_of_server(rest)?,
+        None => act_of_client(rest)?,
+    };
+    Some(RecordedAct { at, act })
+}
+
+/// The time in front of a line, and the rest.
+fn timed(line: &str) -> Option<(Time, &str)> {
+    let (at, rest) = line.strip_prefix('+')?.split_once("s ")?;
+    let (seconds, micros) = at.split_once('.')?;
+    if micros.len() != 6 {
+        return None;
+    }
+    let seconds: u64 = seconds.parse().ok()?;
+    let at = Time(seconds.checked_mul(1_000_000)?.checked_add(micros.parse().ok()?)?);
+    Some((at, rest))
+}
+
+fn act_of_server(rest: &str) -> Option<ExternalAct> {
+    let digits = rest.find(|c: char| !c.is_ascii_digit())?;
+    let (link, what) = rest.split_at(digits);
+    let act = match what {
+        " is accepted" => RemoteAct::Accept,
+        " closes" => RemoteAct::Close,
+        _ => match what.strip_prefix(':') {
+            Some(message) => RemoteAct::Say(bytes::read(message)?),
+            None => {
+                let (from, to) = what.strip_prefix(" from ")?.split_once(" to ")?;
+                RemoteAct::Connect(from.parse().ok()?, to.parse().ok()?)
+            }
+        },
+    };
+    Some(ExternalAct::Server(link.parse().ok()?, act))
+}
+
+fn act_of_client(rest: &str) -> Option<ExternalAct> {
+    let digits = rest.find(|c: char| !c.is_ascii_digit())?;
+    let (client, what) = rest.split_at(digits);
+    let act = match what.strip_prefix(": ") {
+        Some(command) => ClientAct::Send(Arc::new(split_args(command.as_bytes())?)),
+        None if what == " closes" => ClientAct::Close,
+        None => {
+            // Sessions that were saved by the first releases have no port of the client.
+            let ends = what.strip_prefix(" connects to ")?;
+            let (to, port) = match ends.split_once(" from ") {
+                Some((to, port)) => (to, Some(port.parse().ok()?)),
+                None => (ends, None),
+            };
+            ClientAct::Connect(to.parse().ok()?, port)
+        }
+    };
+    Some(ExternalAct::Client(client.parse().ok()?, act))
+}
+
+/// Writes the line of something that a client or a server does. Each command of a session passes here.
+pub fn write_line(at: Time, act: &ExternalAct, text: &mut String) {
+    let mut digits = itoa::Buffer::new();
+    text.push('+');
+    text.push_str(digits.format(at.0 / 1_000_000));
+    text.push('.');
+    // With a digit in front that is left out, zeros stay.
+    text.push_str(&digits.format(1_000_000 + at.0 % 1_000_000)[1..]);
+    text.push_str("s ");
+    match act {
+        ExternalAct::Client(client, act) => {
+            text.push_str(digits.format(*client));
+            write_act_of_client(act, text);
+        }
+        ExternalAct::Server(link, act) => {
+            text.push_str("link ");
+            text.push_str(digits.format(*link));
+            write_act_of_server(act, text);
+        }
+    }
+    text.push('\n');
+}
+
+fn write_act_of_server(act: &RemoteAct, text: &mut String) {
+    match act {
+        RemoteAct::Connect(from, to) => {
+            let _ = write!(text, " from {from} to {to}");
+        }
+        RemoteAct::Accept => text.push_str(" is accepted"),
+        RemoteAct::Close => text.push_str(" closes"),
+        RemoteAct::Say(message) => {
+            text.push(':');
+            bytes::write(message, text);
+        }
+    }
+}
+
+fn write_act_of_client(act: &ClientAct, text: &mut String) {
+    match act {
+        ClientAct::Connect(to, port) => {
+            let _ = write!(text, " connects to {to}");
+            if let Some(port) = port {
+                let _ = write!(text, " from {port}");
+            }
+        }
+        ClientAct::Close => text.push_str(" closes"),
+        ClientAct::Send(words) => {
+            text.push(':');
+            for word in words.iter() {
+                text.push(' ');
+                push_word(word, text);
+            }
+        }
+    }
+}
+
+/// A word of a command as one types it into redis-cli. It has no quote that would end a literal string of TOML.
+fn push_word(word: &[u8], line: &mut String) {
+    let is_plain =
+        |byte: &u8| byte.is_ascii_alphanumeric() || b"-_.:/,+*?@%=()[]{}~".contains(byte);
+    if !word.is_empty()
+        && word.iter().all(is_plain)
+        && let Ok(word) = std::str::from_utf8(word)
+    {
+        line.push_str(word);
+        return;
+    }
+    line.push('"');
+    for &byte in word {
+        match byte {
+            b'"' | b'\\' => line.extend(['\\', char::from(byte)]),
+            b' '..=b'~' if byte != b'\'' => line.push(char::from(byte)),
+            _ => {
+                let _ = write!(line, "\\x{byte:02x}");
+            }
+        }
+    }
+    line.push('"');
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use proptest::prelude::*;
+
+    fn acts() -> impl Strategy<Value = ExternalAct> {
+        let address = || any::<u16>().prop_map(|port| ([127, 0, 0, 1], port).into());
+        let of_server = prop_oneof![
+            (address(), address()).prop_map(|(from, to)| RemoteAct::Connect(from, to)),
+            prop::collection::vec(any::<u8>(), 0..20).prop_map(RemoteAct::Say),
+            Just(RemoteAct::Accept),
+            Just(RemoteAct::Close),
+        ];
+        prop_oneof![
+            (any::<u32>(), acts_of_clients()).prop_map(|(at, act)| ExternalAct::Client(at, act)),
+            (any::<u32>(), of_server).prop_map(|(at, act)| ExternalAct::Server(at, act)),
+        ]
+    }
+
+    fn acts_of_clients() -> impl Strategy<Value = ClientAct> {
+        let word = prop::collection::vec(any::<u8>(), 0..20);
+        let words = prop::collection::vec(word, 1..5);
+        prop_oneof![
+            words.prop_map(|words| ClientAct::Send(Arc::new(words))),
+            any::<(u16, Option<u16>)>()
+                .prop_map(|(port, own)| ClientAct::Connect(([127, 0, 0, 1], port).into(), own)),
+            Just(ClientAct::Close),
+        ]
+    }
+
+    proptest! {
+        #[test]
+        fn what_is_written_is_read_as_it_was(at in 0..1_u64 << 50, act in acts()) {
+            let recorded = RecordedAct { at: Time(at), act };
+            let mut text = String::new();
+            write_line(recorded.at, &recorded.act, &mut text);
+            let line = text.strip_suffix('\n').unwrap();
+            prop_assert!(!line.contains(['\'', '\n']));
+            prop_assert_eq!(super::act(line), Some(recorded));
+        }
+
+        #[test]
+        fn any_line_is_read_or_refused(line in "\\+?[0-9.]{0,9}s? ?[0-9]{0,3}:? ?.{0,12}") {
+            let _ = act(&line);
+        }
+    }
+}

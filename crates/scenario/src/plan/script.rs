@@ -1,0 +1,333 @@
+//! The steps of a plan: each line read, repetitions written out, and what is typed put to the program
+//! that it is typed into.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
+
+use crate::diagnostic::Diagnostic;
+use crate::file::{RepeatTable, ScriptStep, ScriptTable};
+use crate::located::Located;
+use crate::plan::braces::{self, Braces};
+use crate::plan::{PlannedStep, ValueReader};
+use crate::roster::Roster;
+use crate::source::{Bytes, Source};
+use crate::step::{self, Command, Context, Entry, Nameable, Step, TypedLine};
+use crate::template::{self, Meaning, Named};
+use crate::units::several;
+use crate::words::Line;
+use sim_engine::network::NodeNo;
+use sim_store::time::{Span, Wall};
+
+/// More steps than this are a slip.
+const STEPS_MAX: u64 = 100_000;
+
+/// The steps that could be parsed.
+pub(super) struct Script {
+    pub(super) steps: Vec<PlannedStep>,
+    /// The indices of the steps that follow an invalid line which might have changed the cluster.
+    pub(super) gaps: Vec<usize>,
+}
+
+pub(super) fn read(
+    script: &Located<ScriptTable>,
+    source: &Source,
+    roster: &Roster,
+    start: Wall,
+    reader: &mut ValueReader<'_>,
+) -> Script {
+    let mut roster = roster.clone();
+    for address in moved_to(&script.value.steps, source, Context { roster: &roster, start }) {
+        roster.add_later(address);
+    }
+    let context = Context { roster: &roster, start };
+    let all_names = braces::names_given(lines(&script.value.steps).into_iter());
+    let mut block = StepReader {
+        source,
+        context,
+        names: BTreeMap::new(),
+        all_names,
+        invalid: Vec::new(),
+        reader,
+    };
+    let steps = block.read(&script.value.steps, false);
+    let gap = |line: &usize| steps.iter().position(|step| step.span.start > *line);
+    let gaps = block.invalid.iter().map(|line| gap(line).unwrap_or(steps.len())).collect();
+    // Where entries were taken out because they are wrong, the script was not empty.
+    if script.value.steps.is_empty() && reader.mistakes.is_empty() {
+        let mistake =
+            Diagnostic::new("the script has no steps", script.span.clone(), "nothing to do");
+        reader.complain(mistake.hint("for example steps = [\"start all\", \"wait 5s\"]"));
+    }
+    Script { steps, gaps }
+}
+
+struct StepReader<'a, 's> {
+    source: &'a Source,
+    context: Context<'a>,
+    /// The names that steps have given so far, each with an example of what it was given to.
+    names: BTreeMap<String, Named>,
+    /// The names that any step gives.
+    all_names: BTreeSet<String>,
+    /// The file offsets of invalid lines that might have changed the cluster.
+    invalid: Vec<usize>,
+    reader: &'a mut ValueReader<'s>,
+}
+
+impl StepReader<'_, '_> {
+    fn read(&mut self, entries: &[Located<ScriptStep>], repeated: bool) -> Vec<PlannedStep> {
+        let mut steps: Vec<PlannedStep> = Vec::new();
+        // A typed line behind a step that could not be read is no mistake of its own.
+        let mut last_is_known = true;
+        for entry in entries {
+            let text = match &entry.value {
+                ScriptStep::Line(text) => text,
+                ScriptStep::Repeat(table) => {
+                    let rounds = self.repeat(table, &entry.span, steps.len());
+                    steps.extend(rounds);
+                    last_is_known = true;
+                    continue;
+                }
+            };
+            let line = Line::new(text.clone(), entry.span.clone(), self.source);
+            let line = match self.as_typed(line, &mut steps) {
+                Ok(line) => line,
+                Err(mistake) => {
+                    last_is_known = false;
+                    self.reject(text, &entry.span, mistake);
+                    continue;
+                }
+            };
+            if let Some(mistake) = self.braces(&line, repeated) {
+                last_is_known = false;
+                self.reject(&line.text, &entry.span, mistake);
+                continue;
+            }
+            let shown = template::expand(&line.text, |braces| self.example(braces, repeated));
+            let has_names = shown.text != line.text;
+            let example = match has_names {
+                true => Line::example(shown, entry.span.clone(), self.source),
+                false => line.clone(),
+            };
+            let parsed = step::parse_with_note(&example, self.context).map(|(entry, note)| {
+                self.reader.note(note);
+                entry
+            });
+            match parsed {
+                Ok(Entry::Step { at, after, lasts, begin, step }) => {
+                    last_is_known = true;
+                    // A date has no braces, so the step begins at the same place in both.
+                    let text = line.text[begin..].trim_end().to_owned();
+                    if let Step::Let(name, what) = &step {
+                        let example = match what {
+                            Nameable::Node(_) => Named::Node(NodeNo(0)),
+                            Nameable::Number(..) => Named::Number(1),
+                            Nameable::Id(id) => Named::Id(*id),
+                        };
+                        self.names.insert(name.clone(), example);
+                    }
+                    let span = line.whole();
+                    let lasts = lasts.or_else(|| usually_lasts(&step));
+                    steps.push(PlannedStep {
+                        text,
+                        span,
+                        at,
+                        after,
+                        lasts,
+                        round: None,
+                        has_names,
+                        step,
+                    });
+                }
+                Ok(Entry::Typed(_)) if last_is_known => {
+                    let typed = TypedLine { text: typed(&line.text), span: line.whole() };
+                    if let Err(typed) = type_into(steps.last_mut(), typed, has_names) {
+                        self.reject(text, &entry.span, not_read(typed, steps.last()));
+                    }
+                }
+                Ok(Entry::Typed(_)) => {}
+                Err(mistake) => {
+                    last_is_known = false;
+                    self.reject(&line.text, &entry.span, mistake);
+                }
+            }
+        }
+        steps
+    }
+
+    /// Reports an invalid line, and limits the follow-up errors that leaving it out would cause.
+    fn reject(&mut self, text: &str, span: &Bytes, mistake: Diagnostic) {
+        self.reader.complain(mistake);
+        let mut words = step::from_verb(text);
+        match (words.next(), words.next()) {
+            (Some("let"), Some(name)) => {
+                let is_number = text.contains("epoch") || text.contains("cluster_");
+                let example = if is_number { Named::Number(1) } else { Named::Node(NodeNo(0)) };
+                self.names.insert(name.to_owned(), example);
+            }
+            (Some("wait"), Some("for")) => self.invalid.push(span.start),
+            (Some("expect" | "wait" | "log" | "note"), _) => {}
+            _ => self.invalid.push(span.start),
+        }
+    }
+
+    /// A line as it would have been typed. What stands behind a prompt of redis-cli is typed into the one of
+    /// the step before, if that can be there, else into another one that is started for it.
+    fn as_typed(&self, line: Line, steps: &mut Vec<PlannedStep>) -> Result<Line, Diagnostic> {
+        let line = step::as_typed(line)?;
+        let Some(prompted) = step::redis_prompt(&line.text) else { return Ok(line) };
+        let mut typed = line.clone();
+        typed.replace(0..prompted.typed, "> ");
+        let Some((host, port)) = &prompted.address else { return Ok(typed) };
+        let is_there = steps.last().is_some_and(|step| match &step.step {
+            Step::Command(Command::RedisCli(cli)) => cli.can_be_at(*port),
+            _ => false,
+        });
+        if !is_there {
+            let mut command = line.part(prompted.prompt.clone());
+            let place = if matches!(host.as_str(), "127.0.0.1" | "localhost") {
+                String::new()
+            } else {
+                format!("-h {host} ")
+            };
+            command.replace(0..prompted.prompt.len(), &format!("redis-cli {place}-p {port}"));
+            if let Entry::Step { step, .. } = step::parse(&command, self.context)? {
+                let (text, span) = (command.text.clone(), line.whole());
+                steps.push(PlannedStep {
+                    text,
+                    span,
+                    at: None,
+                    after: None,
+                    lasts: None,
+                    round: None,
+                    has_names: false,
+                    step,
+                });
+            }
+        }
+        Ok(typed)
+    }
+
+    /// Writes a repetition out.
+    fn repeat(&mut self, table: &RepeatTable, span: &Bytes, before: usize) -> Vec<PlannedStep> {
+        let block = self.read(&table.steps, true);
+        let rounds = table.repeat.value;
+        let total = (block.len() as u64).saturating_mul(rounds).saturating_add(before as u64);
+        if rounds == 0 || table.steps.is_empty() {
+            let mistake =
+                Diagnostic::new("nothing is repeated here", span.clone(), "no step is done");
+            self.invalid.push(span.start);
+            self.reader.complain(mistake.hint("for example { repeat = 3, steps = [\"wait 1s\"] }"));
+            return Vec::new();
+        }
+        if total > STEPS_MAX {
+            let label = format!("{}, {rounds} times", several(block.len(), "step"));
+            let message = format!("these are more than {STEPS_MAX} steps");
+            self.reader.complain(Diagnostic::new(message, table.repeat.span.clone(), label));
+            return block;
+        }
+        let in_round = |round: u64| {
+            block
+                .iter()
+                .map(move |step| PlannedStep { round: step.round.or(Some(round)), ..step.clone() })
+        };
+        (1..=rounds).flat_map(in_round).collect()
+    }
+
+    /// Braces that stand for nothing and should.
+    fn braces(&self, line: &Line, repeated: bool) -> Option<Diagnostic> {
+        let (names, all_names) = (&self.names, &self.all_names);
+        let braces = Braces { roster: self.context.roster, names, all_names, repeated };
+        match step::is_remark(line) {
+            true => braces.in_remark(line),
+            false => braces.in_step(line),
+        }
+    }
+
+    /// Something that braces could stand for, so that the step can be read before it is known.
+    fn example(&self, braces: &str, repeated: bool) -> Option<String> {
+        let named = |name: &str| self.names.get(name).copied();
+        let roster = self.context.roster;
+        match template::meaning(braces, roster, named)? {
+            Meaning::Name(node) => (!roster.is_empty()).then(|| roster.name(node)),
+            Meaning::Port(node) => {
+                (!roster.is_empty()).then(|| roster.address(node).port().to_string())
+            }
+            Meaning::Number(number) => Some(number.to_string()),
+            Meaning::Id(_) => Some("0".repeat(40)),
+            Meaning::SavedId(id) => Some(id.to_string()),
+            Meaning::Round => repeated.then(|| "1".to_owned()),
+        }
+    }
+}
+
+/// How long a step lasts that does not say so; forever, if nothing is given.
+fn usually_lasts(step: &Step) -> Option<Span> {
+    match step {
+        Step::Process(action, _) => action.usually_lasts(),
+        _ => None,
+    }
+}
+
+/// Where a script moves nodes to. What is wrong with a step is told when that is read.
+fn moved_to(
+    entries: &[Located<ScriptStep>],
+    source: &Source,
+    context: Context<'_>,
+) -> Vec<SocketAddr> {
+    let addresses = entries.iter().flat_map(|entry| match &entry.value {
+        ScriptStep::Repeat(table) => moved_to(&table.steps, source, context),
+        ScriptStep::Line(text) if text.contains("move") || text.contains("restart") => {
+            let line = Line::new(text.clone(), entry.span.clone(), source);
+            match step::parse(&line, context) {
+                Ok(Entry::Step { step, .. }) => step.moves().map(|(_, to)| to).collect(),
+                _ => Vec::new(),
+            }
+        }
+        ScriptStep::Line(_) => Vec::new(),
+    });
+    addresses.collect()
+}
+
+/// All lines of a script, those that are repeated once.
+fn lines(entries: &[Located<ScriptStep>]) -> Vec<&str> {
+    let lines = entries.iter().flat_map(|entry| match &entry.value {
+        ScriptStep::Line(text) => vec![text.as_str()],
+        ScriptStep::Repeat(table) => lines(&table.steps),
+    });
+    lines.collect()
+}
+
+/// What is typed in a line that begins with `> `.
+fn typed(text: &str) -> String {
+    text.strip_prefix("> ").unwrap_or_default().to_owned()
+}
+
+/// Puts a typed line to the program that reads it; gives it back if there is none.
+fn type_into(
+    step: Option<&mut PlannedStep>,
+    typed: TypedLine,
+    has_names: bool,
+) -> Result<(), TypedLine> {
+    match step {
+        Some(PlannedStep {
+            step: Step::Command(Command::RedisCli(cli)),
+            has_names: already,
+            ..
+        }) => {
+            cli.typed.push(typed);
+            *already |= has_names;
+            Ok(())
+        }
+        _ => Err(typed),
+    }
+}
+
+fn not_read(typed: TypedLine, step: Option<&PlannedStep>) -> Diagnostic {
+    let message = "no redis-cli is waiting for this input";
+    let mistake = Diagnostic::new(message, typed.span, "typed into nothing")
+        .hint("lines that begin with `> ` are typed into the redis-cli of the step before");
+    match step {
+        Some(step) => mistake.see(step.span.clone(), "this step does not read lines"),
+        None => mistake,
+    }
+}

@@ -1,0 +1,45 @@
+//! Validates the `[test]` table.
+
+use crate::diagnostic::Diagnostic;
+use crate::file::TestTable;
+use crate::located::Located;
+use crate::plan::ValueReader;
+
+/// A scenario's settings for `sim test`.
+#[derive(Debug, Clone, Default)]
+pub struct TestSettings {
+    /// The phrases that select the commands and steps of the snapshot. If empty, the snapshot is the whole transcript.
+    pub only: Vec<Located<String>>,
+    /// The exit code that the run must have.
+    pub exit_code: u8,
+    /// The reason why the scenario is skipped by default.
+    pub ignore: Option<String>,
+}
+
+pub(super) fn read(table: Option<&TestTable>, reader: &mut ValueReader<'_>) -> TestSettings {
+    let Some(table) = table else { return TestSettings::default() };
+    if let Some(only) = &table.only
+        && (only.value.is_empty() || only.value.iter().any(|phrase| phrase.value.trim().is_empty()))
+    {
+        let label = r#"expected phrases such as `["cluster info", "cluster nodes"]`"#;
+        let error =
+            Diagnostic::new("`only` is empty or has an empty phrase", only.span.clone(), label);
+        reader.complain(error.hint("remove `only` to keep the whole transcript"));
+    }
+    let exit_code = table.exit_code.as_ref().map_or(0, |code| match code.value {
+        0 => 0,
+        1 => 1,
+        3 => 3,
+        other => {
+            let label = "expected 0 (success), 1 (failed assertion) or 3 (timeout)";
+            let message = format!("invalid `exit-code` {other}");
+            reader.complain(Diagnostic::new(message, code.span.clone(), label));
+            0
+        }
+    });
+    TestSettings {
+        only: table.only.as_ref().map_or_else(Vec::new, |only| only.value.clone()),
+        exit_code,
+        ignore: table.ignore.as_ref().map(|reason| reason.value.clone()),
+    }
+}

@@ -1,0 +1,71 @@
+//! How a formed cluster begins: `start` and `spread` in `[cluster]`.
+
+use crate::diagnostic::Diagnostic;
+use crate::file::ClusterTable;
+use crate::located::Located;
+use crate::plan::{Header, ValueReader};
+use crate::units::{self, human};
+use sim_engine::world::Start;
+use sim_store::time::Span;
+
+/// So that the nodes' crons do not all run at once.
+const SPREAD: Span = Span::secs(1);
+
+const NAMED: [(&str, Start); 2] = [("settled", Start::Settled), ("cold", Start::Cold)];
+
+/// How a cluster begins, and within which span its nodes are started if they are. A file that says how they are
+/// started wants them to be started.
+pub(super) fn of(
+    table: &ClusterTable,
+    formed: bool,
+    header: &Header,
+    reader: &mut ValueReader<'_>,
+) -> (Start, Span) {
+    if !formed {
+        has_no_effect("spread", table.spread.as_ref(), reader);
+        has_no_effect("start", table.start.as_ref(), reader);
+    }
+    let start = match (&table.start, &table.spread) {
+        (Some(given), _) => named(given, reader),
+        (None, Some(_)) => Start::Cold,
+        (None, None) => Start::Settled,
+    };
+    if let (Some(given), Some(spread), Start::Settled) = (&table.start, &table.spread, start) {
+        let label = "the nodes of a settled cluster have been up for some time";
+        let mistake = Diagnostic::new("`spread` has no effect", spread.span.clone(), label);
+        let hint = "say `start = \"cold\"`, or remove this line";
+        reader.complain(mistake.see(given.span.clone(), "how the cluster begins").hint(hint));
+    }
+    (start, spread(table.spread.as_ref(), header, reader))
+}
+
+fn has_no_effect(key: &str, given: Option<&Located<String>>, reader: &mut ValueReader<'_>) {
+    if let Some(given) = given {
+        let message = format!("`{key}` has no effect");
+        let label = "only nodes of a formed cluster start by themselves";
+        let mistake = Diagnostic::new(message, given.span.clone(), label);
+        reader.complain(mistake.hint("set `formed = true`, or remove this line"));
+    }
+}
+
+fn named(given: &Located<String>, reader: &mut ValueReader<'_>) -> Start {
+    if let Some((_, start)) = NAMED.iter().find(|(name, _)| *name == given.value) {
+        return *start;
+    }
+    let span = reader.inside_quotes(&given.span);
+    let message = format!("a cluster cannot begin `{}`", given.value);
+    let names = NAMED.map(|(name, _)| format!("`{name}`")).join(" or ");
+    reader.complain(Diagnostic::new(message, span, format!("expected {names}")));
+    Start::Settled
+}
+
+fn spread(given: Option<&Located<String>>, header: &Header, reader: &mut ValueReader<'_>) -> Span {
+    let spread = reader.unit("a duration", given, SPREAD, units::duration);
+    if let Some(text) = given.filter(|_| spread > header.limit) {
+        let label = format!("the limit of the run is {}", human(header.limit));
+        let span = reader.inside_quotes(&text.span);
+        let mistake = Diagnostic::new("some nodes would start after the time limit", span, label);
+        reader.complain(mistake.hint("shorten `spread` or raise `limit`"));
+    }
+    spread
+}

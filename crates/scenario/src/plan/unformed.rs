@@ -1,0 +1,97 @@
+//! Handles a `[cluster]` without `formed`, whose nodes are stopped until the script starts them.
+//!
+//! Newcomers expect a running cluster. If the script uses the nodes before it starts any, the file is invalid as
+//! written, so it can be given that meaning without changing any valid scenario.
+
+use crate::diagnostic::{Diagnostic, Topic};
+use crate::file::ScenarioFile;
+use crate::located::Located;
+use crate::plan::{Plan, PlannedStep, assemble};
+use crate::source::Source;
+use crate::step::{Command, ProcessAction, Step};
+use sim_engine::network::NodeNo;
+
+const ASSUMED: &str = "the script uses the nodes of `[cluster]` without starting them, so the cluster starts \
+    formed; `formed = true` makes that explicit";
+const NEVER_FORMED: &str = "the nodes of `[cluster]` begin stopped and empty, and the script never joins them; \
+    set `formed = true` for a running cluster, or `formed = false` to silence this note";
+
+/// Writes an inferred `formed = true` into the tables, for callers that go on to change the script.
+pub(crate) fn make_explicit(file: &mut ScenarioFile, source: Source) {
+    if cluster_size(file).is_some() {
+        infer(file, source, Vec::new());
+    }
+}
+
+/// Assembles a plan, and sets `formed = true` in the file if only that makes sense of the script.
+pub(super) fn infer(
+    file: &mut ScenarioFile,
+    source: Source,
+    earlier: Vec<Diagnostic>,
+) -> (Plan, Vec<Diagnostic>) {
+    let Some(size) = cluster_size(file) else { return assemble(file, source, earlier) };
+    let (mut plan, mistakes) = assemble(file, source, earlier.clone());
+    let first_start =
+        plan.steps.iter().find(|step| starts_any(step, size)).map(|step| step.span.start);
+    let is_used_before_start = mistakes.iter().any(|mistake| {
+        mistake.topic == Topic::NeverStarted
+            && first_start.is_none_or(|start| mistake.span.start < start)
+    });
+    if is_used_before_start && plan.strict && !plan.steps.iter().any(creates_cluster) {
+        let mut formed = file.clone();
+        if let Some(cluster) = &mut formed.cluster {
+            cluster.value.formed = Some(Located::new(true));
+        }
+        let (mut plan, remaining) = assemble(&formed, plan.source.clone(), earlier);
+        if remaining.len() < mistakes.len() {
+            *file = formed;
+            plan.notes.push(ASSUMED.to_owned());
+            return (plan, remaining);
+        }
+    }
+    if !plan.steps.iter().any(joins_nodes) {
+        plan.notes.push(NEVER_FORMED.to_owned());
+    }
+    (plan, mistakes)
+}
+
+/// Returns the number of nodes in a `[cluster]` that has `masters` and no `formed`.
+fn cluster_size(file: &ScenarioFile) -> Option<u64> {
+    let cluster = &file.cluster.as_ref()?.value;
+    let replicas = cluster.replicas_per_master.as_ref().map_or(0, |replicas| replicas.value);
+    let size = u64::from(cluster.masters.value) * (1 + u64::from(replicas));
+    (cluster.formed.is_none() && cluster.nodes.is_none() && size > 0).then_some(size)
+}
+
+/// The nodes of `[cluster]` are the first `size` nodes of the roster. `restart` does not count: it starts a stopped
+/// node too, but its author expects a running one.
+fn starts_any(step: &PlannedStep, size: u64) -> bool {
+    let is_member = |node: &NodeNo| u64::from(node.0) < size;
+    match &step.step {
+        Step::Process(ProcessAction::Start, nodes) => nodes.iter().any(is_member),
+        Step::Command(Command::Server(node)) => is_member(node),
+        _ => false,
+    }
+}
+
+fn joins_nodes(step: &PlannedStep) -> bool {
+    let is_joining = |word: &str| {
+        ["create", "add-node", "meet", "addslots", "addslotsrange"]
+            .iter()
+            .any(|it| word.eq_ignore_ascii_case(it))
+    };
+    match &step.step {
+        Step::Command(Command::RedisCli(cli)) => {
+            let typed = cli.typed.iter().flat_map(|line| line.text.split_whitespace());
+            cli.words.iter().map(String::as_str).chain(typed).any(is_joining)
+        }
+        Step::Send(inquiry) | Step::ExpectReply(inquiry) => {
+            inquiry.command_at(0).any(|word| is_joining(&word))
+        }
+        _ => false,
+    }
+}
+
+fn creates_cluster(step: &PlannedStep) -> bool {
+    matches!(&step.step, Step::Command(Command::RedisCli(cli)) if cli.cluster_command() == Some("create"))
+}

@@ -1,0 +1,176 @@
+//! A redis-cli that can reach no node: none has the address that it is given, or the one that has it was never
+//! started.
+//!
+//! Where a node has run before, or was before it moved, `Could not connect` may be what a scenario
+//! shows. So it is where a step behind the command expects it.
+
+use std::collections::BTreeMap;
+use std::net::{IpAddr, SocketAddr};
+
+use crate::condition::Condition;
+use crate::diagnostic::Diagnostic;
+use crate::plan::PlannedStep;
+use crate::plan::validate::{KnownStatus, ScriptCheck};
+use crate::roster::{HOME, Roster};
+use crate::step::{Command, Manner, RedisCli, Step};
+use crate::suggest;
+use sim_engine::admin::tools::resolve;
+use sim_engine::admin::{Address, contacts};
+use sim_engine::network::NodeNo;
+
+/// Where redis-cli goes if nothing else is said.
+const DEFAULT_PORT: u16 = 6379;
+
+/// How to say that no node is to be reached.
+const MEANT: &str = "if this is what the scenario shows, say so behind it: \
+    `expect output contains \"Could not connect\"`";
+
+/// What editors make of a hyphen.
+const DASHES: [char; 3] = ['–', '—', '−'];
+
+/// The nodes by their addresses, at some step.
+#[derive(Debug)]
+pub(super) struct KnownAddresses {
+    /// Which node has an address, or had it last.
+    nodes: BTreeMap<SocketAddr, NodeNo>,
+    /// Where the nodes are that were moved; none if they are moved at another time, or back.
+    moved: BTreeMap<NodeNo, Option<SocketAddr>>,
+    /// Which node a step has moved is known in the run only.
+    unclear: bool,
+    /// The steps whose redis-cli reaches no node, by where they stand. Where it reaches one in one round of a
+    /// repetition, there is no mistake.
+    deserted: BTreeMap<usize, Option<Diagnostic>>,
+}
+
+impl KnownAddresses {
+    pub(super) fn new(roster: &Roster) -> KnownAddresses {
+        let nodes = roster.all().map(|node| (roster.address(node), node)).collect();
+        KnownAddresses { nodes, moved: BTreeMap::new(), unclear: false, deserted: BTreeMap::new() }
+    }
+
+    pub(super) fn forget(&mut self) {
+        self.unclear = true;
+    }
+
+    pub(super) fn into_mistakes(self) -> impl Iterator<Item = Diagnostic> {
+        self.deserted.into_values().flatten()
+    }
+}
+
+impl ScriptCheck<'_> {
+    /// Looks whether a step's redis-cli can reach a node. `behind` are the steps that follow.
+    pub(super) fn reach(&mut self, step: &PlannedStep, behind: &[PlannedStep]) {
+        for (node, to) in step.step.moves() {
+            if step.has_names {
+                self.places.unclear = true;
+            } else if self.must_be_free(node, to, step) {
+                self.places.nodes.insert(to, node);
+                let is_now = step.after.is_none() && step.lasts.is_none();
+                self.places.moved.insert(node, is_now.then_some(to));
+            }
+        }
+        if let Step::Command(Command::RedisCli(cli)) = &step.step {
+            let is_direct = matches!(cli.manner, Manner::Direct(_));
+            let is_certain = !step.has_names && !self.places.unclear && !is_direct;
+            let is_meant = is_expected(behind) || goes_elsewhere(cli);
+            let mistake = (is_certain && !is_meant).then(|| self.nobody_for(cli, step));
+            let mistake = mistake.flatten();
+            match self.places.deserted.get_mut(&step.span.start) {
+                Some(before) if mistake.is_none() => *before = None,
+                Some(_) => {}
+                None => {
+                    self.places.deserted.insert(step.span.start, mistake);
+                }
+            }
+        }
+    }
+
+    /// Complains about an address at which another node certainly runs. False if one does.
+    fn must_be_free(&mut self, node: NodeNo, to: SocketAddr, step: &PlannedStep) -> bool {
+        let is_certain = self.strict && step.after.is_none() && !self.places.unclear;
+        let holder = self.places.nodes.get(&to).copied().filter(|&other| other != node);
+        let Some(holder) = holder.filter(|_| is_certain) else { return true };
+        let has_left = self.places.moved.get(&holder).is_some_and(|now| *now != Some(to));
+        let runs =
+            matches!(self.status[holder.index()], KnownStatus::Runs(_) | KnownStatus::Paused(_));
+        let is_taken = runs && !has_left;
+        if is_taken {
+            let (name, other) = (self.roster.name(node), self.roster.name(holder));
+            let message = format!("node {name} cannot get the address {to}");
+            let label = format!("node {other} runs there");
+            let mistake = Diagnostic::new(message, step.span.clone(), label);
+            let hint = format!("stop it before: `stop {other}`, or choose another address");
+            self.mistakes.push(mistake.hint(hint));
+        }
+        !is_taken
+    }
+
+    /// The complaint about the first server that redis-cli needs and cannot reach.
+    fn nobody_for(&self, cli: &RedisCli, step: &PlannedStep) -> Option<Diagnostic> {
+        contacts(&cli.words).iter().find_map(|address| {
+            let Ok((ip, port)) = resolve(address) else { return Some(self.no_host(address, step)) };
+            match self.places.nodes.get(&SocketAddr::new(ip, port)) {
+                Some(node) if self.status[node.index()] == KnownStatus::NeverStarted => {
+                    let mistake = self.never_started(*node, step, "no node can answer");
+                    let hint = mistake.hint.as_deref().unwrap_or_default();
+                    let hint = format!("{hint}\n{MEANT}");
+                    Some(mistake.hint(hint))
+                }
+                Some(_) => None,
+                None => Some(self.no_node_at(SocketAddr::new(ip, port), cli, step)),
+            }
+        })
+    }
+
+    fn no_host(&self, address: &Address, step: &PlannedStep) -> Diagnostic {
+        if u16::try_from(address.port).is_err() {
+            let message = format!("port {} is out of range", address.port);
+            let label = format!("not between 1 and {}", u16::MAX);
+            return Diagnostic::new(message, step.span.clone(), label).maybe_hint(self.example());
+        }
+        let message = format!("no host is called `{}`", address.host);
+        let label = "only addresses and `localhost` are known";
+        Diagnostic::new(message, step.span.clone(), label).maybe_hint(self.example())
+    }
+
+    fn no_node_at(&self, at: SocketAddr, cli: &RedisCli, step: &PlannedStep) -> Diagnostic {
+        let mistake = |label| {
+            Diagnostic::new(format!("no node has the address {at}"), step.span.clone(), label)
+        };
+        if at == SocketAddr::new(HOME, DEFAULT_PORT) && !cli.is_cluster_manager() {
+            let dashed = cli.words.iter().find(|word| word.starts_with(DASHES));
+            let dashed = dashed.map(|word| {
+                let option = word.trim_start_matches(DASHES);
+                format!("`{word}` begins with a dash instead of a hyphen: `-{option}`")
+            });
+            let label = "without `-p`, redis-cli connects to port 6379";
+            return mistake(label).maybe_hint(dashed.or_else(|| self.example()));
+        }
+        let known: Vec<String> = self.places.nodes.keys().map(ToString::to_string).collect();
+        let near = suggest::nearest(&at.to_string(), known.iter().map(String::as_str));
+        let near = near.map(|near| format!("did you mean `{near}`?"));
+        mistake("no node listens here").maybe_hint(near.or_else(|| self.example()))
+    }
+
+    /// How to reach the first node.
+    fn example(&self) -> Option<String> {
+        let first = self.roster.all().next().map(|node| self.roster.address(node))?;
+        let host: Option<IpAddr> = Some(first.ip()).filter(|ip| *ip != HOME);
+        let host = host.map_or(String::new(), |ip| format!("-h {ip} "));
+        Some(format!("for example `redis-cli {host}-p {} …`", first.port()))
+    }
+}
+
+/// Whether a step expects of the output that no node was reached.
+fn is_expected(behind: &[PlannedStep]) -> bool {
+    let is_command = |step: &&PlannedStep| matches!(step.step, Step::Command(_));
+    behind.iter().take_while(|step| !is_command(step)).any(|step| match &step.step {
+        Step::Expect(Condition::Output(text)) => text.to_ascii_lowercase().contains("connect"),
+        _ => false,
+    })
+}
+
+/// Whether `connect HOST PORT` is typed.
+fn goes_elsewhere(cli: &RedisCli) -> bool {
+    cli.typed.iter().any(|line| line.text.trim_start().starts_with("connect "))
+}

@@ -1,0 +1,80 @@
+//! `include conf.d/*.conf`: the files that a pattern names, as since Redis 7.0.
+
+use sim_store::text::glob;
+
+/// Lists a directory, as described for [`Files`](crate::Files).
+type ListDirectory<'a> = &'a mut dyn FnMut(&str) -> Result<Vec<u8>, String>;
+
+/// Whether a name is a pattern.
+pub(super) fn is_pattern(name: &str) -> bool {
+    name.contains(['*', '?', '['])
+}
+
+/// The files that fit a pattern, by name. That there are none is no mistake.
+pub(super) fn matching(pattern: &str, files: ListDirectory<'_>) -> Result<Vec<String>, String> {
+    let mut parts = pattern.split('/').peekable();
+    let mut folders = vec![String::new()];
+    while let Some(part) = parts.next_if(|part| !is_pattern(part)) {
+        folders[0].push_str(part);
+        folders[0].push('/');
+    }
+    while let Some(part) = parts.next() {
+        let mut found = Vec::new();
+        for folder in &folders {
+            for entry in entries(folder, files)? {
+                let (name, is_folder) = match entry.strip_suffix('/') {
+                    Some(name) => (name, true),
+                    None => (entry.as_str(), false),
+                };
+                if fits(part, name) && is_folder == parts.peek().is_some() {
+                    found.push(format!("{folder}{entry}"));
+                }
+            }
+        }
+        folders = found;
+    }
+    Ok(folders)
+}
+
+/// What is in a folder, by name.
+fn entries(folder: &str, files: ListDirectory<'_>) -> Result<Vec<String>, String> {
+    let listed = files(if folder.is_empty() { "./" } else { folder })?;
+    let mut names: Vec<String> =
+        String::from_utf8_lossy(&listed).lines().map(str::to_owned).collect();
+    names.sort_unstable();
+    Ok(names)
+}
+
+/// Whether a name fits a pattern as a shell sees it, which does not find hidden files with `*`.
+fn fits(pattern: &str, name: &str) -> bool {
+    let is_shown = !name.starts_with('.') || pattern.starts_with('.');
+    is_shown && glob::matches(pattern.replace("[!", "[^").as_bytes(), name.as_bytes())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn found(pattern: &str) -> Vec<String> {
+        let mut files = |name: &str| match name {
+            "./" => Ok(b"redis.conf\nconf.d/\nmore.d/\n".to_vec()),
+            "conf.d/" => Ok(b"20-b.conf\n.hidden.conf\n10-a.conf\nold/\nnotes.txt\n".to_vec()),
+            "more.d/" => Ok(b"30-c.conf\n".to_vec()),
+            "/etc/redis/" => Ok(b"a.conf\n".to_vec()),
+            "nowhere/" => Ok(Vec::new()),
+            _ => Err(format!("{name} was not asked for")),
+        };
+        matching(pattern, &mut files).unwrap()
+    }
+
+    #[test]
+    fn files_that_fit_a_pattern_are_found_by_name() {
+        assert_eq!(found("conf.d/*.conf"), ["conf.d/10-a.conf", "conf.d/20-b.conf"]);
+        assert_eq!(found("conf.d/[!1]*.conf"), ["conf.d/20-b.conf"]);
+        assert_eq!(found("conf.d/.*"), ["conf.d/.hidden.conf"]);
+        assert_eq!(found("*.d/?0-[bc].conf"), ["conf.d/20-b.conf", "more.d/30-c.conf"]);
+        assert_eq!(found("*/30-c.conf"), ["more.d/30-c.conf"]);
+        assert_eq!(found("/etc/redis/*"), ["/etc/redis/a.conf"]);
+        assert_eq!(found("nowhere/*"), [""; 0]);
+    }
+}

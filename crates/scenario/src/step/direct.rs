@@ -1,0 +1,109 @@
+//! Redis commands written as steps: `cluster info`, `on 7003 cluster failover`.
+//!
+//! Such a step runs redis-cli. The address is filled in when the step executes, because a node can move and the first
+//! running node can change.
+
+use std::net::SocketAddr;
+
+use crate::diagnostic::Diagnostic;
+use crate::roster::HOME;
+use crate::step::{Command, Manner, RedisCli, Step, check_name};
+use crate::suggest;
+use crate::words::{Cursor, Word, expand};
+use sim_engine::network::NodeNo;
+use sim_node::clients::command;
+use sim_store::resp::args;
+
+/// Commands without fixed key positions that any node can route or answer.
+const ROUTED: [&str; 5] = ["eval", "evalsha", "fcall", "publish", "xread"];
+
+/// Returns true if some version of Redis has a command of this name, in any letter case.
+pub(crate) fn is_redis_command(word: &str) -> bool {
+    command::spec_of(&args([word])).is_some() || command::later(&[word]).is_some()
+}
+
+/// `on NODE COMMAND…`
+pub(super) fn on_node(cursor: &mut Cursor<'_>, on: &Word) -> Result<Step, Diagnostic> {
+    let is_all = cursor.take_if("all").is_some();
+    let nodes = if is_all { Vec::new() } else { cursor.node_list()? };
+    let &[node] = nodes.as_slice() else {
+        let error =
+            Diagnostic::new("redis-cli connects to one node", cursor.last_span(), "several nodes");
+        let hint = "write a step for each node, or `send on 7000 7001 COMMAND` if the replies need not be printed";
+        return Err(error.hint(hint));
+    };
+    let name = cursor.peek().ok_or_else(|| cursor.missing("a Redis command"))?;
+    if !is_redis_command(&name.text) {
+        let message = format!("Redis has no command `{}`", name.text);
+        let error = Diagnostic::new(message, name.span.clone(), "expected a Redis command");
+        return Err(error.hint(format!("for example `{} 7000 cluster nodes`", on.text)));
+    }
+    redis_cli(cursor, name, Some(node), &[])
+}
+
+/// `COMMAND…`, for commands that any node can answer or redirect.
+pub(super) fn on_any_node(cursor: &mut Cursor<'_>, name: &Word) -> Result<Step, Diagnostic> {
+    let words = args(cursor.ahead().iter().map(|word| &word.text));
+    let has_keys = command::spec_of(&words)
+        .is_some_and(|spec| spec.keys.first > 0 || ROUTED.contains(&spec.name));
+    if !has_keys && !command::only_asks(&words) {
+        check_name(&name.text, name.span.clone())?;
+        let command = cursor.text_from(name);
+        let label = "this command affects only the node that receives it";
+        let error = Diagnostic::new(format!("`{command}` needs a node"), name.span.clone(), label);
+        let first = cursor.roster().names().into_iter().next().unwrap_or_else(|| "7000".to_owned());
+        let subcommand =
+            cursor.ahead().get(1).filter(|_| name.text.eq_ignore_ascii_case("cluster"));
+        let hint = match subcommand.and_then(|word| suggest::nearest(&word.text, ["info", "nodes"]))
+        {
+            Some(near) => format!("did you mean `cluster {near}`?"),
+            None => format!("for example `on {first} {command}`"),
+        };
+        return Err(error.hint(hint));
+    }
+    redis_cli(cursor, name, None, if has_keys { &["-c"] } else { &[] })
+}
+
+fn redis_cli(
+    cursor: &mut Cursor<'_>,
+    name: &Word,
+    node: Option<NodeNo>,
+    options: &[&str],
+) -> Result<Step, Diagnostic> {
+    check_name(&name.text, name.span.clone())?;
+    let command = expand(cursor.rest_words())?.into_iter().map(|word| word.text);
+    let cli = RedisCli {
+        line: format!(
+            "{} {}",
+            ["redis-cli"].iter().chain(options).copied().collect::<Vec<_>>().join(" "),
+            cursor.text_from(name)
+        ),
+        words: options.iter().map(|&option| option.to_owned()).chain(command).collect(),
+        typed: Vec::new(),
+        manner: Manner::Direct(node),
+        filters: Vec::new(),
+    };
+    Ok(Step::Command(Command::RedisCli(cli)))
+}
+
+impl RedisCli {
+    /// Returns the command and its pipes as they were written, without `redis-cli` and its options.
+    pub(crate) fn command_text(&self) -> &str {
+        let options = self.words.len() - self.command().len();
+        self.line.splitn(options + 2, ' ').last().unwrap_or_default()
+    }
+
+    /// Turns a [direct](Manner::Direct) command into an ordinary run of redis-cli that connects to `address`.
+    #[must_use]
+    pub fn connected_to(&self, address: SocketAddr) -> RedisCli {
+        let (options, command) = self.words.split_at(self.words.len() - self.command().len());
+        let mut words = options.to_vec();
+        if address.ip() != HOME {
+            words.extend(["-h".to_owned(), address.ip().to_string()]);
+        }
+        words.extend(["-p".to_owned(), address.port().to_string()]);
+        let line = format!("redis-cli {} {}", words.join(" "), self.command_text());
+        words.extend_from_slice(command);
+        RedisCli { line, words, manner: Manner::Whole, ..self.clone() }
+    }
+}

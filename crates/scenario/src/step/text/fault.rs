@@ -1,0 +1,145 @@
+//! Faults: the step that a list of them stands for. A step does one thing to some nodes, or to every path
+//! from some of them to others.
+
+use crate::roster::Roster;
+use crate::step::sabotage::{MESSAGES, REPLICATION};
+use crate::step::text::{Unsayable, groups, name, names, word_for};
+use sim_engine::network::{NodeNo, Site};
+use sim_engine::world::Fault;
+use sim_engine::world::points::{Armed, DeathKind, Point};
+use sim_engine::world::traps::{MessageMatch, Trap};
+use sim_store::time::Span;
+
+/// A path from one node to another.
+type SitePair = (NodeNo, NodeNo);
+
+/// What a step says that does all of this. It is taken from the first fault; the parser then tells whether it
+/// holds for all.
+pub(super) fn words(faults: &[Fault], roster: &Roster) -> Result<String, Unsayable> {
+    let Some(first) = faults.first() else {
+        let (line, why) = (String::new(), "it does nothing".to_owned());
+        return Err(Unsayable::Misread { line, why });
+    };
+    let nodes = || {
+        let nodes: Vec<NodeNo> = faults.iter().flat_map(Fault::nodes).collect();
+        names(&nodes, roster)
+    };
+    let ways = || {
+        let ways: Result<Vec<SitePair>, Unsayable> = faults.iter().map(way).collect();
+        let sites = |ways: Vec<SitePair>| -> Vec<(Site, Site)> {
+            ways.into_iter().map(|(from, to)| (from.into(), to.into())).collect()
+        };
+        ways.map(|ways| paths(&sites(ways), roster))
+    };
+    let all = |ends: &[(Site, Site)]| {
+        let is_said = |site: Site| !matches!(site, Site::Beside(_));
+        match ends.iter().all(|&(from, to)| is_said(from) && is_said(to)) {
+            true => Ok(paths(ends, roster)),
+            false => Err(Unsayable::NoStep(first.clone())),
+        }
+    };
+    Ok(match first {
+        // What is done to a process is a step of another kind, and a clock is set by how much it jumps.
+        Fault::Start(_)
+        | Fault::Kill(_)
+        | Fault::Crash(_)
+        | Fault::Terminate(_)
+        | Fault::Pause(_)
+        | Fault::Resume(_)
+        | Fault::PowerOff(_)
+        | Fault::Clock(..) => return Err(Unsayable::NoStep(first.clone())),
+        Fault::Arm(node, armed) => point(&name(*node, roster), *armed),
+        Fault::Disarm(_) => format!("disarm {}", nodes()),
+        Fault::ClockJump(_, by) => {
+            let sign = if *by < 0 { '-' } else { '+' };
+            format!("clock {} {sign}{}", nodes(), Span(by.unsigned_abs()))
+        }
+        Fault::Drift(_, drift) => format!("clock {} drift {drift}ppm", nodes()),
+        Fault::Partition(parts) => format!("partition {}", groups(parts, roster)),
+        Fault::Cut(ends) => format!("cut {}", all(ends)?),
+        Fault::Mend(ends) => format!("heal {}", all(ends)?),
+        Fault::Heal => "heal".to_owned(),
+        Fault::Delay(_, _, delay) => format!("delay {} {delay}", ways()?),
+        Fault::Loss(_, _, per_mille) => format!("drop {} {}", share(*per_mille), ways()?),
+        Fault::Trap((_, _, kind), Trap::Lose(count)) => {
+            format!("drop {count} {} {}", messages(*kind), ways()?)
+        }
+        Fault::Trap((_, _, kind), Trap::Hold) => {
+            format!("hold {} {}", messages(*kind), ways()?)
+        }
+        Fault::Release(..) => format!("release {}", ways()?),
+        Fault::SlowDisk(_, takes) => format!("slow disk {} {takes}", nodes()),
+        Fault::LoseConfig(_) => format!("lose nodes.conf {}", nodes()),
+        Fault::TearConfig(_) => format!("tear nodes.conf {}", nodes()),
+        Fault::Snapshot(_) => format!("snapshot {}", nodes()),
+        Fault::Restore(_) => format!("restore {}", nodes()),
+        Fault::LoseDisk(_) => format!("lose disk {}", nodes()),
+        Fault::Move(node, to) => format!("move {} to {to}", name(*node, roster)),
+    })
+}
+
+/// What messages of a kind are called.
+fn messages(messages: MessageMatch) -> &'static str {
+    match messages {
+        MessageMatch::Bus(kind) => word_for(&MESSAGES, &kind),
+        MessageMatch::Replication => REPLICATION,
+    }
+}
+
+fn between(from: Site, to: Site) -> Option<SitePair> {
+    Some((from.node()?, to.node()?))
+}
+
+/// The path that a fault is about. These steps know none from or to clients.
+fn way(fault: &Fault) -> Result<SitePair, Unsayable> {
+    let way = match *fault {
+        Fault::Delay(from, to, _) | Fault::Loss(from, to, _) => between(from, to),
+        Fault::Trap((from, to, _), _) | Fault::Release(from, to) => Some((from, to)),
+        _ => None,
+    };
+    way.ok_or_else(|| Unsayable::NoStep(fault.clone()))
+}
+
+/// `7000 7001 -> 7002 and 7002 -> 7000 7001`
+fn paths(ways: &[(Site, Site)], roster: &Roster) -> String {
+    let mut products: Vec<(Vec<Site>, Vec<Site>)> = Vec::new();
+    for run in ways.chunk_by(|one, next| one.0 == next.0) {
+        let to: Vec<Site> = run.iter().map(|way| way.1).collect();
+        match products.last_mut() {
+            Some((from, same)) if *same == to => from.push(run[0].0),
+            _ => products.push((vec![run[0].0], to)),
+        }
+    }
+    let sites = |sites: &[Site]| {
+        let nodes: Vec<NodeNo> = sites.iter().filter_map(|site| site.node()).collect();
+        if nodes.is_empty() { "clients".to_owned() } else { names(&nodes, roster) }
+    };
+    let ends = |(from, to): &(Vec<Site>, Vec<Site>)| format!("{} -> {}", sites(from), sites(to));
+    products.iter().map(ends).collect::<Vec<String>>().join(" and ")
+}
+
+/// `10%`, `2.5%`
+fn share(per_mille: u16) -> String {
+    match per_mille % 10 {
+        0 => format!("{}%", per_mille / 10),
+        tenths => format!("{}.{tenths}%", per_mille / 10),
+    }
+}
+
+/// `crash 7000 before fsync`, `power-off 7000 before send FAIL`
+fn point(node: &str, armed: Armed) -> String {
+    let verb = match armed.blow {
+        DeathKind::Kill => "crash",
+        DeathKind::PowerOff => "power-off",
+    };
+    let point = match armed.point {
+        Point::AfterVote => "after vote".to_owned(),
+        Point::BeforeSave => "before save".to_owned(),
+        Point::BeforeFsync => "before fsync".to_owned(),
+        Point::AfterSave => "after save".to_owned(),
+        Point::At(state) => format!("at {}", state.name()),
+        Point::BeforeSend(None) => "before send".to_owned(),
+        Point::BeforeSend(Some(kind)) => format!("before send {}", word_for(&MESSAGES, &kind)),
+    };
+    format!("{verb} {node} {point}")
+}

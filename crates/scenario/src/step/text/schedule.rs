@@ -1,0 +1,78 @@
+//! Schedules of faults as lines of a script.
+
+use std::collections::BTreeMap;
+
+use crate::roster::Roster;
+use crate::step::text::{Unsayable, lines};
+use crate::step::{ProcessAction, Step};
+use sim_engine::network::{NodeNo, Site};
+use sim_engine::world::Fault;
+use sim_engine::world::schedule::Schedule;
+use sim_store::time::Time;
+
+/// The lines that bring the faults of a schedule about beside the script, if they are the first ones of a
+/// script that begins at `begin`: `after 5s kill 7002`. What is due at the beginning itself stands behind the
+/// others, without a time.
+///
+/// # Errors
+/// If no step does one of them, or one is due before.
+pub fn beside_the_script(
+    schedule: &Schedule,
+    begin: Time,
+    roster: &Roster,
+) -> Result<Vec<String>, Unsayable> {
+    let (mut later, mut at_once) = (Vec::new(), Vec::new());
+    for (at, fault) in schedule.iter() {
+        if *at < begin {
+            return Err(Unsayable::TooEarly(fault.clone()));
+        }
+        let after = (*at > begin).then(|| at.since(begin));
+        let lines = lines(None, after, None, &step(fault, roster), roster)?;
+        if after.is_some() { &mut later } else { &mut at_once }.extend(lines);
+    }
+    later.append(&mut at_once);
+    Ok(later)
+}
+
+/// The step that brings a fault about.
+fn step(fault: &Fault, roster: &Roster) -> Step {
+    if let Some((action, node)) = ProcessAction::of(fault) {
+        return Step::Process(action, vec![node]);
+    }
+    Step::Disturb(vec![match fault {
+        Fault::Partition(groups) => Fault::Partition(with_rest(groups, roster)),
+        Fault::Cut(ways) => Fault::Cut(together(ways)),
+        Fault::Mend(ways) => Fault::Mend(together(ways)),
+        _ => fault.clone(),
+    }])
+}
+
+/// What is cut or mended all at once has no order: those paths stand together that lead to the same places.
+fn together(ways: &[(Site, Site)]) -> Vec<(Site, Site)> {
+    let mut leads_to: BTreeMap<Site, Vec<Site>> = BTreeMap::new();
+    for &(from, to) in ways {
+        leads_to.entry(from).or_default().push(to);
+    }
+    let mut begins: BTreeMap<Vec<Site>, Vec<Site>> = BTreeMap::new();
+    for (from, mut to) in leads_to {
+        to.sort_unstable();
+        begins.entry(to).or_default().push(from);
+    }
+    let mut groups: Vec<(Vec<Site>, Vec<Site>)> =
+        begins.into_iter().map(|(to, from)| (from, to)).collect();
+    groups.sort_unstable();
+    let ways = groups.iter().flat_map(|(from, to)| {
+        from.iter().flat_map(move |&from| to.iter().map(move |&to| (from, to)))
+    });
+    ways.collect()
+}
+
+/// Nodes that are in no group are one more. A step has to name it if there is only one other.
+fn with_rest(groups: &[Vec<NodeNo>], roster: &Roster) -> Vec<Vec<NodeNo>> {
+    let mut groups = groups.to_vec();
+    if let [group] = groups.as_slice() {
+        let rest = roster.all().filter(|node| !group.contains(node)).collect();
+        groups.push(rest);
+    }
+    groups
+}

@@ -1,0 +1,61 @@
+//! Steps about processes, time, patterns, names and workloads: a few words each.
+
+use crate::condition::COMPARISONS;
+use crate::roster::Roster;
+use crate::step::text::{all_or, groups, name, names, word, word_for};
+use crate::step::{Nameable, Pattern, ProcessAction, Selector, WorkloadOperand, WorkloadQuestion};
+use sim_engine::network::NodeNo;
+use sim_store::time::Span;
+
+pub(super) fn process(action: ProcessAction, nodes: &[NodeNo], roster: &Roster) -> String {
+    format!("{} {}", word_for(&ProcessAction::ALL, &action), all_or(nodes, roster))
+}
+
+/// `5s`, `1s..5s`
+pub(super) fn range(low: Span, high: Span) -> String {
+    if low == high { low.to_string() } else { format!("{low}..{high}") }
+}
+
+/// ` within 30s`, if there is a limit.
+pub(super) fn within(limit: Option<Span>) -> String {
+    limit.map_or_else(String::new, |limit| format!(" within {limit}"))
+}
+
+pub(super) fn pattern(pattern: &Pattern, roster: &Roster) -> String {
+    match pattern {
+        Pattern::Flap { groups: parts, every, lasts } => {
+            format!("flap {} every {every} for {lasts}", groups(parts, roster))
+        }
+        Pattern::Swizzle { nodes, every } => {
+            format!("swizzle {} every {every}", names(nodes, roster))
+        }
+        Pattern::Random(random) => {
+            let lasts = range(random.lasts.0, random.lasts.1);
+            let until = Span(random.until.0);
+            format!("random partitions every {} for {lasts} until {until}", random.every)
+        }
+    }
+}
+
+pub(super) fn nameable(what: &Nameable, roster: &Roster) -> String {
+    match what {
+        Nameable::Id(id) => id.to_string(),
+        Nameable::Number(node, field) => format!("{} of {}", field.0, name(*node, roster)),
+        Nameable::Node(Selector::AnyNode) => "any node".to_owned(),
+        Nameable::Node(Selector::AnyMaster) => "any master".to_owned(),
+        Nameable::Node(Selector::AnyReplica) => "any replica".to_owned(),
+        Nameable::Node(Selector::OwnerOf(slot)) => format!("owner of slot {slot}"),
+        Nameable::Node(Selector::ReplicaOf(node)) => format!("replica of {}", name(*node, roster)),
+        Nameable::Node(Selector::MasterOf(node)) => format!("master of {}", name(*node, roster)),
+    }
+}
+
+pub(super) fn workload(name: &str, question: WorkloadQuestion) -> String {
+    let comparison = word_for(&COMPARISONS, &question.comparison);
+    let operand = match question.operand {
+        WorkloadOperand::Number(number) => number.to_string(),
+        WorkloadOperand::Figure(figure) => figure.name().to_owned(),
+    };
+    let figure = question.figure.name();
+    format!("expect workload {} {figure} {comparison} {operand}", word::word(name))
+}

@@ -1,0 +1,254 @@
+//! What is written is read as the same: random steps of every kind, and those of every shipped scenario.
+
+mod any;
+mod faults;
+mod questions;
+mod shipped;
+mod terminal;
+
+use proptest::collection::vec;
+use proptest::prelude::*;
+use proptest::sample::select;
+
+use super::*;
+use crate::condition::Condition;
+use crate::inquiry::{Asked, Inquiry};
+use crate::step::{Nameable, ProcessAction, Selector, WorkloadOperand, WorkloadQuestion};
+use crate::units::SpanRange;
+use crate::words::Counted;
+use sim_engine::invariants::Invariant;
+use sim_engine::network::Site;
+use sim_engine::network::graph::Delay;
+use sim_engine::workload::Figure;
+use sim_engine::world::schedule::Schedule;
+use sim_store::rules::Version;
+
+use any::{limit, node, nodes, one_of, roster, rosters, span, spans, text};
+use faults::{faults, pattern};
+use questions::{command, comparison, condition, field, inquiry, slot};
+use terminal::program;
+
+fn word_of(length: &'static str) -> impl Strategy<Value = String> {
+    length.prop_filter("it has a meaning", |name| !matches!(name.as_str(), "n" | "round"))
+}
+
+fn nameable() -> impl Strategy<Value = Nameable> {
+    let selector = prop_oneof![
+        select(vec![Selector::AnyNode, Selector::AnyMaster, Selector::AnyReplica]),
+        slot().prop_map(Selector::OwnerOf),
+        node().prop_map(Selector::ReplicaOf),
+        node().prop_map(Selector::MasterOf),
+    ];
+    prop_oneof![
+        selector.prop_map(Nameable::Node),
+        (node(), field()).prop_map(|(node, field)| Nameable::Number(node, field))
+    ]
+}
+
+fn workload_question() -> impl Strategy<Value = WorkloadQuestion> {
+    let figure = || one_of(&Figure::ALL);
+    let operand = prop_oneof![
+        any::<u64>().prop_map(WorkloadOperand::Number),
+        figure().prop_map(WorkloadOperand::Figure)
+    ];
+    (figure(), comparison(), operand).prop_map(|(figure, comparison, operand)| WorkloadQuestion {
+        figure,
+        comparison,
+        operand,
+    })
+}
+
+/// The number of the strategy in [`kinds`] that makes such a step.
+fn kind(step: &Step) -> usize {
+    match step {
+        Step::Command(_) => 0,
+        Step::Process(..) => 1,
+        Step::Disturb(_) => 2,
+        Step::Pattern(_) => 3,
+        Step::Wait(_) => 4,
+        Step::WaitUntil(..) => 5,
+        Step::WaitForTool(_) => 6,
+        Step::Expect(_) => 7,
+        Step::Send(_) => 8,
+        Step::ExpectReply(_) => 9,
+        Step::WaitReply(..) => 10,
+        Step::Listen(_) => 11,
+        Step::ExpectHeard(_) => 12,
+        Step::WaitHeard(..) => 13,
+        Step::StartWorkload(_) => 14,
+        Step::StopWorkload(_) => 15,
+        Step::ExpectWorkload(..) => 16,
+        Step::ExpectInvariants(_) => 17,
+        Step::Let(..) => 18,
+        Step::Log(_) => 19,
+        Step::Note(_) => 20,
+        Step::Ask => 21,
+        Step::RestartAt(..) => 22,
+        Step::Upgrade(..) => 23,
+    }
+}
+
+/// A strategy for each kind of step.
+fn kinds(roster: &Roster) -> Vec<BoxedStrategy<Step>> {
+    let name = || word_of("[a-z][a-z0-9_-]{0,6}");
+    let output = text().prop_map(|text| Step::Expect(Condition::Output(text)));
+    let listens = (command(), vec(text(), 1..3)).prop_map(|(command, channels)| {
+        let words = std::iter::once("subscribe".to_owned()).chain(channels);
+        let command = Inquiry { command: words.map(Counted::plain).collect(), ..command };
+        Step::Listen(Inquiry { times: 1, counts: false, asked: Asked::Running, ..command })
+    });
+    let remark = "[ -~ü“]{0,20}".prop_map(|text| Step::Note(text.trim().to_owned()));
+    vec![
+        program(roster).prop_map(Step::Command).boxed(),
+        (one_of(&ProcessAction::ALL), nodes())
+            .prop_map(|(action, nodes)| Step::Process(action, nodes))
+            .boxed(),
+        faults().prop_map(Step::Disturb).boxed(),
+        pattern().prop_map(Step::Pattern).boxed(),
+        spans().prop_map(|(low, high)| Step::Wait(SpanRange { low, high })).boxed(),
+        (condition(), limit()).prop_map(|(it, limit)| Step::WaitUntil(it, limit)).boxed(),
+        limit().prop_map(Step::WaitForTool).boxed(),
+        prop_oneof![condition().prop_map(Step::Expect), output].boxed(),
+        command().prop_map(Step::Send).boxed(),
+        inquiry().prop_map(Step::ExpectReply).boxed(),
+        (inquiry(), limit()).prop_map(|(it, limit)| Step::WaitReply(it, limit)).boxed(),
+        listens.boxed(),
+        text().prop_map(Step::ExpectHeard).boxed(),
+        (text(), limit()).prop_map(|(text, limit)| Step::WaitHeard(text, limit)).boxed(),
+        name().prop_map(Step::StartWorkload).boxed(),
+        name().prop_map(Step::StopWorkload).boxed(),
+        (name(), workload_question())
+            .prop_map(|(name, question)| Step::ExpectWorkload(name, question))
+            .boxed(),
+        prop_oneof![
+            Just(Invariant::ALL.to_vec()),
+            select(&Invariant::ALL[..]).prop_map(|it| vec![it])
+        ]
+        .prop_map(Step::ExpectInvariants)
+        .boxed(),
+        (name(), nameable()).prop_map(|(name, what)| Step::Let(name, what)).boxed(),
+        nodes().prop_map(Step::Log).boxed(),
+        remark.prop_filter("braces in braces", |step| !format!("{step:?}").contains("{{")).boxed(),
+        Just(Step::Ask).boxed(),
+        (nodes(), 1..50_000_u16)
+            .prop_map(|(nodes, port)| Step::RestartAt(nodes[0], ([10, 0, 0, 9], port).into()))
+            .boxed(),
+        (nodes(), select(&Version::ALL[..]))
+            .prop_map(|(nodes, (_, version))| Step::Upgrade(nodes, version))
+            .boxed(),
+    ]
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig::with_cases(ProptestConfig::default().cases / 4))]
+
+    #[test]
+    fn every_kind_of_step_is_read_as_it_was_written(
+        (roster, steps) in rosters().prop_flat_map(|roster| (Just(roster.clone()), kinds(&roster)))
+    ) {
+        for (number, step) in steps.into_iter().enumerate() {
+            prop_assert_eq!(kind(&step), number);
+            let lines = match step.lines(&roster) {
+                Ok(lines) => lines,
+                Err(unsayable) => panic!("{unsayable}: {step:?}"),
+            };
+            let first = read(&lines[0], &roster).unwrap();
+            let Entry::Step { at: None, after: None, lasts: None, begin: 0, step: again } = first
+            else {
+                panic!("{first:?}")
+            };
+            prop_assert_eq!(again, untyped(&step));
+            let typed = match &step {
+                Step::Command(Command::RedisCli(cli)) => cli.typed.clone(),
+                _ => Vec::new(),
+            };
+            let lines = lines[1..].iter().map(|line| read(line, &roster).unwrap());
+            let typed = typed.into_iter().map(|typed| Entry::Typed(typed.text));
+            prop_assert!(lines.eq(typed));
+        }
+    }
+
+    #[test]
+    fn times_are_read_as_they_were_written(
+        at in prop::option::of(span()),
+        after in limit(),
+        lasts in limit(),
+        text in "[a-z' ]{0,9}",
+    ) {
+        let at = at.map(|at| Time(at.0));
+        let kill = Step::Process(ProcessAction::Kill, vec![NodeNo(1)]);
+        let note = Step::Note(text.trim().to_owned());
+        for (step, lasts) in [(kill, lasts), (note, None)] {
+            let entry = Entry::Step { at, after, lasts, begin: times(at, after).len(), step };
+            let lines = entry.lines(&roster()).unwrap();
+            prop_assert_eq!(read(&lines[0], &roster()).unwrap(), entry);
+        }
+    }
+}
+
+/// One fault of each kind.
+fn schedule() -> Schedule {
+    let (a, b) = (NodeNo(0), NodeNo(1));
+    let processes = [
+        Fault::Start(a),
+        Fault::Kill(a),
+        Fault::Crash(a),
+        Fault::Terminate(a),
+        Fault::Pause(a),
+        Fault::Resume(a),
+        Fault::PowerOff(a),
+        Fault::Partition(vec![vec![a, b]]),
+        Fault::Cut(vec![(a.into(), b.into()), (b.into(), a.into())]),
+    ];
+    processes.into_iter().zip(1..).map(|(fault, at)| (Time(at * 500), fault)).collect()
+}
+
+#[test]
+fn a_schedule_becomes_lines_that_go_on_beside_the_script() {
+    let lines = beside_the_script(&schedule(), Time(500), &roster()).unwrap();
+    let expected = [
+        "after 500us kill 7000",
+        "after 1ms segfault 7000",
+        "after 1500us stop 7000",
+        "after 2ms pause 7000",
+        "after 2500us resume 7000",
+        "after 3ms power-off 7000",
+        "after 3500us partition 7000 7001 | 10.0.0.1:6379 10.0.0.2:6379 7002",
+        "after 4ms cut 7000 -> 7001 and 7001 -> 7000",
+        "start 7000",
+    ];
+    assert_eq!(lines, expected);
+    let early = beside_the_script(&schedule(), Time(501), &roster());
+    assert_eq!(early, Err(Unsayable::TooEarly(Fault::Start(NodeNo(0)))));
+}
+
+#[test]
+fn what_no_step_does_is_said_and_not_written() {
+    let node = NodeNo(0);
+    let clients = [
+        Fault::Cut(vec![(node.into(), Site::Beside(node))]),
+        Fault::Delay(Site::Beside(node), node.into(), Delay::NONE),
+        Fault::Clock(node, 5),
+        Fault::Kill(node),
+    ];
+    for fault in clients {
+        let step = Step::Disturb(vec![fault.clone()]);
+        assert_eq!(step.lines(&roster()), Err(Unsayable::NoStep(fault)));
+    }
+    let jump = |node, by| Fault::ClockJump(NodeNo(node), by);
+    let misread = [
+        Step::Disturb(Vec::new()),
+        Step::Disturb(vec![jump(0, 5), jump(1, 6)]),
+        Step::Disturb(vec![Fault::Heal, jump(0, 5)]),
+        Step::Process(ProcessAction::Kill, vec![NodeNo(99)]),
+        Step::Process(ProcessAction::Kill, vec![node, node]),
+        Step::Note("two\nlines".to_owned()),
+        Step::Note("{{round}}".to_owned()),
+        Step::Let("round".to_owned(), Nameable::Node(Selector::AnyNode)),
+        Step::Expect(Condition::Every(Vec::new())),
+    ];
+    for step in misread {
+        let lines = step.lines(&roster());
+        assert!(matches!(lines, Err(Unsayable::Misread { .. })), "{lines:?}");
+    }
+}

@@ -1,0 +1,144 @@
+//! Anything that can be asked.
+
+use proptest::collection::vec;
+use proptest::prelude::*;
+use proptest::sample::select;
+
+use crate::condition::{COMPARISONS, Comparison, Condition, Field, Operand, SIGHTS, STATES};
+use crate::inquiry::{Asked, Inquiry, Test};
+use crate::step::text::tests::any::{NODES, all, node, nodes, one_of, text};
+use crate::words::{Counted, Word};
+use sim_engine::network::NodeNo;
+use sim_store::slot::Slot;
+
+pub(super) fn comparison() -> impl Strategy<Value = Comparison> {
+    one_of(&COMPARISONS)
+}
+
+pub(super) fn field() -> impl Strategy<Value = Field> {
+    select(vec!["cluster_size", "cluster_my_epoch", "cluster_stats_messages_ping_sent"])
+        .prop_map(|name| Field(name.to_owned()))
+}
+
+/// What can be asked of a node.
+pub(super) fn predicate(of: NodeNo) -> impl Strategy<Value = Condition> {
+    let operand =
+        prop_oneof![any::<u64>().prop_map(Operand::Number), field().prop_map(Operand::Field)];
+    prop_oneof![
+        any::<bool>().prop_map(move |up| Condition::Running(of, up)),
+        one_of(&STATES).prop_map(move |state| Condition::State(of, state)),
+        (1..=u64::from(NODES)).prop_map(move |count| Condition::Knows(of, count)),
+        (node(), one_of(&SIGHTS)).prop_map(move |(other, sight)| Condition::Sees(of, other, sight)),
+        (field(), comparison(), operand)
+            .prop_map(move |(field, how, operand)| Condition::Field(of, field, how, operand)),
+        (text(), text()).prop_map(move |(key, value)| Condition::Key(of, key, value)),
+    ]
+}
+
+/// The same of every node.
+pub(super) fn of_each(first: &Condition) -> Condition {
+    let of = |node: NodeNo| match first.clone() {
+        Condition::Running(_, up) => Condition::Running(node, up),
+        Condition::State(_, state) => Condition::State(node, state),
+        Condition::Knows(_, count) => Condition::Knows(node, count),
+        Condition::Sees(_, other, sight) => Condition::Sees(node, other, sight),
+        Condition::Field(_, field, how, operand) => Condition::Field(node, field, how, operand),
+        Condition::Key(_, key, value) => Condition::Key(node, key, value),
+        other => other,
+    };
+    Condition::Every(all().into_iter().map(|node| (node, of(node))).collect())
+}
+
+pub(super) fn slot() -> impl Strategy<Value = Slot> {
+    (0_u16..16_384).prop_map(|slot| Slot::new(slot).unwrap())
+}
+
+pub(super) fn condition() -> impl Strategy<Value = Condition> {
+    let plain = prop_oneof![
+        node().prop_flat_map(predicate),
+        predicate(NodeNo(0)).prop_map(|first| of_each(&first)),
+        one_of(&STATES).prop_map(Condition::Cluster),
+        Just(Condition::NodesAgree),
+        Just(Condition::EpochsDiffer),
+        (slot(), prop::option::of(node()))
+            .prop_map(|(slot, owner)| Condition::SlotOwner(slot, owner)),
+    ];
+    (plain, any::<bool>()).prop_map(|(plain, negated)| match negated {
+        true => Condition::Not(Box::new(plain)),
+        false => plain,
+    })
+}
+
+/// A word in which `{n}` counts, if anything does.
+pub(super) fn counted(counts: bool) -> impl Strategy<Value = Counted> {
+    let numbered = |text: String| {
+        Counted::new(&Word { text, span: 0..0, at: 0, quoted: true, meant: Vec::new() })
+    };
+    let plain = text().prop_map(Counted::plain);
+    match counts {
+        true => prop_oneof![plain, "(\\{n\\}|[a:]){0,4}".prop_map(numbered)].boxed(),
+        false => plain.boxed(),
+    }
+}
+
+/// A command, how often it is sent, and where to.
+pub(super) fn command() -> impl Strategy<Value = Inquiry> {
+    let asked = prop_oneof![
+        nodes().prop_map(Asked::Nodes),
+        Just(Asked::Running),
+        node().prop_map(Asked::Cluster)
+    ];
+    let times = prop::option::of(1_u64..1_000);
+    (asked, times).prop_flat_map(|(asked, times)| {
+        let words = vec(counted(times.is_some()), 0..4);
+        words.prop_map(move |mut command| {
+            command.insert(0, Counted::plain("set".to_owned()));
+            let (times, counts) = (times.unwrap_or(1), times.is_some());
+            let (field, test) = (None, Test::Answered);
+            Inquiry { negated: false, times, counts, asked: asked.clone(), command, field, test }
+        })
+    })
+}
+
+pub(super) fn test(counts: bool, can_differ: bool) -> impl Strategy<Value = Test> {
+    let text = || counted(counts);
+    let number = comparison().prop_filter("this is a text", |how| *how != Comparison::Equal);
+    let compares = if can_differ {
+        vec![Test::Same, Test::Different]
+    } else {
+        vec![Test::Equal(Counted::plain("OK".to_owned()))]
+    };
+    prop_oneof![
+        text().prop_map(Test::Equal),
+        (number, any::<i64>()).prop_map(|(how, number)| Test::Number(how, number)),
+        text().prop_map(Test::Contains),
+        (text(), comparison(), any::<u64>())
+            .prop_map(|(text, how, times)| Test::ContainsTimes(text, how, times)),
+        text().prop_map(Test::Matches),
+        select(compares),
+    ]
+}
+
+pub(super) fn inquiry() -> impl Strategy<Value = Inquiry> {
+    let of_info = (nodes(), text()).prop_map(|(nodes, field)| Inquiry {
+        negated: false,
+        times: 1,
+        counts: false,
+        asked: Asked::Nodes(nodes),
+        command: ["info", "everything"].map(|word| Counted::plain(word.to_owned())).into(),
+        field: Some(field),
+        test: Test::Answered,
+    });
+    prop_oneof![command(), of_info].prop_flat_map(|inquiry| {
+        let several = match &inquiry.asked {
+            Asked::Nodes(nodes) => nodes.len() > 1,
+            Asked::Running => true,
+            Asked::Cluster(_) => false,
+        };
+        (test(inquiry.counts, several), any::<bool>()).prop_map(move |(test, negated)| Inquiry {
+            negated,
+            test,
+            ..inquiry.clone()
+        })
+    })
+}

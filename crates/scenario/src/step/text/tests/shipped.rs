@@ -1,0 +1,79 @@
+//! The steps of the scenarios in the tree.
+
+use std::path::Path;
+
+use super::*;
+use crate::plan::{Plan, PlannedStep};
+use crate::{load, parse};
+
+/// Every scenario that the project ships, and one with something of everything.
+fn shipped() -> Vec<(String, Vec<u8>)> {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
+    let folders = ["scenarios", "scenarios/redis-suite"].map(|folder| root.join(folder));
+    let files = folders.iter().flat_map(|folder| folder.read_dir().unwrap());
+    let mut paths: Vec<_> = files.map(|file| file.unwrap().path()).collect();
+    paths.retain(|path| path.extension().is_some_and(|extension| extension == "toml"));
+    paths.push(root.join("crates/scenario/tests/data/rich.toml"));
+    let read = |path: &std::path::PathBuf| (path.display().to_string(), std::fs::read(path));
+    paths.iter().map(read).map(|(name, bytes)| (name, bytes.unwrap())).collect()
+}
+
+fn plan(name: &str, bytes: &[u8]) -> Plan {
+    load(name, bytes, &[]).unwrap_or_else(|rejected| panic!("{}", rejected.render()))
+}
+
+/// The nodes, with the addresses that some of them get later.
+fn roster_of(plan: &Plan) -> Roster {
+    let mut roster = plan.roster.clone();
+    for planned in &plan.steps {
+        if let Step::Disturb(faults) = &planned.step
+            && let [Fault::Move(_, to)] = faults.as_slice()
+        {
+            roster.add_later(*to);
+        }
+    }
+    roster
+}
+
+/// Everything about a step but where it stands.
+fn said(planned: &PlannedStep) -> (Vec<String>, Option<Time>, Option<Span>, Option<Span>, Step) {
+    (planned.lines(), planned.at, planned.after, planned.lasts, untyped(&planned.step))
+}
+
+#[test]
+fn every_step_of_a_shipped_scenario_has_its_words() {
+    let mut count = 0;
+    for (name, bytes) in shipped() {
+        let plan = plan(&name, &bytes);
+        let roster = roster_of(&plan);
+        // What a name in braces stands for is known only while the scenario runs.
+        for planned in plan.steps.iter().filter(|planned| !planned.has_names) {
+            let step = planned.step.clone();
+            let PlannedStep { at, after, lasts, .. } = *planned;
+            let entry = Entry::Step { at, after, lasts, begin: 0, step };
+            let lines = entry.lines(&roster);
+            assert!(lines.is_ok(), "{name}: {}: {lines:?}", planned.text);
+            count += 1;
+        }
+    }
+    assert!(count > 1_000, "{count}");
+}
+
+#[test]
+fn a_plan_gives_the_lines_that_it_was_read_from() {
+    let mut count = 0;
+    for (name, bytes) in shipped() {
+        let before = plan(&name, &bytes);
+        if before.steps.iter().any(|planned| planned.round.is_some()) {
+            continue;
+        }
+        let mut file = parse(&name, &bytes, &[]).unwrap();
+        file.script.value = before.steps.iter().flat_map(PlannedStep::lines).collect();
+        let after = plan(&name, file.to_toml().unwrap().as_bytes());
+        let [before, after] = [before, after].map(|plan| plan.steps.iter().map(said).collect());
+        let both: [Vec<_>; 2] = [before, after];
+        assert_eq!(both[0], both[1], "{name}");
+        count += 1;
+    }
+    assert!(count > 40, "{count}");
+}

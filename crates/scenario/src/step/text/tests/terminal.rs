@@ -1,0 +1,59 @@
+//! Anything that can be typed.
+
+use sim_engine::network::NodeNo;
+use std::num::NonZeroU32;
+
+use proptest::collection::vec;
+use proptest::prelude::*;
+
+use crate::files::FILES;
+use crate::roster::Roster;
+use crate::shell::Filter;
+use crate::step::text::tests::any::{node, one_of, text};
+use crate::step::text::word_for;
+use crate::step::{Command, Document, Manner, RedisCli, TypedLine};
+
+pub(super) fn filter() -> impl Strategy<Value = Filter> {
+    let pattern = text().prop_filter("a line", |text| !text.contains(['\n', '\t', '-']));
+    let filter = |words: Vec<String>| Filter::parse(words).ok();
+    prop_oneof![
+        pattern.prop_map(|text| vec!["grep".to_owned(), "-F".to_owned(), text]),
+        Just(["awk", "{print $1, $3}"].map(str::to_owned).to_vec()),
+        Just(["wc", "-l"].map(str::to_owned).to_vec()),
+    ]
+    .prop_filter_map("it is none", filter)
+}
+
+pub(super) fn redis_cli() -> impl Strategy<Value = RedisCli> {
+    let manner =
+        prop_oneof![Just(Manner::Whole), Just(Manner::Background), Just(Manner::Beside(NodeNo(0)))];
+    let whole = (vec(text(), 0..4), manner).prop_map(|(behind, manner)| {
+        let words = ["-p", "7000", "get"].map(str::to_owned).into_iter().chain(behind);
+        RedisCli::new(words.collect(), manner)
+    });
+    let aborted = (1_u32..).prop_map(|requests| {
+        let words = ["--cluster", "fix", "127.0.0.1:7000"].map(str::to_owned);
+        RedisCli::new(words.into(), Manner::Aborted(NonZeroU32::new(requests).unwrap()))
+    });
+    let typed = vec("[ -~&&[^\"'\\\\]]{0,9}", 0..3);
+    (prop_oneof![whole, aborted], typed).prop_map(|(cli, typed)| {
+        let line = |text| TypedLine { text, span: 0..0 };
+        RedisCli { typed: typed.into_iter().map(line).collect(), ..cli }
+    })
+}
+
+pub(super) fn program(roster: &Roster) -> impl Strategy<Value = Command> + use<> {
+    let names = roster.names();
+    let document =
+        (node(), one_of(&FILES), vec(filter(), 0..3)).prop_map(move |(node, file, filters)| {
+            let path = format!("{}/{}", names[node.index()], word_for(&FILES, &file));
+            Command::Show(Document { node, file, path, filters })
+        });
+    prop_oneof![
+        redis_cli().prop_map(Command::RedisCli),
+        Just(Command::Version),
+        node().prop_map(Command::Server),
+        document,
+        Just(Command::Nothing),
+    ]
+}

@@ -1,0 +1,124 @@
+//! Texts as single words of a step, with quotes and doubled braces where they are needed.
+
+/// What means something behind a command unless it is in quotes.
+const KEYWORDS: [&str; 7] = ["=", "contains", "different", "matches", "same", "times", "within"];
+
+/// A text as one word, in quotes if it would be something else without them.
+pub(super) fn word(text: &str) -> String {
+    counted(text, &[])
+}
+
+/// The same for a text in which some `{n}`, those at these offsets, stand for numbers.
+pub(super) fn counted(text: &str, numbers: &[usize]) -> String {
+    let written = with_braces(text, |at, _| numbers.contains(&at));
+    if KEYWORDS.contains(&text) { in_quotes(&written) } else { quote(&written) }
+}
+
+/// A text in quotes in any case.
+pub(super) fn quoted(text: &str) -> String {
+    in_quotes(&with_braces(text, |_, _| false))
+}
+
+/// A text as one word, its braces left alone.
+pub(super) fn quote(text: &str) -> String {
+    let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_.:/,+*?@%={}[]()^~".contains(c);
+    let is_bare = !text.is_empty() && text.chars().all(is_plain);
+    if is_bare { text.to_owned() } else { in_quotes(text) }
+}
+
+fn in_quotes(text: &str) -> String {
+    let mut quoted = String::from("\"");
+    for c in text.chars() {
+        match c {
+            '\n' => quoted.push_str("\\n"),
+            '\r' => quoted.push_str("\\r"),
+            '\t' => quoted.push_str("\\t"),
+            '"' | '\\' => quoted.extend(['\\', c]),
+            c => quoted.push(c),
+        }
+    }
+    quoted.push('"');
+    quoted
+}
+
+/// A word of a program behind a pipe, for which a shell does less in double quotes.
+pub(super) fn for_a_shell(text: &str) -> String {
+    let written = with_braces(text, |_, _| false);
+    match text.contains(['\\', '"', '$', '`']) && !text.contains('\'') {
+        true => format!("'{written}'"),
+        false => quote(&written),
+    }
+}
+
+/// A remark. Each pair of braces in one stands for something, unless it is doubled.
+pub(super) fn remark(text: &str) -> String {
+    format!("# {}", doubled(text, |_, _| true)).trim_end().to_owned()
+}
+
+/// A text of which nothing is taken for a name or a range, but what `stays` wants to be taken for one: it
+/// gets the offset and the inside of a pair of braces.
+pub(super) fn with_braces(text: &str, stays: impl Fn(usize, &str) -> bool) -> String {
+    let is_name = |c: char| c.is_ascii_alphanumeric() || "-_.:".contains(c);
+    let can_be_name = |inner: &str| !inner.is_empty() && inner.chars().all(is_name);
+    doubled(text, |at, inner| can_be_name(inner) && !stays(at, inner))
+}
+
+/// Doubles the pairs of braces that have to be. Two and more around the same text are one more in a file:
+/// there the third pair is the one that stands for something.
+fn doubled(text: &str, has_to_be: impl Fn(usize, &str) -> bool) -> String {
+    let mut written = String::with_capacity(text.len());
+    let mut rest = text;
+    while let Some(begin) = rest.find('{') {
+        let opening = rest[begin..].find(|c| c != '{').unwrap_or(rest.len() - begin);
+        let inside = begin + opening;
+        let end = rest[inside..].find(['{', '}']).map_or(rest.len(), |end| inside + end);
+        let closing = rest[end..].find(|c| c != '}').unwrap_or(rest.len() - end);
+        let at = text.len() - rest.len() + inside - 1;
+        let more = match opening.min(closing) {
+            0 => false,
+            1 => has_to_be(at, &rest[inside..end]),
+            _ => true,
+        };
+        let more = usize::from(more);
+        written.push_str(&rest[..begin]);
+        written.push_str(&"{".repeat(opening + more));
+        written.push_str(&rest[inside..end]);
+        written.push_str(&"}".repeat(closing + more));
+        rest = &rest[end + closing..];
+    }
+    written + rest
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::template;
+    use proptest::prelude::*;
+
+    #[test]
+    fn only_what_could_be_a_name_gets_more_braces() {
+        assert_eq!(word("{tag}key"), "{{tag}}key");
+        assert_eq!(word("{{n}}"), "{{{n}}}");
+        assert_eq!(word("{\"a\":{}}"), r#""{\"a\":{}}""#);
+        assert_eq!(counted("{n}:{n}", &[0]), "{n}:{{n}}");
+        assert_eq!(remark("{ }"), "# {{ }}");
+    }
+
+    #[test]
+    fn words_are_in_quotes_where_they_have_to_be() {
+        let words = ["key:1", "", "a b", "within", "a\"\\\n", "=", "wörd"].map(word);
+        let written =
+            ["key:1", "\"\"", "\"a b\"", "\"within\"", r#""a\"\\\n""#, "\"=\"", "\"wörd\""];
+        assert_eq!(words, written);
+        assert_eq!(for_a_shell("{print $1}"), "'{print $1}'");
+        assert_eq!(for_a_shell("a b"), "\"a b\"");
+    }
+
+    proptest! {
+        #[test]
+        fn braces_that_are_written_mean_the_same_braces(text in "[{}a ]{0,12}") {
+            let written = with_braces(&text, |_, _| false);
+            prop_assert_eq!(template::expand(&written, |_| None).text, text);
+        }
+    }
+}

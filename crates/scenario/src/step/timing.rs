@@ -1,0 +1,104 @@
+//! Steps that go on beside the script: `after 5s kill 7002`, and faults that end by themselves: `pause 7001
+//! for 3s`.
+
+use std::collections::BTreeSet;
+
+use crate::diagnostic::Diagnostic;
+use crate::step::{Command, Manner, ProcessAction, Step};
+use crate::units;
+use crate::words::{Word, bad_unit};
+use sim_engine::world::schedule::Ground;
+use sim_store::time::{Span, Time};
+
+/// The words that faults begin with, but for those which read `for 5s` themselves.
+const FAULTS: [&str; 25] = [
+    "clock",
+    "crash",
+    "cut",
+    "delay",
+    "disarm",
+    "drop",
+    "heal",
+    "hold",
+    "kill",
+    "lose",
+    "move",
+    "partition",
+    "pause",
+    "power-off",
+    "reboot",
+    "release",
+    "restart",
+    "restore",
+    "resume",
+    "segfault",
+    "slow",
+    "snapshot",
+    "start",
+    "stop",
+    "tear",
+];
+
+/// Takes `for 5s` off the end of a step that does not read it itself.
+pub(super) fn lasts(words: &[Word]) -> Result<(&[Word], Option<Span>), Diagnostic> {
+    let is_time = |word: &Word| matches!(word.text.as_str(), "at" | "after");
+    let verb = words.chunks(2).find(|pair| !is_time(&pair[0])).map(|pair| pair[0].text.as_str());
+    match words {
+        [before @ .., behind, time]
+            if behind.text == "for"
+                && !behind.quoted
+                && verb.is_some_and(|verb| FAULTS.contains(&verb)) =>
+        {
+            let lasts = units::positive(&time.text)
+                .map_err(|error| bad_unit("a duration", time.span.clone(), error))?;
+            Ok((before, Some(lasts)))
+        }
+        _ => Ok((words, None)),
+    }
+}
+
+/// Refuses times for steps that can have none.
+pub(super) fn check(
+    step: &Step,
+    verb: Option<&Word>,
+    after: Option<Span>,
+    lasts: Option<Span>,
+    nodes: u32,
+) -> Result<(), Diagnostic> {
+    let Some(verb) = verb else { return Ok(()) };
+    if lasts.is_some() && !can_be_undone(step, nodes) {
+        let message = "this cannot last for some time";
+        let label = "nothing undoes it";
+        return Err(Diagnostic::new(message, verb.span.clone(), label));
+    }
+    if after.is_none() {
+        return Ok(());
+    }
+    match step {
+        Step::Process(..)
+        | Step::RestartAt(..)
+        | Step::Disturb(_)
+        | Step::Pattern(_)
+        | Step::StartWorkload(_)
+        | Step::Note(_) => Ok(()),
+        Step::Command(Command::RedisCli(cli)) if cli.manner != Manner::Background => Ok(()),
+        _ => {
+            let message = "this cannot be done beside the script";
+            let label = "only faults, redis-cli, remarks and the start of a workload can";
+            let hint = "write it as a step of its own, behind a `wait`";
+            Err(Diagnostic::new(message, verb.span.clone(), label).hint(hint))
+        }
+    }
+}
+
+fn can_be_undone(step: &Step, nodes: u32) -> bool {
+    let ground = Ground { begin: Time::ZERO, nodes, cut: BTreeSet::new() };
+    match step {
+        Step::Process(action, _) => {
+            !matches!(action, ProcessAction::Start | ProcessAction::Restart | ProcessAction::Resume)
+        }
+        Step::RestartAt(..) => true,
+        Step::Disturb(faults) => faults.iter().all(|fault| fault.undone(&ground).is_some()),
+        _ => false,
+    }
+}

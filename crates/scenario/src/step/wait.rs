@@ -1,0 +1,84 @@
+//! Steps about time and truth: `wait 5s`, `wait 1s..2s`, `wait until cluster ok within 30s`, `expect …`.
+
+use crate::condition::{self, Condition};
+use crate::diagnostic::Diagnostic;
+use crate::inquiry;
+use crate::step::{Step, client, conjunction, workload};
+use crate::units;
+use crate::words::{Cursor, Word};
+use sim_engine::invariants::Invariant;
+use sim_store::time::Span;
+
+/// `wait 5s`, `wait 1s..2s`, `wait until CONDITION [within 30s]`, `wait for redis-cli [within 30s]`
+pub(super) fn wait(cursor: &mut Cursor<'_>, _: &Word) -> Result<Step, Diagnostic> {
+    if cursor.take_if("for").is_some() {
+        cursor.keyword("redis-cli")?;
+        return Ok(Step::WaitForTool(limit(cursor)?));
+    }
+    if cursor.take_if("until").is_none() {
+        let what = "a duration or a range of them, `until` and a condition, or `for redis-cli`";
+        return Ok(Step::Wait(cursor.value(what, units::span_range)?));
+    }
+    conjunction::parse(cursor, until)
+}
+
+fn until(cursor: &mut Cursor<'_>) -> Result<Step, Diagnostic> {
+    if inquiry::begins(cursor) {
+        let (inquiry, limit) = inquiry::parse_with_limit(cursor)?;
+        return Ok(Step::WaitReply(inquiry, limit));
+    }
+    if let Some(text) = client::heard(cursor)? {
+        return Ok(Step::WaitHeard(text, limit(cursor)?));
+    }
+    let first = cursor.peek().map(|word| word.span.clone());
+    let condition = condition::parse(cursor)?;
+    if let (Condition::Output(_), Some(first)) = (innermost(&condition), first) {
+        let message = "output does not change during a wait";
+        return Err(Diagnostic::new(message, first, "this can only be expected")
+            .hint("use `expect output contains …` behind the command"));
+    }
+    Ok(Step::WaitUntil(condition, limit(cursor)?))
+}
+
+/// `within 30s`, if it is there.
+fn limit(cursor: &mut Cursor<'_>) -> Result<Option<Span>, Diagnostic> {
+    match cursor.take_if("within") {
+        Some(_) => cursor.value("a duration", units::positive).map(Some),
+        None => Ok(None),
+    }
+}
+
+/// `expect CONDITION`, `expect workload NAME …`, `expect invariants hold`, `expect invariant NAME holds`
+pub(super) fn expect(cursor: &mut Cursor<'_>, _: &Word) -> Result<Step, Diagnostic> {
+    conjunction::parse(cursor, expectation)
+}
+
+fn expectation(cursor: &mut Cursor<'_>) -> Result<Step, Diagnostic> {
+    if inquiry::begins(cursor) {
+        return inquiry::parse(cursor).map(Step::ExpectReply);
+    }
+    if let Some(text) = client::heard(cursor)? {
+        return Ok(Step::ExpectHeard(text));
+    }
+    if cursor.take_if("workload").is_some() {
+        return workload::expect(cursor);
+    }
+    if cursor.take_if("invariants").is_some() {
+        cursor.keyword("hold")?;
+        return Ok(Step::ExpectInvariants(Invariant::ALL.to_vec()));
+    }
+    if cursor.take_if("invariant").is_some() {
+        let names = Invariant::ALL.map(|invariant| (invariant.name(), invariant));
+        let invariant = cursor.one_of("an invariant", &names)?;
+        cursor.keyword("holds")?;
+        return Ok(Step::ExpectInvariants(vec![invariant]));
+    }
+    condition::parse(cursor).map(Step::Expect)
+}
+
+fn innermost(condition: &Condition) -> &Condition {
+    match condition {
+        Condition::Not(inner) => innermost(inner),
+        other => other,
+    }
+}

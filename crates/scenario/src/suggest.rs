@@ -1,0 +1,110 @@
+//! "Did you mean …?"
+
+/// Prefixes that change the meaning of a word: `unpause`, `disagree`, `restart`, `pfail`.
+const PREFIXES: [&str; 7] = ["un", "dis", "non", "no", "re", "de", "p"];
+
+/// Returns the candidate that a word is a typo of. A similar word with a meaning of its own is not a typo.
+pub fn nearest<'a>(word: &str, candidates: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
+    let word = word.to_lowercase();
+    // One slip for each three letters: more of them make it another word.
+    let letters = word.chars().count();
+    let slips_max = (letters / 3).clamp(1, 3);
+    let mut near: Vec<(usize, &str)> = candidates
+        .into_iter()
+        // A slip adds or drops one letter at most. To compare the letters takes long for a long word.
+        .filter(|candidate| candidate.chars().count().abs_diff(letters) <= slips_max)
+        .filter(|candidate| !differ_in_meaning(&word, &candidate.to_lowercase()))
+        .map(|candidate| (strsim::osa_distance(&word, &candidate.to_lowercase()), candidate))
+        .filter(|&(slips, _)| slips <= slips_max)
+        .collect();
+    near.sort_by_key(|&(slips, _)| slips);
+    let is_numeric = word.starts_with(|c: char| c.is_ascii_digit());
+    match near[..] {
+        // 7003 is as near to 7000 as to 7001: it is another port, not a typo.
+        [(best, _), (next, _), ..] if is_numeric && best == next => None,
+        _ => near.first().map(|&(_, candidate)| candidate),
+    }
+}
+
+fn differ_in_meaning(one: &str, other: &str) -> bool {
+    /// Words of Redis Cluster that are within typo distance of each other.
+    const TERMS: [&str; 12] = [
+        "fail", "fail?", "pfail", "ping", "pong", "sent", "send", "set", "get", "slave", "save",
+        "reset",
+    ];
+    let has_prefix = |long: &str, short: &str| {
+        long.strip_suffix(short).is_some_and(|prefix| PREFIXES.contains(&prefix))
+    };
+    let is_term = one != other && TERMS.contains(&one);
+    is_term || has_prefix(one, other) || has_prefix(other, one)
+}
+
+/// Returns the hint for a name that no node has.
+pub(crate) fn node_hint(word: &str, names: &[String]) -> String {
+    const LISTED_MAX: usize = 12;
+    let known = match names {
+        [] => "the scenario has no nodes".to_owned(),
+        [first, .., last] if names.len() > LISTED_MAX => format!("the nodes are {first} to {last}"),
+        _ => format!("the nodes are {}", names.join(", ")),
+    };
+    match word.parse::<u16>() {
+        Ok(port) if names.iter().any(|name| name.ends_with(&format!(":{port}"))) => known,
+        Ok(port) => format!("{known}; `[[node]]` with `port = {port}` declares another one"),
+        Err(_) => nearest(word, names.iter().map(String::as_str))
+            .map_or(known, |near| format!("did you mean `{near}`?")),
+    }
+}
+
+/// A hint that names the nearest candidate, or else all of them if they are few.
+pub fn hint<'a>(
+    word: &str,
+    candidates: impl IntoIterator<Item = &'a str> + Clone,
+) -> Option<String> {
+    /// More than these are no help to read.
+    const LISTED_MAX: usize = 48;
+    if let Some(near) = nearest(word, candidates.clone()) {
+        return Some(format!("did you mean `{near}`?"));
+    }
+    let all: Vec<&str> = candidates.into_iter().collect();
+    let listed = 1..=LISTED_MAX;
+    listed.contains(&all.len()).then(|| format!("one of: {}", all.join(", ")))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_slip_of_the_finger_is_recognised() {
+        let steps = ["partition", "pause", "restart", "start", "segfault"];
+        assert_eq!(nearest("segfualt", steps), Some("segfault"));
+        assert_eq!(nearest("Restart", steps), Some("restart"));
+        assert_eq!(nearest("partitoin", steps), Some("partition"));
+        assert_eq!(nearest("reboot", steps), None);
+        assert_eq!(nearest("", steps), None);
+    }
+
+    #[test]
+    fn a_word_with_another_meaning_is_not_a_typo() {
+        for (word, other) in [
+            ("fail?", "fail"),
+            ("pfail", "fail"),
+            ("fail", "pfail"),
+            ("unpause", "pause"),
+            ("disconnected", "connected"),
+            ("slave", "save"),
+        ] {
+            assert_eq!(nearest(word, [other]), None, "{word}");
+        }
+        assert_eq!(nearest("FAIL", ["pfail", "fail"]), Some("fail"));
+        assert_eq!(nearest("7003", ["7000", "7001"]), None);
+        assert_eq!(nearest("70011", ["7000", "7001"]), Some("7001"));
+    }
+
+    #[test]
+    fn a_short_list_is_shown_where_nothing_is_near() {
+        assert_eq!(hint("x9", ["ok", "fail"]).as_deref(), Some("one of: ok, fail"));
+        assert_eq!(hint("fial", ["ok", "fail"]).as_deref(), Some("did you mean `fail`?"));
+        assert_eq!(hint("x", []), None);
+    }
+}

@@ -1,0 +1,135 @@
+//! From the bytes of a file to its text: in UTF-8 or UTF-16, with a mark or without, with any line ends.
+
+use crate::diagnostic::Diagnostic;
+
+/// What the bytes 0x80 to 0x9f are in Windows-1252. The others are as in Unicode.
+const WINDOWS_1252: &str = "€\u{81}‚ƒ„…†‡ˆ‰Š‹Œ\u{8d}Ž\u{8f}\u{90}‘’“”•–—˜™š›œ\u{9d}žŸ";
+
+/// The text of a file, and what is wrong if it is none. Each line ends with a newline, maybe with a
+/// carriage return before.
+pub(super) fn decode(bytes: &[u8]) -> (String, Option<Diagnostic>) {
+    let (text, mistake) = match bytes {
+        [0xff, 0xfe, 0, 0, ..] | [0, 0, 0xfe, 0xff, ..] => (String::new(), Some(utf_32())),
+        [0xff, 0xfe, rest @ ..] => utf_16(rest, u16::from_le_bytes),
+        [0xfe, 0xff, rest @ ..] => utf_16(rest, u16::from_be_bytes),
+        // TOML begins with a character of ASCII, so that a zero byte tells the order.
+        [first, 0, ..] if *first != 0 => utf_16(bytes, u16::from_le_bytes),
+        [0, second, ..] if *second != 0 => utf_16(bytes, u16::from_be_bytes),
+        [0xef, 0xbb, 0xbf, rest @ ..] => utf_8(rest),
+        _ => utf_8(bytes),
+    };
+    (with_newlines(text), mistake)
+}
+
+fn utf_16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> (String, Option<Diagnostic>) {
+    let (pairs, rest) = bytes.as_chunks();
+    let mut text = String::with_capacity(pairs.len());
+    let mut broken = None;
+    for c in char::decode_utf16(pairs.iter().map(|&pair| unit(pair))) {
+        if c.is_err() {
+            broken.get_or_insert(text.len());
+        }
+        text.push(c.unwrap_or(char::REPLACEMENT_CHARACTER));
+    }
+    if !rest.is_empty() {
+        broken.get_or_insert(text.len());
+        text.push(char::REPLACEMENT_CHARACTER);
+    }
+    let mistake = broken.map(|at| {
+        let span = at..at + char::REPLACEMENT_CHARACTER.len_utf8();
+        Diagnostic::new("this file is in UTF-16, and damaged", span, "this is no character")
+            .hint("save it once more, best in UTF-8")
+    });
+    (text, mistake)
+}
+
+fn utf_32() -> Diagnostic {
+    Diagnostic::new("this file is in UTF-32", 0..0, "its first bytes say so")
+        .hint("save it in UTF-8")
+}
+
+/// What is not in UTF-8 is shown as most Western editors would.
+fn utf_8(bytes: &[u8]) -> (String, Option<Diagnostic>) {
+    let mut text = String::with_capacity(bytes.len());
+    let mut mistake = None;
+    for chunk in bytes.utf8_chunks() {
+        text.push_str(chunk.valid());
+        for &byte in chunk.invalid() {
+            let at = text.len();
+            let c = windows_1252(byte);
+            text.push(c);
+            mistake.get_or_insert_with(|| not_utf_8(byte, c, at));
+        }
+    }
+    (text, mistake)
+}
+
+fn not_utf_8(byte: u8, c: char, at: usize) -> Diagnostic {
+    let label = format!("byte {byte:#04x} does not belong here");
+    let code_page = match c.is_control() {
+        true => "it is in an older code page, or no text at all".to_owned(),
+        false => format!("it may be in a code page: in Windows-1252 this byte is `{c}`"),
+    };
+    Diagnostic::new("a scenario is text in UTF-8", at..at + c.len_utf8(), label)
+        .hint(format!("{code_page}; save it in UTF-8"))
+}
+
+fn windows_1252(byte: u8) -> char {
+    let special = byte.checked_sub(0x80).and_then(|at| WINDOWS_1252.chars().nth(at.into()));
+    special.unwrap_or(char::from(byte))
+}
+
+/// Carriage returns alone were the line ends of old Macs. TOML has no other use for them.
+fn with_newlines(text: String) -> String {
+    if !text.contains('\r') {
+        return text;
+    }
+    let mut chars = text.chars().peekable();
+    let mut lines = String::with_capacity(text.len());
+    while let Some(c) = chars.next() {
+        lines.push(if c == '\r' && chars.peek() != Some(&'\n') { '\n' } else { c });
+    }
+    lines
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const TEXT: &str = "title = \"Größe: 3 – 👩\"\nseed = 7\n";
+
+    fn utf_16(unit: fn(u16) -> [u8; 2], text: &str) -> Vec<u8> {
+        text.encode_utf16().flat_map(unit).collect()
+    }
+
+    #[test]
+    fn a_file_is_read_in_utf_8_and_utf_16_with_a_mark_or_without() {
+        for text in [TEXT, &format!("\u{feff}{TEXT}")] {
+            assert_eq!(decode(text.as_bytes()), (TEXT.to_owned(), None));
+            assert_eq!(decode(&utf_16(u16::to_le_bytes, text)), (TEXT.to_owned(), None));
+            assert_eq!(decode(&utf_16(u16::to_be_bytes, text)), (TEXT.to_owned(), None));
+        }
+        assert_eq!(decode(b""), (String::new(), None));
+    }
+
+    #[test]
+    fn what_is_in_no_such_encoding_is_pointed_at() {
+        let (text, mistake) = decode(b"# Gr\xf6\xdfe \x80\nseed = 7\n");
+        assert_eq!(text, "# Größe €\nseed = 7\n");
+        let mistake = mistake.unwrap();
+        assert_eq!(
+            (mistake.span, mistake.label.as_str()),
+            (4..6, "byte 0xf6 does not belong here")
+        );
+        assert!(mistake.hint.unwrap().contains("Windows-1252 this byte is `ö`"));
+        let mut damaged = utf_16(u16::to_le_bytes, "\u{feff}a = 1\n");
+        damaged.extend([0x00, 0xd8, 0x0a, 0x00, 0x41]);
+        assert_eq!(decode(&damaged).1.unwrap().span, 6..9);
+        assert!(decode(b"\xff\xfe\0\0a\0\0\0").1.unwrap().message.contains("UTF-32"));
+    }
+
+    #[test]
+    fn every_kind_of_line_end_is_one() {
+        assert_eq!(decode(b"a\rb\r\nc\nd\r").0, "a\nb\r\nc\nd\n");
+    }
+}

@@ -1,0 +1,293 @@
+//! From text to a tree of TOML values that know their places, with a command line's overrides put
+//! over the file's own values.
+
+use toml::Spanned;
+use toml::de::{DeArray, DeString, DeTable, DeValue};
+
+use crate::diagnostic::{Diagnostic, Topic};
+use crate::source::Source;
+
+/// A value with its place.
+pub(super) type TreeValue<'t> = Spanned<DeValue<'t>>;
+/// A table whose keys and values know their places.
+pub(super) type TreeTable<'t> = DeTable<'t>;
+type TreeKey<'t> = Spanned<DeString<'t>>;
+
+/// Reads the text of a scenario. As much as can be made out is returned next to the mistakes.
+pub(super) fn parse(text: &str) -> (TreeTable<'_>, Vec<Diagnostic>) {
+    let (table, errors) = DeTable::parse_recoverable(text);
+    let mut mistakes: Vec<Diagnostic> = Vec::new();
+    for error in errors {
+        let span = error.span().unwrap_or(0..0);
+        // One slip makes the parser stumble more than once in the same line.
+        let same_line = |known: &Diagnostic| {
+            text.get(known.span.start..span.start).is_some_and(|between| !between.contains('\n'))
+        };
+        if mistakes.iter().any(same_line) {
+            continue;
+        }
+        let (title, label) = match error.message().split_once(", expected ") {
+            Some((title, expected)) => (title, format!("expected {expected}")),
+            None => (error.message(), String::new()),
+        };
+        mistakes
+            .push(Diagnostic::new(format!("not TOML: {title}"), span, label).about(Topic::Syntax));
+    }
+    (table.into_inner(), mistakes)
+}
+
+/// Returns true if the rest of the file keeps its structure despite a syntax error: a missing comma, or a value without
+/// quotes. After an unclosed string or bracket, any further error would be a guess.
+pub(super) fn is_recoverable(text: &str, error: &Diagnostic) -> bool {
+    let (before, after) = text.split_at_checked(error.span.start).unwrap_or((text, ""));
+    let before = before.rsplit('\n').next().unwrap_or_default();
+    let after = after.split(['\n', '#']).next().unwrap_or_default();
+    let is_plain = |part: &str| !part.contains(['"', '\'', '[', ']', '{', '}']);
+    let is_bare_value = before.contains('=') && is_plain(before) && is_plain(after);
+    is_bare_value
+        || error.message.contains("missing comma between array") && before.trim().is_empty()
+}
+
+/// Adds an empty script if the schema check has reported or removed it, so that the other tables are still checked.
+pub(super) fn ensure_script(table: &mut TreeTable<'_>) {
+    if table.get("script").is_none() {
+        let (empty, _) = DeTable::parse_recoverable("script.steps = []");
+        for (key, value) in empty.into_inner() {
+            table.insert(key, value);
+        }
+    }
+}
+
+/// One `key=value` of a command line, as TOML.
+#[derive(Debug)]
+pub(super) struct Pair {
+    text: String,
+    /// Where it begins in the source.
+    start: usize,
+}
+
+/// Reads one `key=value` of a command line and adds it to the source, as TOML: a value that is none
+/// is taken as a string.
+///
+/// # Errors
+/// If it is no such pair.
+pub(super) fn read_pair(source: &mut Source, pair: &str) -> Result<Pair, Diagnostic> {
+    let name = format!("--set {pair}");
+    let Some((key, value)) = pair.split_once('=') else {
+        let start = source.add(name, pair);
+        let span = start..start + pair.len();
+        return Err(Diagnostic::new("`--set` needs a key and a value", span, "no `=` in it")
+            .hint("for example `--set network.latency=5ms`"));
+    };
+    let quoted = toml::Value::String(value.to_owned()).to_string();
+    for value in [value, quoted.as_str()] {
+        let text = format!("{key}={value}");
+        if !text.contains('\n') && DeTable::parse(&text).is_ok() {
+            let start = source.add(name, text.clone());
+            return Ok(Pair { text, start });
+        }
+    }
+    let start = source.add(name, pair);
+    Err(Diagnostic::new("`--set` needs the name of a key", start..start + key.len(), "not a key"))
+}
+
+/// Puts a pair that was read over the table.
+///
+/// # Errors
+/// If its key leads through something that is no table.
+pub(super) fn put_over<'t>(table: &mut TreeTable<'t>, pair: &'t Pair) -> Result<(), Diagnostic> {
+    let (over, _) = DeTable::parse_recoverable(&pair.text);
+    merge(table, moved(over.into_inner(), pair.start))
+}
+
+/// The table with all its places moved by so many bytes.
+fn moved(table: TreeTable<'_>, by: usize) -> TreeTable<'_> {
+    let entries = table.into_iter().map(|(key, value)| {
+        let place = key.span();
+        let key = Spanned::new(place.start + by..place.end + by, key.into_inner());
+        (key, moved_value(value, by))
+    });
+    entries.collect()
+}
+
+fn moved_value(value: TreeValue<'_>, by: usize) -> TreeValue<'_> {
+    let place = value.span();
+    let value = match value.into_inner() {
+        DeValue::Table(table) => DeValue::Table(moved(table, by)),
+        DeValue::Array(list) => {
+            DeValue::Array(list.into_iter().map(|value| moved_value(value, by)).collect())
+        }
+        plain => plain,
+    };
+    Spanned::new(place.start + by..place.end + by, value)
+}
+
+fn merge<'t>(table: &mut TreeTable<'t>, over: TreeTable<'t>) -> Result<(), Diagnostic> {
+    for (key, value) in over {
+        let span = value.span();
+        let old = table.get_mut(&key).map(Spanned::get_mut);
+        match (old, value.into_inner()) {
+            (Some(DeValue::Table(inside)), DeValue::Table(more)) => merge(inside, more)?,
+            (Some(DeValue::Array(list)), DeValue::Table(more)) if list.iter().all(is_table) => {
+                merge_into_list(&key, list, more)?;
+            }
+            (Some(old), DeValue::Table(_)) => {
+                return Err(inside_of(&key, old.type_str()));
+            }
+            (_, value) => {
+                table.remove(&key);
+                table.insert(key, Spanned::new(span, value));
+            }
+        }
+    }
+    Ok(())
+}
+
+fn is_table(value: &TreeValue<'_>) -> bool {
+    value.get_ref().is_table()
+}
+
+/// `workload.shop.rate=500`, `node.7000.clock-offset=5ms`: tables of a list are called by their names or ports.
+fn merge_into_list<'t>(
+    list_key: &TreeKey<'t>,
+    list: &mut DeArray<'t>,
+    over: TreeTable<'t>,
+) -> Result<(), Diagnostic> {
+    for (name, value) in over {
+        let called = list.iter().filter_map(|one| called(one.get_ref()));
+        let names: Vec<String> = called.collect();
+        let list_name = list_key.get_ref();
+        let Some(at) = names.iter().position(|known| known == name.get_ref()) else {
+            let message = format!("no `{list_name}` is called `{}`", name.get_ref());
+            let mistake = Diagnostic::new(message, name.span(), "no such name");
+            let hint = format!("there is {}", names.join(", "));
+            return Err(mistake.hint(hint));
+        };
+        let DeValue::Table(more) = value.into_inner() else {
+            let message = format!("`{list_name}.{}` is a table", name.get_ref());
+            return Err(Diagnostic::new(message, name.span(), "which of its keys?"));
+        };
+        if let Some(DeValue::Table(inside)) = list.get_mut(at).map(Spanned::get_mut) {
+            merge(inside, more)?;
+        }
+    }
+    Ok(())
+}
+
+/// The name or the port of a table in a list.
+fn called(value: &DeValue<'_>) -> Option<String> {
+    let table = value.as_table()?;
+    match (table.get("name"), table.get("port")) {
+        (Some(name), _) => name.get_ref().as_str().map(str::to_owned),
+        (None, Some(port)) => port.get_ref().as_integer().map(|port| port.as_str().to_owned()),
+        (None, None) => None,
+    }
+}
+
+fn inside_of(key: &TreeKey<'_>, kind: &str) -> Diagnostic {
+    let message = format!("`--set` cannot reach into `{}`", key.get_ref());
+    Diagnostic::new(message, key.span(), format!("this is {}, not a table", article(kind)))
+}
+
+/// What a TOML type is called in messages.
+pub(super) fn article(kind: &str) -> &'static str {
+    match kind {
+        "string" => "a string",
+        "integer" => "a whole number",
+        "float" => "a number with a fraction",
+        "boolean" => "true or false",
+        "datetime" => "a date",
+        "array" => "a list",
+        _ => "a table",
+    }
+}
+
+/// Dates become strings: what a date means is read in one place only.
+pub(super) fn dates_to_strings(table: &mut TreeTable<'_>) {
+    let keys: Vec<_> = table.keys().cloned().collect();
+    for key in keys {
+        let Some(value) = table.get_mut(&key) else { continue };
+        match value.get_mut() {
+            DeValue::Table(inside) => dates_to_strings(inside),
+            DeValue::Datetime(date) => *value.get_mut() = DeValue::String(date.to_string().into()),
+            _ => {}
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// What `look` finds in a table after overrides.
+    fn with<T>(
+        text: &str,
+        pairs: &[&str],
+        look: impl Fn(&TreeTable<'_>) -> T,
+    ) -> Result<T, Diagnostic> {
+        let mut source = Source::new("a.toml", text);
+        let pairs: Vec<Pair> =
+            pairs.iter().map(|pair| read_pair(&mut source, pair)).collect::<Result<_, _>>()?;
+        let (mut table, mistakes) = parse(text);
+        assert_eq!(mistakes, []);
+        for pair in &pairs {
+            put_over(&mut table, pair)?;
+        }
+        Ok(look(&table))
+    }
+
+    fn text_of(table: &TreeTable<'_>, key: &str) -> Option<String> {
+        table.get(key)?.get_ref().as_str().map(str::to_owned)
+    }
+
+    #[test]
+    fn an_override_replaces_a_value_or_adds_one() {
+        let text = "seed = 1\n[network]\nlatency = '1ms'";
+        let pairs = ["seed=7", "network.latency=5ms", "a=b"];
+        with(text, &pairs, |table| {
+            assert_eq!(table["seed"].get_ref().as_integer().unwrap().as_str(), "7");
+            assert_eq!(table["network"].get_ref()["latency"].get_ref().as_str(), Some("5ms"));
+            assert_eq!(text_of(table, "a").as_deref(), Some("b"));
+        })
+        .unwrap();
+    }
+
+    #[test]
+    fn an_override_reaches_into_a_list_by_name() {
+        let text = "[[workload]]\nname = 'a'\nrate = 1\n[[workload]]\nname = 'b'\nrate = 1";
+        let rate = |table: &TreeTable<'_>, at: usize| {
+            let list = table["workload"].get_ref().as_array().unwrap();
+            list[at].get_ref()["rate"].get_ref().as_integer().unwrap().as_str().to_owned()
+        };
+        let rates = with(text, &["workload.b.rate=5"], |table| [rate(table, 0), rate(table, 1)]);
+        assert_eq!(rates.unwrap(), ["1", "5"]);
+        let mistake = with(text, &["workload.c.rate=5"], |_| ()).unwrap_err();
+        assert_eq!(mistake.message, "no `workload` is called `c`");
+        assert!(with(text, &["workload.a=5"], |_| ()).is_err());
+    }
+
+    #[test]
+    fn an_override_is_underlined_in_its_own_text() {
+        let mut source = Source::new("a.toml", "seed = 1");
+        let pair = read_pair(&mut source, "seed=77").unwrap();
+        let (mut table, _) = parse("seed = 1");
+        put_over(&mut table, &pair).unwrap();
+        let span = table["seed"].span();
+        assert_eq!(source.text(&span), "77");
+        assert_eq!(source.place(span.start).name, "--set seed=77");
+    }
+
+    #[test]
+    fn an_override_cannot_reach_into_what_is_no_table() {
+        let fails = |text, pair| with(text, &[pair], |_| ()).is_err();
+        assert!(fails("seed = 1", "seed.x=1"));
+        assert!(fails("seed = 1", "seed"));
+        assert!(fails("seed = 1", "a b=1"));
+        assert!(fails("seed = 1", "=1"));
+    }
+
+    #[test]
+    fn an_override_is_one_key() {
+        assert!(with("", &["a=1\nb=2"], |_| ()).is_err());
+    }
+}

@@ -1,0 +1,316 @@
+//! The text of a step, and its words as a shell cuts them.
+
+use std::iter::Peekable;
+use std::str::CharIndices;
+
+use crate::diagnostic::Diagnostic;
+use crate::source::{Bytes, Source};
+use crate::template::Expanded;
+
+/// The text of a step and where each of its bytes stands in the file.
+#[derive(Debug, Clone)]
+pub struct Line {
+    /// The text, escape sequences of TOML resolved.
+    pub text: String,
+    /// The whole string in the file, with its quotes.
+    pub span: Bytes,
+    /// Where each byte of `text` stands in the file, and where its end does.
+    places: Vec<usize>,
+    /// Where braces open in `text` that stand for themselves.
+    meant: Vec<usize>,
+    /// Whether names in it were replaced by examples, as long as it is not known what they stand for.
+    pub(super) is_example: bool,
+}
+
+/// A word and its place in the file.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Word {
+    /// The word, without the quotes of the shell.
+    pub text: String,
+    /// Its bytes in the file.
+    pub span: Bytes,
+    /// Where it begins in its line's text.
+    pub at: usize,
+    /// Whether any of it was quoted.
+    pub quoted: bool,
+    /// Where braces open in it that stand for themselves.
+    pub meant: Vec<usize>,
+}
+
+/// What a backslash does in double quotes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Escapes {
+    /// `\n` is a new line, as where redis-cli reads what is typed.
+    AsTyped,
+    /// Only what would mean something else is escaped.
+    OfAShell,
+}
+
+impl Line {
+    /// The line that a TOML string at `span` holds.
+    #[must_use]
+    pub fn new(text: String, span: Bytes, source: &Source) -> Line {
+        let places = places(&text, source.text(&span), span.start);
+        // Should the text not be found back in the file, every word points at the whole string.
+        let places = places.unwrap_or_else(|| vec![span.start; text.len() + 1]);
+        Line { text, span, places, meant: Vec::new(), is_example: false }
+    }
+
+    /// The line that is left of a TOML string at `span` when its braces are replaced.
+    #[must_use]
+    pub fn expanded(expanded: Expanded, span: Bytes, source: &Source) -> Line {
+        let Expanded { text, meant } = expanded;
+        Line { meant, ..Line::new(text, span, source) }
+    }
+
+    /// The same for a line in which names stand for nodes that are not known yet: two of them may have been
+    /// replaced by one node.
+    #[must_use]
+    pub fn example(expanded: Expanded, span: Bytes, source: &Source) -> Line {
+        Line { is_example: true, ..Line::expanded(expanded, span, source) }
+    }
+
+    /// The place in the file of a range of the text.
+    #[must_use]
+    pub fn place(&self, range: Bytes) -> Bytes {
+        let (start, end) = (self.places[range.start], self.places[range.end]);
+        if start >= end && !range.is_empty() { self.span.clone() } else { start..end }
+    }
+
+    /// The place of the whole text.
+    #[must_use]
+    pub fn whole(&self) -> Bytes {
+        self.place(0..self.text.len())
+    }
+
+    /// Puts other words in the place of some. They all stand where the first of those did.
+    pub fn replace(&mut self, range: Bytes, with: &str) {
+        let place = self.places[range.start];
+        self.places.splice(range.clone(), std::iter::repeat_n(place, with.len()));
+        let by = |at: usize| if at < range.end { at } else { at - range.len() + with.len() };
+        self.meant = self.meant.iter().map(|&at| by(at)).collect();
+        self.text.replace_range(range, with);
+    }
+
+    /// A part of the line as a line of its own.
+    #[must_use]
+    pub fn part(&self, range: Bytes) -> Line {
+        let meant = self.meant.iter().filter(|at| range.contains(at)).map(|at| at - range.start);
+        Line {
+            text: self.text[range.clone()].to_owned(),
+            span: self.place(range.clone()),
+            places: self.places[range.start..=range.end].to_vec(),
+            meant: meant.collect(),
+            is_example: self.is_example,
+        }
+    }
+
+    /// Returns text that is not in the file, located at an offset of this line.
+    pub(crate) fn inserted(&self, at: usize, text: &str) -> Line {
+        let mut line = self.part(at..at);
+        line.replace(0..0, text);
+        line
+    }
+
+    /// Concatenates parts of a line, each of which keeps its location. Returns `None` if there are none.
+    pub(crate) fn join(parts: impl Iterator<Item = Line>, separator: &str) -> Option<Line> {
+        parts.reduce(|mut line, part| {
+            let end = line.text.len();
+            line.replace(end..end, separator);
+            line.meant.extend(part.meant.iter().map(|at| at + line.text.len()));
+            line.text.push_str(&part.text);
+            line.places.pop();
+            line.places.extend(part.places);
+            line
+        })
+    }
+
+    /// Gives another wording of this line the location of the whole line.
+    pub(crate) fn reworded(&self, wording: Option<Line>) -> Line {
+        let mut line = wording.unwrap_or_else(|| self.part(0..0));
+        line.places[0] = self.places[0];
+        line.places[line.text.len()] = self.places[self.text.len()];
+        Line { span: self.span.clone(), ..line }
+    }
+
+    /// Cuts the line into words: `"…"` with backslash escapes, `'…'` as it is, as in a shell.
+    ///
+    /// # Errors
+    /// If a quote is not closed.
+    pub fn words(&self) -> Result<Vec<Word>, Diagnostic> {
+        self.cut(Escapes::AsTyped)
+    }
+
+    /// The same for a program other than redis-cli, which gets what a shell leaves of a backslash in
+    /// double quotes: `"a\|b"` keeps it.
+    ///
+    /// # Errors
+    /// If a quote is not closed.
+    pub fn shell_words(&self) -> Result<Vec<Word>, Diagnostic> {
+        self.cut(Escapes::OfAShell)
+    }
+
+    fn cut(&self, escapes: Escapes) -> Result<Vec<Word>, Diagnostic> {
+        let mut words: Vec<Word> = Vec::new();
+        let mut current: Option<Word> = None;
+        let mut chars = self.text.char_indices().peekable();
+        while let Some((at, c)) = chars.next() {
+            if c.is_whitespace() {
+                words.extend(current.take().map(|word| self.end_word(word, at)));
+                continue;
+            }
+            let word = current.get_or_insert_with(|| Word {
+                text: String::new(),
+                span: 0..0,
+                at,
+                quoted: false,
+                meant: Vec::new(),
+            });
+            match c {
+                '"' | '\'' => {
+                    word.quoted = true;
+                    if !self.unquote(c, escapes, &mut chars, word) {
+                        let span = self.place(at..self.text.len());
+                        return Err(Diagnostic::new(
+                            "this quote is not closed",
+                            span,
+                            "opened here",
+                        ));
+                    }
+                }
+                '\\' => word.text.extend(chars.next().map(|(_, c)| c)),
+                other => self.push(word, at, other),
+            }
+        }
+        words.extend(current.take().map(|word| self.end_word(word, self.text.len())));
+        Ok(words)
+    }
+
+    fn end_word(&self, word: Word, end: usize) -> Word {
+        Word { span: self.place(word.at..end), ..word }
+    }
+
+    /// Reads up to the closing quote; false if there is none.
+    fn unquote(
+        &self,
+        quote: char,
+        escapes: Escapes,
+        chars: &mut Peekable<CharIndices<'_>>,
+        word: &mut Word,
+    ) -> bool {
+        while let Some((at, c)) = chars.next() {
+            match c {
+                c if c == quote => return true,
+                '\\' if quote == '"' && escapes == Escapes::OfAShell => {
+                    let escaped = chars.next_if(|(_, c)| matches!(c, '$' | '`' | '"' | '\\'));
+                    word.text.push(escaped.map_or('\\', |(_, c)| c));
+                }
+                '\\' if quote == '"' => match chars.next() {
+                    Some((_, 'n')) => word.text.push('\n'),
+                    Some((_, 't')) => word.text.push('\t'),
+                    Some((_, 'r')) => word.text.push('\r'),
+                    Some((_, c)) => word.text.push(c),
+                    None => return false,
+                },
+                c => self.push(word, at, c),
+            }
+        }
+        false
+    }
+
+    /// Adds a letter of the line to a word.
+    fn push(&self, word: &mut Word, at: usize, letter: char) {
+        if self.meant.contains(&at) {
+            word.meant.push(word.text.len());
+        }
+        word.text.push(letter);
+    }
+}
+
+/// Where each byte of a TOML string's text stands in the file, or `None` if `raw` is not how the
+/// text is spelled.
+fn places(text: &str, raw: &str, start: usize) -> Option<Vec<usize>> {
+    let quote = ["\"\"\"", "'''", "\"", "'"].into_iter().find(|quote| raw.starts_with(quote))?;
+    let escapes = quote.starts_with('"');
+    let mut at = quote.len();
+    if quote.len() == 3 {
+        at += raw[at..].chars().take_while(|c| matches!(c, '\r' | '\n')).take(1).count();
+    }
+    let mut places = Vec::with_capacity(text.len() + 1);
+    for c in text.chars() {
+        let rest = raw.get(at..)?;
+        let spelled = match rest.strip_prefix('\\') {
+            Some(escape) if escapes => 1 + escape_len(escape)?,
+            _ if rest.starts_with(c) => c.len_utf8(),
+            _ => return None,
+        };
+        places.extend(std::iter::repeat_n(start + at, c.len_utf8()));
+        at += spelled;
+    }
+    places.push(start + at);
+    Some(places)
+}
+
+/// The length of an escape sequence behind its backslash.
+fn escape_len(escape: &str) -> Option<usize> {
+    Some(match escape.chars().next()? {
+        'x' => 3,
+        'u' => 5,
+        'U' => 9,
+        c if c.is_whitespace() => return None,
+        c => c.len_utf8(),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The words of a TOML string, and the file's text under each of them.
+    fn words(raw: &str) -> (Vec<String>, Vec<String>) {
+        let source = Source::new("a.toml", format!("x = {raw}"));
+        let table: toml::Table = source.file().text.parse().unwrap();
+        let text = table["x"].as_str().unwrap().to_owned();
+        let line = Line::new(text, 4..4 + raw.len(), &source);
+        let words = line.words().unwrap();
+        let places = words.iter().map(|word| source.text(&word.span).to_owned()).collect();
+        (words.into_iter().map(|word| word.text).collect(), places)
+    }
+
+    #[test]
+    fn words_are_cut_as_a_shell_does() {
+        assert_eq!(words("'a  b\tc'").0, ["a", "b", "c"]);
+        assert_eq!(words(r#"'set k "a b" e"x"f'"#).0, ["set", "k", "a b", "exf"]);
+        assert_eq!(words(r#""'a \\b' a\\ b""#).0, [r"a \b", "a b"]);
+        assert_eq!(words(r#"'"a\nb" ""'"#).0, ["a\nb", ""]);
+        assert_eq!(words("'  '").0, Vec::<String>::new());
+    }
+
+    #[test]
+    fn every_word_knows_its_place_in_the_file() {
+        assert_eq!(words("'kill 7000'").1, ["kill", "7000"]);
+        assert_eq!(words(r#""say \"ü b\" c""#).1, ["say", r#"\"ü b\""#, "c"]);
+        assert_eq!(words("\"\"\"\nkill 7000\"\"\"").1, ["kill", "7000"]);
+        assert_eq!(words("'''kill 7000'''").1, ["kill", "7000"]);
+        assert_eq!(
+            words(r#""a\u0062 c""#),
+            (vec!["ab".into(), "c".into()], vec![r"a\u0062".into(), "c".into()])
+        );
+    }
+
+    #[test]
+    fn a_string_that_cannot_be_mapped_points_at_itself_as_a_whole() {
+        let raw = "\"\"\"a \\\n  b\"\"\"";
+        let (text, places) = words(raw);
+        assert_eq!(text, ["a", "b"]);
+        assert_eq!(places, [raw, raw]);
+    }
+
+    #[test]
+    fn an_open_quote_is_an_error() {
+        let source = Source::new("a.toml", r#"x = 'a "b'"#);
+        let line = Line::new(r#"a "b"#.into(), 4..10, &source);
+        let error = line.words().unwrap_err();
+        assert_eq!(source.text(&error.span), "\"b");
+    }
+}

@@ -1,0 +1,157 @@
+//! Logical sizes for the memory budget.
+//!
+//! A size depends only on the content, never on the allocator or the platform. Copies count in full even while they
+//! share their storage, because any write can separate them.
+
+use std::sync::Arc;
+
+use crate::keys::keyspace::StoredValue;
+use crate::keys::value::{Set, Value};
+use crate::resp::Reply;
+
+/// The overhead of a string, or of an element of a collection.
+pub const ELEMENT_BYTES: u64 = 64;
+
+/// A running total of logical sizes.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct MemoryTally {
+    /// The logical size.
+    pub bytes: u64,
+    /// The number of objects visited, which is the cost of counting.
+    pub objects: u64,
+}
+
+impl MemoryTally {
+    /// Adds one object with a payload of this length.
+    #[inline]
+    pub fn object(&mut self, length: usize) {
+        self.bytes += ELEMENT_BYTES + length as u64;
+        self.objects += 1;
+    }
+
+    /// Adds each of `items`.
+    #[inline]
+    pub fn all<'a, T: Footprint + ?Sized + 'a>(&mut self, items: impl IntoIterator<Item = &'a T>) {
+        items.into_iter().for_each(|item| item.tally(self));
+    }
+}
+
+/// Data that counts against the memory budget.
+pub trait Footprint {
+    /// Adds this value to `tally`.
+    fn tally(&self, tally: &mut MemoryTally);
+
+    /// Returns the logical size in bytes.
+    #[inline]
+    fn footprint(&self) -> u64 {
+        let mut tally = MemoryTally::default();
+        self.tally(&mut tally);
+        tally.bytes
+    }
+}
+
+impl Footprint for [u8] {
+    #[inline]
+    fn tally(&self, tally: &mut MemoryTally) {
+        tally.object(self.len());
+    }
+}
+
+impl Footprint for Vec<u8> {
+    #[inline]
+    fn tally(&self, tally: &mut MemoryTally) {
+        tally.object(self.len());
+    }
+}
+
+impl Footprint for Vec<Vec<u8>> {
+    #[inline]
+    fn tally(&self, tally: &mut MemoryTally) {
+        tally.all(self);
+    }
+}
+
+impl<T: Footprint + ?Sized> Footprint for Arc<T> {
+    #[inline]
+    fn tally(&self, tally: &mut MemoryTally) {
+        T::tally(self, tally);
+    }
+}
+
+impl Footprint for Reply {
+    #[inline]
+    fn tally(&self, tally: &mut MemoryTally) {
+        match self {
+            Reply::Status(text) | Reply::Error(text) => tally.object(text.len()),
+            Reply::Bulk(bytes) => tally.object(bytes.len()),
+            Reply::Int(_) | Reply::Nil | Reply::NilArray => tally.object(0),
+            Reply::Array(elements) => {
+                tally.object(0);
+                tally.all(elements);
+            }
+        }
+    }
+}
+
+impl Footprint for StoredValue {
+    fn tally(&self, tally: &mut MemoryTally) {
+        self.value.tally(tally);
+    }
+}
+
+impl Footprint for Value {
+    fn tally(&self, tally: &mut MemoryTally) {
+        tally.object(0);
+        match self {
+            Value::String(bytes) => bytes.tally(tally),
+            Value::List(list) => tally.all(list.iter()),
+            Value::Set(Set::Integers(integers)) => integers.iter().for_each(|_| tally.object(0)),
+            Value::Set(Set::Members(members)) => tally.all(members),
+            Value::SortedSet(set) => tally.all(set.iter().map(|scored| &scored.member)),
+            Value::Hash(hash) => {
+                tally.all(hash.fields.iter().flat_map(|(field, value)| [field, value]));
+                tally.all(hash.mortal_fields().map(|(field, _)| field));
+            }
+            Value::Stream(stream) => {
+                tally.all(stream.iter().map(|item| &item.words));
+                tally.all(stream.nodes().map(|(node, _)| &node.master.words));
+                for (name, group) in &stream.groups {
+                    name.tally(tally);
+                    tally.all(group.consumers.keys());
+                    tally.all(group.pending.values().map(|item| &item.consumer));
+                }
+            }
+        }
+    }
+}
+
+/// Strings up to this length keep the allocator's usual spare capacity.
+const SMALL_STRING: usize = 1 << 12;
+
+/// Makes room for a string to reach `length`. A large string grows by an eighth instead of doubling, so that its
+/// allocation stays close to its logical size.
+pub fn make_room(string: &mut Vec<u8>, length: usize) {
+    if length > string.capacity().max(SMALL_STRING) {
+        string.reserve_exact(length.max(string.len() + string.len() / 8) - string.len());
+    }
+}
+
+/// Pads a string with zeros to `length`.
+pub fn zero_extend(string: &mut Vec<u8>, length: usize) {
+    const ZEROS: [u8; SMALL_STRING] = [0; SMALL_STRING];
+    make_room(string, length);
+    // Unlike `resize`, this is fast in a debug build, too.
+    while string.len() < length {
+        string.extend_from_slice(&ZEROS[..ZEROS.len().min(length - string.len())]);
+    }
+}
+
+/// Overwrites a string, and reuses its allocation unless that is much larger than the new content.
+#[inline]
+pub(crate) fn overwrite(string: &mut Vec<u8>, content: &[u8]) {
+    if string.capacity() > 2 * content.len() + ELEMENT_BYTES as usize {
+        *string = content.to_vec();
+    } else {
+        content.clone_into(string);
+    }
+}

@@ -1,0 +1,224 @@
+//! Reading values. Nothing that is read is trusted: what makes no sense is no value.
+
+use crate::keys::footprint::{ELEMENT_BYTES, Footprint};
+use crate::keys::keyspace::Value;
+use crate::keys::rdb::{intset, kind, lzf, stream, ziplist};
+use crate::keys::sorted_set::SortedSet;
+use crate::keys::value::{Hash, Set};
+use crate::text::float;
+use crate::time::Millis;
+
+/// A value with its type, without a footer.
+pub(super) fn value(reader: &mut RdbReader<'_>) -> Option<Value> {
+    let [kind] = reader.array()?;
+    match kind {
+        kind::STRING => reader.string().map(Value::String),
+        kind::LIST => list(reader.strings(1)?),
+        kind::LIST_ZIPLIST => list(reader.ziplist()?),
+        kind::LIST_QUICKLIST => {
+            let mut elements = Vec::new();
+            for _ in 0..reader.plain_length()? {
+                elements.append(&mut reader.ziplist()?);
+            }
+            list(elements)
+        }
+        kind::SET => set(reader.strings(1)?),
+        kind::SET_INTSET => {
+            let integers = intset::read(&reader.packed()?)?;
+            set(integers.iter().map(|integer| integer.to_string().into_bytes()).collect())
+        }
+        kind::SORTED_SET | kind::SORTED_SET_AS_TEXT => {
+            let is_text = kind == kind::SORTED_SET_AS_TEXT;
+            let members = (0..reader.plain_length()?).map(|_| {
+                let member = reader.string()?;
+                Some((member, if is_text { reader.text_score()? } else { reader.score()? }))
+            });
+            sorted_set(members.collect::<Option<_>>()?)
+        }
+        kind::SORTED_SET_ZIPLIST => {
+            let words = reader.ziplist()?;
+            let pairs = words.chunks(2).map(|pair| {
+                let [member, score] = pair else { return None };
+                Some((member.clone(), float::parse_lax(score)?))
+            });
+            sorted_set(pairs.collect::<Option<_>>()?)
+        }
+        kind::HASH => hash(&reader.strings(2)?),
+        kind::HASH_ZIPLIST => hash(&reader.ziplist()?),
+        kind::HASH_WITH_DEADLINES => hash_with_deadlines(reader),
+        kind::STREAM_LISTPACKS => stream::read(reader).map(Value::Stream),
+        _ => None,
+    }
+}
+
+fn list(elements: Vec<Vec<u8>>) -> Option<Value> {
+    (!elements.is_empty()).then(|| Value::List(elements.into()))
+}
+
+/// A set. What fits into an intset becomes one, however it was written.
+fn set(members: Vec<Vec<u8>>) -> Option<Value> {
+    let count = members.len();
+    let mut set = Set::default();
+    for member in members {
+        set.insert(&member);
+    }
+    (count > 0 && set.len() == count).then_some(Value::Set(set))
+}
+
+/// A sorted set. One that fits into a ziplist becomes one, however it was written.
+fn sorted_set(members: Vec<(Vec<u8>, f64)>) -> Option<Value> {
+    let mut set = SortedSet::default();
+    let are_good = members
+        .iter()
+        .all(|(member, score)| !score.is_nan() && set.insert(member, *score).is_none());
+    (are_good && !set.is_empty()).then_some(Value::SortedSet(set))
+}
+
+/// A hash with fields that die before it does.
+fn hash_with_deadlines(reader: &mut RdbReader<'_>) -> Option<Value> {
+    let first = i64::from_le_bytes(reader.array()?);
+    let mut hash = Hash::default();
+    for _ in 0..reader.plain_length()? {
+        let later = i64::try_from(reader.plain_length()?).ok()?;
+        let (field, value) = (reader.string()?, reader.string()?);
+        if !hash.insert(&field, &value) {
+            return None;
+        }
+        if later > 0 {
+            hash.set_deadline(&field, Some(Millis(first.checked_add(later - 1)?)));
+        }
+    }
+    (!hash.fields.is_empty()).then_some(Value::Hash(hash))
+}
+
+/// A hash. What fits into a ziplist becomes one, however it was written.
+fn hash(words: &[Vec<u8>]) -> Option<Value> {
+    let mut hash = Hash::default();
+    for pair in words.chunks(2) {
+        let [field, value] = pair else { return None };
+        if !hash.insert(field, value) {
+            return None;
+        }
+    }
+    (!hash.fields.is_empty()).then_some(Value::Hash(hash))
+}
+
+/// What a length stands for.
+enum Length {
+    /// So many of what follows.
+    Plain(usize),
+    /// A string in a special encoding.
+    Special(u8),
+}
+
+pub(super) struct RdbReader<'a> {
+    rest: &'a [u8],
+    /// The memory that is left for the decoded data. `None` once it is exceeded.
+    room: Option<u64>,
+}
+
+impl<'a> RdbReader<'a> {
+    pub(super) fn new(rest: &'a [u8], limit: u64) -> RdbReader<'a> {
+        RdbReader { rest, room: Some(limit) }
+    }
+
+    pub(super) fn is_over_limit(&self) -> bool {
+        self.room.is_none()
+    }
+
+    /// Accounts for decoded data before it is allocated.
+    pub(super) fn allocate(&mut self, bytes: u64) -> Option<()> {
+        self.room = self.room?.checked_sub(bytes);
+        self.room.map(drop)
+    }
+
+    /// Reads a ziplist, listpack or intset, and checks that it can be expanded: an element may take only two bytes.
+    pub(super) fn packed(&mut self) -> Option<Vec<u8>> {
+        let room = self.room;
+        let packed = self.string()?;
+        self.allocate(packed.len() as u64 / 2 * ELEMENT_BYTES)?;
+        self.room = room;
+        Some(packed)
+    }
+
+    fn ziplist(&mut self) -> Option<Vec<Vec<u8>>> {
+        let elements = ziplist::read(&self.packed()?)?;
+        self.allocate(elements.footprint()).map(|()| elements)
+    }
+
+    pub(super) fn take(&mut self, count: usize) -> Option<&'a [u8]> {
+        let (taken, rest) = self.rest.split_at_checked(count)?;
+        self.rest = rest;
+        Some(taken)
+    }
+
+    pub(super) fn array<const N: usize>(&mut self) -> Option<[u8; N]> {
+        self.take(N)?.try_into().ok()
+    }
+
+    fn length(&mut self) -> Option<Length> {
+        let [first] = self.array()?;
+        let plain = match (first >> 6, first) {
+            (0, _) => usize::from(first),
+            (1, _) => {
+                let [second] = self.array()?;
+                usize::from(u16::from_be_bytes([first & 0x3f, second]))
+            }
+            (2, 0x80) => u32::from_be_bytes(self.array()?) as usize,
+            (2, 0x81) => usize::try_from(u64::from_be_bytes(self.array()?)).ok()?,
+            (3, _) => return Some(Length::Special(first & 0x3f)),
+            _ => return None,
+        };
+        Some(Length::Plain(plain))
+    }
+
+    pub(super) fn plain_length(&mut self) -> Option<usize> {
+        match self.length()? {
+            Length::Plain(length) => Some(length),
+            Length::Special(_) => None,
+        }
+    }
+
+    pub(super) fn string(&mut self) -> Option<Vec<u8>> {
+        self.allocate(ELEMENT_BYTES)?;
+        let number = match self.length()? {
+            Length::Plain(length) => {
+                let string = self.take(length)?;
+                return self.allocate(length as u64).map(|()| string.to_vec());
+            }
+            Length::Special(0) => i64::from(i8::from_le_bytes(self.array()?)),
+            Length::Special(1) => i64::from(i16::from_le_bytes(self.array()?)),
+            Length::Special(2) => i64::from(i32::from_le_bytes(self.array()?)),
+            Length::Special(3) => {
+                let (packed, length) = (self.plain_length()?, self.plain_length()?);
+                let packed = self.take(packed)?;
+                // A larger length is corrupt rather than too large.
+                (length <= packed.len().saturating_mul(lzf::RATIO_MAX)).then_some(())?;
+                self.allocate(length as u64)?;
+                return lzf::unpack(packed, length);
+            }
+            Length::Special(_) => return None,
+        };
+        Some(number.to_string().into_bytes())
+    }
+
+    fn score(&mut self) -> Option<f64> {
+        self.array().map(f64::from_le_bytes)
+    }
+
+    /// A score as old servers wrote it: text behind its length, and three lengths for what has no digits.
+    fn text_score(&mut self) -> Option<f64> {
+        match self.array()? {
+            [253] => None,
+            [254] => Some(f64::INFINITY),
+            [255] => Some(f64::NEG_INFINITY),
+            [length] => float::parse_lax(self.take(usize::from(length))?),
+        }
+    }
+
+    /// A counted sequence of groups of strings.
+    fn strings(&mut self, group: usize) -> Option<Vec<Vec<u8>>> {
+        let count = self.plain_length()?.checked_mul(group)?;
+        (0..count).map(|_| self.string()).collect()
+    }
+}

@@ -1,0 +1,227 @@
+//! Streams in RDB: items in listpacks, each of which tells ids and fields once and for the items only
+//! what is different.
+
+use super::read::RdbReader;
+use super::write::{length, string};
+use crate::keys::footprint::Footprint;
+use crate::keys::rdb::listpack;
+use crate::keys::stream::{Item, Stream, StreamId, StreamNode};
+use crate::keys::stream_group::{PendingItem, StreamConsumer, StreamGroup};
+use crate::text::number;
+use crate::time::Millis;
+
+const DELETED: i64 = 1;
+const SAME_FIELDS: i64 = 2;
+
+fn fields(item: &Item) -> impl Iterator<Item = &Vec<u8>> {
+    item.words.iter().step_by(2)
+}
+
+/// How many bytes an item adds to a node that began with `master`.
+pub(crate) fn item_bytes(master: &Item, item: &Item) -> usize {
+    let mut alone = listpack::ListpackWriter::default();
+    let empty = alone.bytes();
+    write_item(&mut alone, master, item);
+    alone.bytes() - empty
+}
+
+/// How many bytes a node has that this item is alone in.
+pub(crate) fn node_bytes(item: &Item) -> usize {
+    written(item, std::iter::once(item), 1).bytes()
+}
+
+fn written<'a>(
+    master: &Item,
+    items: impl Iterator<Item = &'a Item>,
+    count: usize,
+) -> listpack::ListpackWriter {
+    let mut out = listpack::ListpackWriter::default();
+    out.number(count as i64);
+    out.number(0);
+    out.number(fields(master).count() as i64);
+    fields(master).for_each(|field| out.word(field));
+    out.number(0);
+    items.for_each(|item| write_item(&mut out, master, item));
+    out
+}
+
+fn write_item(out: &mut listpack::ListpackWriter, master: &Item, item: &Item) {
+    let same = fields(item).eq(fields(master));
+    let pairs = (item.words.len() / 2) as i64;
+    out.number(if same { SAME_FIELDS } else { 0 });
+    out.number(item.id.ms.wrapping_sub(master.id.ms) as i64);
+    out.number(item.id.seq.wrapping_sub(master.id.seq) as i64);
+    if same {
+        item.words.iter().skip(1).step_by(2).for_each(|value| out.word(value));
+        out.number(3 + pairs);
+    } else {
+        out.number(pairs);
+        item.words.iter().for_each(|word| out.word(word));
+        out.number(4 + 2 * pairs);
+    }
+}
+
+/// Writes a stream without its type.
+pub(super) fn write(out: &mut Vec<u8>, stream: &Stream) {
+    let nodes = stream.nodes();
+    length(out, nodes.len());
+    for (StreamNode { master, items: count, .. }, items) in nodes {
+        string(out, &master.id.bytes());
+        string(out, &written(master, items, *count).finish());
+    }
+    let last = stream.last_id;
+    for number in [stream.len() as u64, last.ms, last.seq, stream.groups.len() as u64] {
+        length(out, number as usize);
+    }
+    stream.groups.iter().for_each(|(name, group)| write_group(out, name, group));
+}
+
+fn write_group(out: &mut Vec<u8>, name: &[u8], group: &StreamGroup) {
+    string(out, name);
+    length(out, group.last_id.ms as usize);
+    length(out, group.last_id.seq as usize);
+    length(out, group.pending.len());
+    for (id, item) in &group.pending {
+        out.extend(id.bytes());
+        out.extend(item.delivered.0.to_le_bytes());
+        length(out, item.deliveries as usize);
+    }
+    length(out, group.consumers.len());
+    for (name, consumer) in &group.consumers {
+        string(out, name);
+        out.extend(consumer.seen.0.to_le_bytes());
+        length(out, consumer.pending.len());
+        consumer.pending.iter().for_each(|id| out.extend(id.bytes()));
+    }
+}
+
+/// Reads a stream.
+pub(super) fn read(reader: &mut RdbReader<'_>) -> Option<Stream> {
+    let mut stream = Stream::default();
+    for _ in 0..reader.plain_length()? {
+        let (key, node) = (reader.string()?, reader.packed()?);
+        let (items, added) = read_node(reader, &key, &node)?;
+        if !stream.push_node(items, added, node.len()) {
+            return None;
+        }
+    }
+    let count = reader.plain_length()?;
+    stream.last_id = read_id(reader)?;
+    stream.added = count as u64;
+    let last = stream.iter().next_back();
+    if stream.len() != count || last.is_some_and(|last| last.id > stream.last_id) {
+        return None;
+    }
+    for _ in 0..reader.plain_length()? {
+        let name = reader.string()?;
+        if stream.groups.insert(name, read_group(reader)?).is_some() {
+            return None;
+        }
+    }
+    Some(stream)
+}
+
+fn read_id(reader: &mut RdbReader<'_>) -> Option<StreamId> {
+    Some(StreamId { ms: reader.plain_length()? as u64, seq: reader.plain_length()? as u64 })
+}
+
+fn read_time(reader: &mut RdbReader<'_>) -> Option<Millis> {
+    let time = Millis(i64::from_le_bytes(reader.array()?));
+    (time.0 >= 0).then_some(time)
+}
+
+fn read_group(reader: &mut RdbReader<'_>) -> Option<StreamGroup> {
+    let mut group = StreamGroup { last_id: read_id(reader)?, ..StreamGroup::default() };
+    let mut times = Vec::new();
+    for _ in 0..reader.plain_length()? {
+        let id = StreamId::of_bytes(reader.take(16)?)?;
+        let delivered = read_time(reader)?;
+        times.push((id, delivered, reader.plain_length()? as u64));
+    }
+    for _ in 0..reader.plain_length()? {
+        let (name, seen) = (reader.string()?, read_time(reader)?);
+        let consumer = StreamConsumer { seen, active: Some(seen), ..StreamConsumer::default() };
+        group.consumers.insert(name.clone(), consumer);
+        for _ in 0..reader.plain_length()? {
+            let id = StreamId::of_bytes(reader.take(16)?)?;
+            let at = times.binary_search_by_key(&id, |(id, ..)| *id).ok()?;
+            let (_, delivered, deliveries) = times[at];
+            reader.allocate(name.footprint())?;
+            group.deliver(id, PendingItem { consumer: name.clone(), delivered, deliveries });
+        }
+    }
+    // Each item waits for one reader.
+    (group.pending.len() == times.len()).then_some(group)
+}
+
+/// Reads the items of a node, and how many there were before some were deleted.
+fn read_node(reader: &mut RdbReader<'_>, key: &[u8], bytes: &[u8]) -> Option<(Vec<Item>, usize)> {
+    let master = StreamId::of_bytes(key)?;
+    let mut elements = listpack::read(bytes)?.into_iter();
+    let count = integer_of(&mut elements)?.checked_add(integer_of(&mut elements)?)?;
+    let named = integer_of(&mut elements)?;
+    let names = words(&mut elements, named)?;
+    integer(&mut elements)?;
+    let mut items = Vec::new();
+    for _ in 0..count {
+        let flags = integer(&mut elements)?;
+        let id = StreamId {
+            ms: master.ms.wrapping_add(integer(&mut elements)? as u64),
+            seq: master.seq.wrapping_add(integer(&mut elements)? as u64),
+        };
+        let all: Vec<Vec<u8>> = if flags & SAME_FIELDS != 0 {
+            let values = words(&mut elements, names.len())?;
+            names.iter().cloned().zip(values).flat_map(|(name, value)| [name, value]).collect()
+        } else {
+            let pairs = integer_of(&mut elements)?;
+            words(&mut elements, pairs.checked_mul(2)?)?
+        };
+        integer(&mut elements)?;
+        // Entries that share their field names expand quadratically.
+        reader.allocate(all.footprint())?;
+        if flags & DELETED == 0 {
+            items.push(Item { id, words: all });
+        }
+    }
+    elements.next().is_none().then_some((items, count))
+}
+
+fn integer(elements: &mut impl Iterator<Item = Vec<u8>>) -> Option<i64> {
+    number::parse(&elements.next()?)
+}
+
+fn integer_of(elements: &mut impl Iterator<Item = Vec<u8>>) -> Option<usize> {
+    usize::try_from(integer(elements)?).ok()
+}
+
+fn words(elements: &mut impl Iterator<Item = Vec<u8>>, count: usize) -> Option<Vec<Vec<u8>>> {
+    let words: Vec<Vec<u8>> = elements.take(count).collect();
+    (words.len() == count).then_some(words)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A stream of so many items with one value each.
+    fn stream(count: u64, value: &[u8]) -> Stream {
+        let mut stream = Stream::default();
+        for seq in 1..=count {
+            stream.add(StreamId { ms: 7, seq }, vec![b"f".to_vec(), value.to_vec()]);
+        }
+        stream
+    }
+
+    #[test]
+    fn a_node_is_full_with_a_hundred_items_or_four_thousand_bytes() {
+        for (count, value, expected) in [
+            (100, &b"1"[..], vec![100]),
+            (101, b"1", vec![100, 1]),
+            (7, &[b'x'; 1_000], vec![5, 2]),
+        ] {
+            let stream = stream(count, value);
+            let sizes: Vec<usize> = stream.nodes().map(|(node, _)| node.items).collect();
+            assert_eq!(sizes, expected, "{count}");
+        }
+    }
+}

@@ -1,0 +1,247 @@
+//! Writing values.
+
+use crate::keys::keyspace::Value;
+use crate::keys::rdb::{intset, kind, stream, ziplist};
+use crate::keys::sorted_set::SortedSet;
+use crate::keys::value::{Hash, Set};
+use crate::text::{float, number};
+
+/// A node of a quicklist is a ziplist of at most this many bytes (`list-max-ziplist-size -2`).
+const QUICKLIST_NODE_BYTES: usize = 8_192;
+
+/// A value with its type, without a footer.
+#[must_use]
+pub fn value(value: &Value) -> Vec<u8> {
+    let mut out = Vec::new();
+    match value {
+        Value::String(bytes) => {
+            out.push(kind::STRING);
+            string(&mut out, bytes);
+        }
+        Value::List(elements) => {
+            out.push(kind::LIST_QUICKLIST);
+            let nodes = quicklist(elements.iter());
+            length(&mut out, nodes.len());
+            for node in nodes {
+                string(&mut out, &node);
+            }
+        }
+        Value::Set(set) => write_set(&mut out, set),
+        Value::SortedSet(set) => write_sorted_set(&mut out, set),
+        Value::Hash(hash) => write_hash(&mut out, hash),
+        Value::Stream(stream) => {
+            out.push(kind::STREAM_LISTPACKS);
+            stream::write(&mut out, stream);
+        }
+    }
+    out
+}
+
+fn write_set(out: &mut Vec<u8>, set: &Set) {
+    match set {
+        Set::Integers(integers) => {
+            out.push(kind::SET_INTSET);
+            string(out, &intset::write(integers));
+        }
+        Set::Members(members) => {
+            out.push(kind::SET);
+            length(out, members.len());
+            for member in members {
+                string(out, member);
+            }
+        }
+    }
+}
+
+/// Large ones are written from their end, so that each member goes to the front when they are read.
+fn write_sorted_set(out: &mut Vec<u8>, set: &SortedSet) {
+    if set.is_large {
+        out.push(kind::SORTED_SET);
+        length(out, set.len());
+        for it in set.iter().rev() {
+            string(out, &it.member);
+            out.extend(it.score.to_le_bytes());
+        }
+    } else {
+        out.push(kind::SORTED_SET_ZIPLIST);
+        let words =
+            set.iter().flat_map(|it| [it.member.to_vec(), float::general(it.score).into_bytes()]);
+        string(out, &ziplist::write(&words.collect::<Vec<_>>()));
+    }
+}
+
+fn write_hash(out: &mut Vec<u8>, hash: &Hash) {
+    let words = hash.fields.iter().flat_map(|(field, value)| [field, value]);
+    if let Some(first) = hash.mortal_fields().map(|(_, deadline)| deadline).min() {
+        out.push(kind::HASH_WITH_DEADLINES);
+        out.extend(first.0.to_le_bytes());
+        length(out, hash.fields.len());
+        for (field, value) in &hash.fields {
+            // How much later than the first one it dies, and one more; 0 if it does not.
+            let later = hash.deadline(field).map_or(0, |deadline| (deadline - first).0 + 1);
+            length(out, usize::try_from(later).unwrap_or_default());
+            string(out, field);
+            string(out, value);
+        }
+    } else if hash.table {
+        out.push(kind::HASH);
+        length(out, hash.fields.len());
+        words.for_each(|word| string(out, word));
+    } else {
+        out.push(kind::HASH_ZIPLIST);
+        string(out, &ziplist::write(words));
+    }
+}
+
+/// The nodes of a list that was filled from its head.
+fn quicklist<'a>(elements: impl Iterator<Item = &'a Vec<u8>>) -> Vec<Vec<u8>> {
+    let mut nodes: Vec<Vec<&Vec<u8>>> = Vec::new();
+    let mut room = Room::default();
+    for element in elements {
+        let fits = room.takes(ziplist::content_bytes(element));
+        match nodes.last_mut().filter(|_| fits) {
+            Some(node) => node.push(element),
+            None => nodes.push(vec![element]),
+        }
+    }
+    nodes.into_iter().map(ziplist::write).collect()
+}
+
+/// How many bytes the nodes of a list take, each with its length, and their number.
+fn quicklist_bytes<'a>(elements: impl Iterator<Item = &'a Vec<u8>>) -> u64 {
+    let (mut room, mut full, mut count) = (Room::default(), 0, 0);
+    let (mut size, mut previous) = (0, 0);
+    let bytes = |size: usize| length_bytes(size) + size as u64;
+    for element in elements {
+        let content = ziplist::content_bytes(element);
+        if !room.takes(content) {
+            full += if count > 0 { bytes(size) } else { 0 };
+            (size, previous) = (ziplist::FRAME_BYTES, 0);
+            count += 1;
+        }
+        previous = ziplist::link_bytes(previous) + content;
+        size += previous;
+    }
+    length_bytes(count) + full + if count > 0 { bytes(size) } else { 0 }
+}
+
+/// How full a node of a quicklist is, as it is reckoned when elements come.
+#[derive(Default)]
+struct Room {
+    used: Option<usize>,
+}
+
+impl Room {
+    /// Puts an element into the node, or into the next one if there is no more room. Says whether there was.
+    fn takes(&mut self, content: usize) -> bool {
+        let more = content + ziplist::link_bytes(content);
+        let fits = self.used.is_some_and(|used| used + more <= QUICKLIST_NODE_BYTES);
+        let used = self.used.filter(|_| fits).unwrap_or(ziplist::FRAME_BYTES);
+        self.used = Some(used + more);
+        fits
+    }
+}
+
+/// How many bytes [`value`] takes.
+#[must_use]
+pub fn value_bytes(value: &Value) -> u64 {
+    match value {
+        Value::String(bytes) => 1 + string_bytes(bytes),
+        Value::List(elements) => 1 + quicklist_bytes(elements.iter()),
+        _ => self::value(value).len() as u64,
+    }
+}
+
+/// How many bytes a length takes.
+#[must_use]
+pub const fn length_bytes(length: usize) -> u64 {
+    match length {
+        0..0x40 => 1,
+        0x40..0x4000 => 2,
+        0x4000..=0xffff_ffff => 5,
+        _ => 9,
+    }
+}
+
+/// How many bytes a string takes.
+#[must_use]
+pub fn string_bytes(bytes: &[u8]) -> u64 {
+    match number::parse(bytes) {
+        Some(-0x80..0x80) => 2,
+        Some(-0x8000..0x8000) => 3,
+        Some(-0x8000_0000..0x8000_0000) => 5,
+        _ => length_bytes(bytes.len()) + bytes.len() as u64,
+    }
+}
+
+/// A length, in as few bytes as it needs.
+pub(super) fn length(out: &mut Vec<u8>, length: usize) {
+    match length {
+        0..0x40 => out.push(length as u8),
+        0x40..0x4000 => out.extend((0x4000 | length as u16).to_be_bytes()),
+        0x4000..=0xffff_ffff => {
+            out.push(0x80);
+            out.extend((length as u32).to_be_bytes());
+        }
+        _ => {
+            out.push(0x81);
+            out.extend((length as u64).to_be_bytes());
+        }
+    }
+}
+
+/// A string, or the number that it spells.
+pub(super) fn string(out: &mut Vec<u8>, bytes: &[u8]) {
+    let number = number::parse(bytes);
+    if let Some(small) = number.and_then(|number| i8::try_from(number).ok()) {
+        out.push(0xc0);
+        out.extend(small.to_le_bytes());
+    } else if let Some(middle) = number.and_then(|number| i16::try_from(number).ok()) {
+        out.push(0xc1);
+        out.extend(middle.to_le_bytes());
+    } else if let Some(large) = number.and_then(|number| i32::try_from(number).ok()) {
+        out.push(0xc2);
+        out.extend(large.to_le_bytes());
+    } else {
+        length(out, bytes.len());
+        out.extend_from_slice(bytes);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use proptest::prelude::*;
+
+    fn written(bytes: &[u8]) -> u64 {
+        let mut out = Vec::new();
+        string(&mut out, bytes);
+        out.len() as u64
+    }
+
+    proptest! {
+        #[test]
+        fn a_string_is_as_long_as_it_is_said_to_be(
+            bytes in prop::collection::vec(any::<u8>(), 0..20_000),
+            number in any::<i64>(),
+            shift in 0..64_u32,
+        ) {
+            prop_assert_eq!(string_bytes(&bytes), written(&bytes));
+            let spelt = (number >> shift).to_string().into_bytes();
+            prop_assert_eq!(string_bytes(&spelt), written(&spelt));
+            let value = Value::String(spelt);
+            prop_assert_eq!(value_bytes(&value), self::value(&value).len() as u64);
+        }
+    }
+
+    #[test]
+    fn lengths_take_as_many_bytes_as_they_are_said_to() {
+        for bits in 0..33 {
+            for number in [(1_usize << bits) - 1, 1 << bits] {
+                let mut out = Vec::new();
+                length(&mut out, number);
+                assert_eq!(length_bytes(number), out.len() as u64, "{number}");
+            }
+        }
+    }
+}

@@ -1,0 +1,375 @@
+//! Streams: items in the order of their ids, to which only newer ones are added.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::fmt;
+
+use crate::keys::rdb::item_bytes;
+use crate::keys::stream_group::StreamGroup;
+
+/// A node of a real stream has no more items than this (`stream-node-max-entries`), …
+pub(crate) const NODE_ITEMS: usize = 100;
+/// … and gets no more once it has this many bytes (`stream-node-max-bytes`).
+const NODE_BYTES: usize = 4_096;
+
+/// The id of an item: a time in milliseconds and a number within it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
+pub struct StreamId {
+    /// The time.
+    pub ms: u64,
+    /// The number.
+    pub seq: u64,
+}
+
+impl StreamId {
+    /// The greatest of all.
+    pub const MAX: StreamId = StreamId { ms: u64::MAX, seq: u64::MAX };
+
+    /// Reads `ms-seq`, or `ms` alone.
+    #[must_use]
+    pub fn parse(text: &[u8], missing_seq: u64) -> Option<StreamId> {
+        let text = std::str::from_utf8(text).ok()?;
+        let (ms, seq) = match text.split_once('-') {
+            Some((ms, seq)) => (ms, Some(seq)),
+            None => (text, None),
+        };
+        let number = |digits: &str| {
+            let plain = !digits.is_empty() && digits.bytes().all(|byte| byte.is_ascii_digit());
+            digits.parse::<u64>().ok().filter(|_| plain)
+        };
+        Some(StreamId { ms: number(ms)?, seq: seq.map_or(Some(missing_seq), number)? })
+    }
+
+    /// The one behind it, if there is one.
+    #[must_use]
+    pub fn next(self) -> Option<StreamId> {
+        match self.seq.checked_add(1) {
+            Some(seq) => Some(StreamId { seq, ..self }),
+            None => Some(StreamId { ms: self.ms.checked_add(1)?, seq: 0 }),
+        }
+    }
+
+    /// The one before it, if there is one.
+    #[must_use]
+    pub fn previous(self) -> Option<StreamId> {
+        match self.seq.checked_sub(1) {
+            Some(seq) => Some(StreamId { seq, ..self }),
+            None => Some(StreamId { ms: self.ms.checked_sub(1)?, seq: u64::MAX }),
+        }
+    }
+
+    /// Its bytes in the order in which they are compared.
+    #[must_use]
+    pub fn bytes(self) -> [u8; 16] {
+        let mut bytes = [0; 16];
+        bytes[..8].copy_from_slice(&self.ms.to_be_bytes());
+        bytes[8..].copy_from_slice(&self.seq.to_be_bytes());
+        bytes
+    }
+
+    /// Reads these bytes.
+    #[must_use]
+    pub fn of_bytes(bytes: &[u8]) -> Option<StreamId> {
+        let ([ms, seq], []) = bytes.as_chunks::<8>() else { return None };
+        Some(StreamId { ms: u64::from_be_bytes(*ms), seq: u64::from_be_bytes(*seq) })
+    }
+}
+
+impl fmt::Display for StreamId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}-{}", self.ms, self.seq)
+    }
+}
+
+/// An item.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Item {
+    /// Its id.
+    pub id: StreamId,
+    /// Its fields and values, in turn.
+    pub words: Vec<Vec<u8>>,
+}
+
+/// What a real stream keeps together: some neighbours. Where a stream is trimmed to about a length, only whole nodes go.
+#[derive(Debug, Clone)]
+pub struct StreamNode {
+    /// The first item that there was in it.
+    pub master: Item,
+    /// How many of its items are still there.
+    pub items: usize,
+    /// How many there were.
+    added: usize,
+    bytes: usize,
+}
+
+/// A stream.
+#[derive(Debug, Clone, Default)]
+pub struct Stream {
+    /// The items, oldest first.
+    items: VecDeque<Item>,
+    nodes: VecDeque<StreamNode>,
+    /// The greatest id that there ever was.
+    pub last_id: StreamId,
+    /// The greatest id of an item that was deleted by itself.
+    pub last_deleted: StreamId,
+    /// How many items were ever added.
+    pub added: u64,
+    /// The groups of readers, by name.
+    pub groups: BTreeMap<Vec<u8>, StreamGroup>,
+}
+
+// How the items are kept, and what was once there, is not what is there.
+impl PartialEq for Stream {
+    fn eq(&self, other: &Stream) -> bool {
+        self.last_id == other.last_id && self.items == other.items && self.groups == other.groups
+    }
+}
+
+impl Eq for Stream {}
+
+/// Which items are cut off at the old end of a stream.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum StreamLimit {
+    /// All but the newest so many.
+    Length(usize),
+    /// Those before this id.
+    Id(StreamId),
+}
+
+impl Stream {
+    /// How many items it has.
+    #[must_use]
+    pub fn len(&self) -> usize {
+        self.items.len()
+    }
+
+    /// Whether it has no items.
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.items.is_empty()
+    }
+
+    /// All items, oldest first.
+    pub fn iter(&self) -> impl DoubleEndedIterator<Item = &Item> + ExactSizeIterator {
+        self.items.iter()
+    }
+
+    /// Its nodes, each with its items.
+    pub fn nodes(
+        &self,
+    ) -> impl ExactSizeIterator<Item = (&StreamNode, impl Iterator<Item = &Item>)> {
+        let mut start = 0;
+        self.nodes.iter().map(move |node| {
+            start += node.items;
+            (node, self.items.range(start - node.items..start))
+        })
+    }
+
+    /// The id of an item that is added now without one; none if there are no ids left.
+    #[must_use]
+    pub fn next_id(&self, now_ms: u64) -> Option<StreamId> {
+        match now_ms > self.last_id.ms {
+            true => Some(StreamId { ms: now_ms, seq: 0 }),
+            false => self.last_id.next(),
+        }
+    }
+
+    /// Adds an item; says whether its id is great enough.
+    pub fn add(&mut self, id: StreamId, words: Vec<Vec<u8>>) -> bool {
+        let newer = id > self.last_id;
+        if newer {
+            self.last_id = id;
+            self.added += 1;
+            self.push(Item { id, words });
+        }
+        newer
+    }
+
+    /// Puts an item behind the others: into the last node if that has room.
+    fn push(&mut self, item: Item) {
+        let has_room = |node: &&mut StreamNode| node.added < NODE_ITEMS && node.bytes < NODE_BYTES;
+        match self.nodes.back_mut().filter(has_room) {
+            Some(node) => {
+                node.items += 1;
+                node.added += 1;
+                node.bytes += item_bytes(&node.master, &item);
+            }
+            None => {
+                let bytes = crate::keys::rdb::node_bytes(&item);
+                self.nodes.push_back(StreamNode {
+                    master: item.clone(),
+                    items: 1,
+                    added: 1,
+                    bytes,
+                });
+            }
+        }
+        self.items.push_back(item);
+    }
+
+    /// Puts a node behind the others, as it was read. Says whether its items follow those that are there.
+    pub(crate) fn push_node(&mut self, items: Vec<Item>, added: usize, bytes: usize) -> bool {
+        let Some(master) = items.first().cloned() else { return true };
+        let follows = self.items.back().is_none_or(|last| last.id < master.id);
+        let is_sorted = items.is_sorted_by(|one, next| one.id < next.id);
+        self.nodes.push_back(StreamNode { master, items: items.len(), added, bytes });
+        self.items.extend(items);
+        follows && is_sorted
+    }
+
+    /// How many items there had ever been up to this id, if that is certain.
+    fn place_of_all(&self, id: StreamId) -> Option<u64> {
+        let (len, first) = (self.items.len() as u64, self.items.front().map(|item| item.id));
+        match first {
+            _ if self.added == 0 => Some(0),
+            None if id <= self.last_id => Some(self.added),
+            _ if id != StreamId::default() && id < self.last_deleted => None,
+            _ if id == self.last_id => Some(self.added),
+            Some(first) if id <= first && self.last_deleted < first => {
+                Some(self.added.saturating_sub(len) + u64::from(id == first))
+            }
+            _ => None,
+        }
+    }
+
+    /// Whether an item behind this one was deleted by itself.
+    fn has_gap_behind(&self, id: StreamId) -> bool {
+        !self.items.is_empty() && self.last_deleted > StreamId::default() && self.last_deleted >= id
+    }
+
+    /// How many items there had ever been up to one that a group reads now as the last of `count`.
+    #[must_use]
+    pub fn count_up_to(&self, id: StreamId, group: &StreamGroup, count: u64) -> Option<u64> {
+        match group.read {
+            Some(read) if !self.has_gap_behind(group.last_id) => Some(read + count),
+            _ => self.place_of_all(id),
+        }
+    }
+
+    /// How many items a group has not read yet, if that is certain.
+    #[must_use]
+    pub fn lag(&self, group: &StreamGroup) -> Option<u64> {
+        let read = match group.read {
+            _ if self.added == 0 => return Some(0),
+            Some(read) if !self.has_gap_behind(group.last_id) => Some(read),
+            _ => self.place_of_all(group.last_id),
+        };
+        read.map(|read| self.added.saturating_sub(read))
+    }
+
+    /// How many items are in front of this id.
+    fn place(&self, id: StreamId) -> usize {
+        self.items.partition_point(|item| item.id < id)
+    }
+
+    /// The item of this id.
+    #[must_use]
+    pub fn get(&self, id: StreamId) -> Option<&Item> {
+        self.items.get(self.place(id)).filter(|item| item.id == id)
+    }
+
+    /// The items from one id to another, both included.
+    pub fn range(&self, from: StreamId, to: StreamId) -> impl DoubleEndedIterator<Item = &Item> {
+        let start = self.place(from);
+        let end = self.items.partition_point(|item| item.id <= to);
+        self.items.range(start..end.max(start))
+    }
+
+    /// The items behind this id.
+    pub fn items_behind(&self, id: StreamId) -> impl DoubleEndedIterator<Item = &Item> {
+        self.items.range(self.items.partition_point(|item| item.id <= id)..)
+    }
+
+    /// Deletes an item; says whether it was there.
+    pub fn delete(&mut self, id: StreamId) -> bool {
+        let at = self.place(id);
+        if self.items.get(at).is_none_or(|item| item.id != id) {
+            return false;
+        }
+        self.items.remove(at);
+        self.last_deleted = self.last_deleted.max(id);
+        let mut before = 0;
+        let node = self.nodes.iter().position(|node| {
+            before += node.items;
+            before > at
+        });
+        if let Some(node) = node {
+            self.nodes[node].items -= 1;
+            if self.nodes[node].items == 0 {
+                self.nodes.remove(node);
+            }
+        }
+        true
+    }
+
+    /// Cuts old items off, or only whole nodes of them, and then at most so many. Returns how many.
+    pub fn trim(&mut self, limit: StreamLimit, only_nodes: Option<usize>) -> usize {
+        let doomed = match limit {
+            StreamLimit::Length(length) => self.items.len().saturating_sub(length),
+            StreamLimit::Id(id) => self.place(id),
+        };
+        let mut cut = 0;
+        while let Some(node) = self.nodes.front_mut() {
+            let fits = only_nodes.is_none_or(|most| most == 0 || cut + node.items <= most);
+            if cut + node.items <= doomed && fits {
+                cut += node.items;
+                self.nodes.pop_front();
+                continue;
+            }
+            if only_nodes.is_none() {
+                node.items -= doomed - cut;
+                cut = doomed;
+            }
+            break;
+        }
+        self.items.drain(..cut);
+        cut
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use proptest::prelude::*;
+
+    fn stream(count: u64) -> Stream {
+        let mut stream = Stream::default();
+        for ms in 1..=count {
+            stream.add(StreamId { ms, seq: 0 }, vec![b"f".to_vec(), b"v".to_vec()]);
+        }
+        stream
+    }
+
+    proptest! {
+        #[test]
+        fn nodes_have_all_items(
+            count in 0..600_u64,
+            deleted in prop::collection::vec(1..600_u64, 0..200),
+            limits in prop::collection::vec((0..600_usize, any::<bool>()), 0..3),
+        ) {
+            let mut stream = stream(count);
+            for ms in deleted {
+                stream.delete(StreamId { ms, seq: 0 });
+            }
+            for (length, about) in limits {
+                let before = stream.len();
+                let cut = stream.trim(StreamLimit::Length(length), about.then_some(0));
+                prop_assert_eq!(stream.len(), before - cut);
+                let is_long = stream.len() >= length;
+                prop_assert!(is_long || cut == 0);
+                prop_assert!(about || stream.len() <= length);
+            }
+            let ids: Vec<StreamId> = stream.nodes().flat_map(|(_, items)| items).map(|item| item.id).collect();
+            prop_assert!(ids.iter().eq(stream.iter().map(|item| &item.id)));
+        }
+    }
+
+    #[test]
+    fn a_stream_that_is_trimmed_to_about_a_length_loses_whole_nodes() {
+        let trimmed = |length, most| stream(250).trim(StreamLimit::Length(length), Some(most));
+        assert_eq!((trimmed(100, 0), trimmed(50, 0), trimmed(0, 0)), (100, 200, 250));
+        assert_eq!((trimmed(0, 99), trimmed(0, 150)), (0, 100));
+        let id = StreamLimit::Id(StreamId { ms: 150, seq: 0 });
+        assert_eq!(stream(250).trim(id, Some(0)), 100);
+        assert_eq!(stream(250).trim(id, None), 149);
+    }
+}

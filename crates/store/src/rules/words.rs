@@ -1,0 +1,97 @@
+//! What a release logs otherwise than Redis 6.2.3, where both log the same event.
+//!
+//! The code logs the words of Redis 6.2.3, and here they become those of the release. Lines about the cluster have a
+//! table of their own, `crates/node/src/bus/lines.rs`.
+
+use crate::rules::version::Release::{self, Redis, Valkey};
+use crate::text::log::Level;
+
+/// One table for all lines: the releases, a part of a line in Redis 6.2.3, and what takes its place.
+macro_rules! rewordings {
+    ($($releases:pat => $old:literal, $new:expr;)+) => {
+        fn reword(release: Release, mut line: String) -> String {
+            $(if matches!(release, $releases) && line.contains($old) {
+                line = line.replace($old, $new);
+            })+
+            line
+        }
+    };
+}
+
+rewordings! {
+    Redis(7.., ..) | Valkey(..)
+        => "WARNING overcommit_memory is set to 0! Background save may fail",
+           "WARNING Memory overcommit must be enabled! Without it, a background save or replication may fail";
+    Redis(7, 2.., _) | Redis(8.., ..) | Valkey(..)
+        => "Ready to accept connections", "Ready to accept connections tcp";
+    Redis(7.., ..) | Valkey(..)
+        => "AOF rewrite: 0 MB of memory used by copy-on-write",
+           "Fork CoW for AOF rewrite: current 0 MB, peak 0 MB, average 0 MB";
+    Redis(7.., ..) | Valkey(..)
+        => "RDB: 0 MB of memory used by copy-on-write",
+           "Fork CoW for RDB: current 0 MB, peak 0 MB, average 0 MB";
+    Valkey(..) => "target: replicas sockets", "target: replicas sockets using: normal sync";
+    Valkey(..) => "REPLCONF ACK from slave", "REPLCONF ACK from replica";
+    Valkey(..) => "Loading RDB produced by version", "Loading RDB produced by Valkey version";
+    Valkey(9.., ..) => "keys expired: 0.", "keys expired: 0, all fields expired hashes: 0.";
+    Valkey(..) => "MASTER", "PRIMARY";
+    Valkey(..) => "Master", "Primary";
+    Valkey(..) => "master", "primary";
+    Valkey(..) => "Redis is ", "Valkey is ";
+    Valkey(..) => "Redis version=", "Valkey version=";
+    Valkey(..) => "Redis needs", "Valkey needs";
+}
+
+/// How lines begin that are warnings in Redis 6.2.3 and notices from Redis 7.2 on.
+const NOTICES: [&str; 10] = [
+    "oO0OoO0OoO0Oo",
+    "Redis version=",
+    "Configuration loaded",
+    "Server initialized",
+    "Connection with ",
+    "Setting secondary replication ID",
+    "Master replication ID changed",
+    "Diskless rdb transfer, done reading",
+    "User requested shutdown",
+    "DB saved on disk",
+];
+
+impl Release {
+    /// What Redis 6.2.3 logs at this level, as this release logs it.
+    #[must_use]
+    pub fn words(self, level: Level, line: String) -> (Level, String) {
+        let is_notice = self.names_nodes() && NOTICES.iter().any(|begin| line.starts_with(begin));
+        (if is_notice { level.min(Level::Notice) } else { level }, reword(self, line))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn said(release: Release, line: &str) -> (Level, String) {
+        release.words(Level::Warning, line.to_owned())
+    }
+
+    #[test]
+    fn valkey_says_primary_and_its_own_name() {
+        for (redis, valkey) in [
+            (
+                "MASTER <-> REPLICA sync: Master accepted a Partial Resynchronization.",
+                "PRIMARY <-> REPLICA sync: Primary accepted a Partial Resynchronization.",
+            ),
+            ("Redis is now ready to exit", "Valkey is now ready to exit"),
+        ] {
+            assert_eq!(said(Valkey(8, 1, 8), redis), (Level::Warning, valkey.to_owned()));
+            assert_eq!(said(Redis(8, 10, 2), redis), (Level::Warning, redis.to_owned()));
+        }
+    }
+
+    #[test]
+    fn much_of_what_was_a_warning_is_a_notice_since_redis_7_2() {
+        let line = "Server initialized";
+        let level = |release| said(release, line).0;
+        assert_eq!([Redis(6, 2, 3), Redis(7, 0, 15)].map(level), [Level::Warning; 2]);
+        assert_eq!([Redis(7, 2, 6), Valkey(9, 1, 2)].map(level), [Level::Notice; 2]);
+    }
+}

@@ -1,0 +1,170 @@
+//! The owners of slots, in one view.
+
+use smallvec::SmallVec;
+
+use crate::slot::{SLOTS, Slot};
+
+/// A map from slots to their owners, kept by runs: owners mostly have their slots in a row.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Owners<T> {
+    /// Ascending, none touches another of the same owner.
+    runs: Vec<OwnedRun<T>>,
+}
+
+/// Slots in a row that belong to one owner.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct OwnedRun<T> {
+    /// The first.
+    pub first: Slot,
+    /// The last.
+    pub last: Slot,
+    /// Whose they are.
+    pub owner: T,
+}
+
+impl<T> Default for Owners<T> {
+    fn default() -> Owners<T> {
+        Owners::new()
+    }
+}
+
+impl<T> Owners<T> {
+    /// No slot has an owner.
+    #[must_use]
+    pub const fn new() -> Owners<T> {
+        Owners { runs: Vec::new() }
+    }
+}
+
+fn slot(index: usize) -> Slot {
+    Slot(index as u16)
+}
+
+impl<T: Copy + Eq> Owners<T> {
+    /// All runs, ascending.
+    #[must_use]
+    pub fn runs(&self) -> &[OwnedRun<T>] {
+        &self.runs
+    }
+
+    /// The owner of a slot.
+    #[must_use]
+    pub fn owner(&self, slot: Slot) -> Option<T> {
+        let run = self.runs.get(self.runs.partition_point(|run| run.last < slot))?;
+        (run.first <= slot).then_some(run.owner)
+    }
+
+    /// Gives the slots from `first` to `last` to an owner, or takes away theirs.
+    pub fn assign(&mut self, first: Slot, last: Slot, to: Option<T>) {
+        let from = self.runs.partition_point(|run| run.last < first).saturating_sub(1);
+        let until = self.runs.partition_point(|run| run.first <= last) + 1;
+        let touched = from..until.min(self.runs.len());
+        let mut pieces: SmallVec<[OwnedRun<T>; 5]> = SmallVec::new();
+        let mut add = |run: OwnedRun<T>| match pieces.last_mut() {
+            Some(before) if before.owner == run.owner && follows(before, &run) => {
+                before.last = run.last;
+            }
+            _ => pieces.push(run),
+        };
+        let old = &self.runs[touched.clone()];
+        for run in old.iter().filter(|run| run.first < first) {
+            add(OwnedRun { last: run.last.min(slot(first.index() - 1)), ..*run });
+        }
+        if let Some(owner) = to {
+            add(OwnedRun { first, last, owner });
+        }
+        for run in old.iter().filter(|run| run.last > last) {
+            add(OwnedRun { first: run.first.max(slot(last.index() + 1)), ..*run });
+        }
+        self.runs.splice(touched, pieces);
+    }
+
+    /// What has changed from these owners to others: each run of slots with its old owner and its new
+    /// one.
+    #[must_use]
+    pub fn changes(&self, to: &Owners<T>) -> Vec<OwnedRun<(Option<T>, Option<T>)>> {
+        let mut changes: Vec<OwnedRun<(Option<T>, Option<T>)>> = Vec::new();
+        let (mut old, mut new) = (self.runs(), to.runs());
+        let mut at = 0;
+        while at < usize::from(SLOTS) {
+            let ((from, until), (to, new_until)) =
+                (first_run(&mut old, at), first_run(&mut new, at));
+            let end = until.min(new_until);
+            if from != to {
+                let owner = (from, to);
+                changes.push(OwnedRun { first: slot(at), last: slot(end - 1), owner });
+            }
+            at = end;
+        }
+        changes
+    }
+}
+
+fn follows<T>(before: &OwnedRun<T>, run: &OwnedRun<T>) -> bool {
+    before.last.index() + 1 == run.first.index()
+}
+
+/// The owner of a slot, and where the next run begins. Runs before the slot are passed over.
+fn first_run<T: Copy>(runs: &mut &[OwnedRun<T>], at: usize) -> (Option<T>, usize) {
+    while let [run, rest @ ..] = *runs
+        && run.last.index() < at
+    {
+        *runs = rest;
+    }
+    match runs.first() {
+        Some(run) if run.first.index() <= at => (Some(run.owner), run.last.index() + 1),
+        Some(run) => (None, run.first.index()),
+        None => (None, usize::from(SLOTS)),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    /// What assigning one slot after the other comes to.
+    type Plain = Vec<Option<u8>>;
+
+    fn assignments() -> impl Strategy<Value = Vec<(u16, u16, Option<u8>)>> {
+        let bounds = prop_oneof![0..40_u16, SLOTS - 10..SLOTS];
+        let assignment = (bounds.clone(), bounds, proptest::option::of(0..3_u8));
+        proptest::collection::vec(assignment, 0..30)
+    }
+
+    fn play(assignments: &[(u16, u16, Option<u8>)]) -> (Owners<u8>, Plain) {
+        let (mut owners, mut plain) = (Owners::default(), vec![None; usize::from(SLOTS)]);
+        for &(a, b, to) in assignments {
+            let (first, last) = (usize::from(a.min(b)), usize::from(a.max(b)));
+            owners.assign(slot(first), slot(last), to);
+            plain[first..=last].fill(to);
+        }
+        (owners, plain)
+    }
+
+    proptest! {
+        #[test]
+        fn runs_say_what_each_slot_would(assignments in assignments()) {
+            let (owners, plain) = play(&assignments);
+            for slot in Slot::all() {
+                prop_assert_eq!(owners.owner(slot), plain[slot.index()]);
+            }
+            for pair in owners.runs().windows(2) {
+                prop_assert!(pair[0].last < pair[1].first);
+                prop_assert!(pair[0].owner != pair[1].owner || !follows(&pair[0], &pair[1]));
+            }
+        }
+
+        #[test]
+        fn changes_lead_from_one_to_the_other(old in assignments(), new in assignments()) {
+            let ((mut old, plain), (new, _)) = (play(&old), play(&new));
+            for OwnedRun { first, last, owner: (from, to) } in old.changes(&new) {
+                prop_assert!(first.up_to(last).all(|slot| plain[slot.index()] == from));
+                prop_assert!(from != to);
+                old.assign(first, last, to);
+            }
+            prop_assert_eq!(old, new);
+        }
+    }
+}

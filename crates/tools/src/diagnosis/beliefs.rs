@@ -1,0 +1,101 @@
+//! Where the nodes that were asked disagree.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::diagnosis::{Diagnosis, Trouble};
+use sim_scenario::listing::{ListedHealth, NodeListing};
+use sim_store::id::NodeId;
+use sim_store::slot::{SLOTS, Slot, SlotSet};
+
+impl Diagnosis {
+    /// Nodes that do not know others, and slots that have another owner in each listing.
+    pub(super) fn disagreements(&self) -> Vec<Trouble> {
+        let known: Vec<BTreeSet<NodeId>> = self
+            .views
+            .iter()
+            .map(|view| view.entries.iter().map(|entry| entry.id).collect())
+            .collect();
+        let mut troubles = self.two_owners();
+        for (at, view) in self.views.iter().enumerate().filter(|(_, view)| view.tells_epochs()) {
+            let nodes = self.cluster().nodes.iter().filter(|node| node.is_up);
+            let unknown: Vec<NodeId> =
+                nodes.map(|node| node.id).filter(|id| !known[at].contains(id)).collect();
+            if !unknown.is_empty() {
+                let asked = view.entries.iter().find(|entry| entry.flags.myself);
+                let asked = asked.map(|entry| entry.id);
+                troubles.push(Trouble::Stranger { asked, unknown });
+            }
+        }
+        troubles
+    }
+
+    /// Nodes that one node does not reach, although they run for all that is known.
+    pub(super) fn suspicions(&self) -> Vec<Trouble> {
+        let mut troubles = Vec::new();
+        for view in &self.views {
+            let asked = view.entries.iter().find(|entry| entry.flags.myself).map(|entry| entry.id);
+            let suspects = view
+                .entries
+                .iter()
+                .filter(|entry| entry.flags.health == ListedHealth::Suspected)
+                .map(|entry| entry.id)
+                .filter(|id| self.node(*id).is_some_and(|node| node.is_up));
+            let (reached, unsure): (Vec<NodeId>, Vec<NodeId>) =
+                suspects.partition(|id| self.is_reached(*id));
+            troubles.extend(
+                (!unsure.is_empty()).then_some(Trouble::Suspected { asked, suspects: unsure }),
+            );
+            troubles.extend(
+                (!reached.is_empty()).then_some(Trouble::CutLink { asked, others: reached }),
+            );
+        }
+        troubles
+    }
+
+    /// Whether a node has answered itself, or another one has listed it as healthy.
+    fn is_reached(&self, id: NodeId) -> bool {
+        let mut entries = self.views.iter().flat_map(|view| &view.entries);
+        entries.any(|entry| entry.id == id && !entry.flags.failing() && !entry.flags.passing())
+    }
+
+    /// What messages call the node that a listing is of.
+    fn speaker(&self, at: usize, view: &NodeListing) -> String {
+        let myself = view.entries.iter().find(|entry| entry.flags.myself);
+        myself.map_or_else(|| format!("listing {}", at + 1), |entry| self.name(entry.id))
+    }
+
+    fn two_owners(&self) -> Vec<Trouble> {
+        // Slots with the same owners belong to one trouble.
+        let mut disputed: BTreeMap<Vec<NodeId>, SlotSet> = BTreeMap::new();
+        let mut owners: Vec<Vec<NodeId>> = vec![Vec::new(); SLOTS.into()];
+        for entry in self.views.iter().flat_map(|view| &view.entries) {
+            for slot in entry.slots.iter() {
+                let owners = &mut owners[slot.index()];
+                if !owners.contains(&entry.id) {
+                    owners.push(entry.id);
+                }
+            }
+        }
+        for (slot, owners) in Slot::all().zip(&mut owners).filter(|(_, owners)| owners.len() > 1) {
+            owners.sort_unstable();
+            disputed.entry(owners.clone()).or_default().insert(slot);
+        }
+        let claims = |owners: Vec<NodeId>, slots: &SlotSet| {
+            let believers = |owner: NodeId| {
+                let views = self.views.iter().enumerate();
+                let believes = |view: &NodeListing| {
+                    let mut entries = view.entries.iter().filter(|entry| entry.id == owner);
+                    entries.any(|entry| slots.iter().any(|slot| entry.slots.contains(slot)))
+                };
+                views
+                    .filter(|(_, view)| believes(view))
+                    .map(|(at, view)| self.speaker(at, view))
+                    .collect()
+            };
+            owners.into_iter().map(|owner| (owner, believers(owner))).collect()
+        };
+        let trouble =
+            |(owners, slots)| Trouble::TwoOwners { claims: claims(owners, &slots), slots };
+        disputed.into_iter().map(trouble).collect()
+    }
+}

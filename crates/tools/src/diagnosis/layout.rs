@@ -1,0 +1,72 @@
+//! What the next failure would break, and what is left over.
+
+use std::net::IpAddr;
+
+use crate::diagnosis::{Diagnosis, Trouble};
+use sim_scenario::listing::ListedNode;
+use sim_store::id::NodeId;
+
+/// With fewer of them the loss of one leaves no majority.
+pub(super) const FEWEST_MASTERS: usize = 3;
+
+impl Diagnosis {
+    pub(super) fn layout(&self) -> Vec<Trouble> {
+        let hosts = self.hosts();
+        let mut troubles = match (hosts.first(), hosts.len()) {
+            (Some(host), 1) => vec![Trouble::OneHost(*host)],
+            _ => self.masters_on_one_host().into_iter().collect(),
+        };
+        let ids =
+            |nodes: Vec<&ListedNode>| nodes.iter().map(|node| node.id).collect::<Vec<NodeId>>();
+        let bare = self.shards().filter(|master| self.replicas(master.id).next().is_none());
+        // Replicas that are down with their master are named there.
+        let is_named = |node: &ListedNode| {
+            let master = node.master().and_then(|master| self.node(master));
+            master.is_some_and(|master| {
+                master.slots().is_some()
+                    && self.is_lost(master)
+                    && !self.survey.lost.contains(&master.id)
+            })
+        };
+        let is_down = |node: &&ListedNode| !node.is_up && node.slots().is_none() && !is_named(node);
+        let down = self.cluster().nodes.iter().filter(is_down);
+        let is_empty =
+            |node: &&ListedNode| node.is_up && node.master().is_none() && node.slots().is_none();
+        let empty = self.cluster().nodes.iter().filter(is_empty);
+        let (bare, down, empty) = (ids(bare.collect()), ids(down.collect()), ids(empty.collect()));
+        troubles.extend((!bare.is_empty()).then_some(Trouble::NoReplica(bare)));
+        let is_without_heir = |master: &&ListedNode| {
+            let mut replicas = self.replicas(master.id);
+            master.is_up
+                && !self.held_back(&[master.id]).is_empty()
+                && replicas.all(|it| it.never_takes_over)
+        };
+        let without_heir = ids(self.shards().filter(is_without_heir).collect());
+        troubles.extend((!without_heir.is_empty()).then_some(Trouble::NoFailover(without_heir)));
+        if hosts.len() > 1 {
+            let of_one_host = self.shards().filter(|master| {
+                let mut hosts =
+                    self.replicas(master.id).map(|replica| replica.address.ip()).peekable();
+                hosts.peek().is_some() && hosts.all(|host| host == master.address.ip())
+            });
+            troubles.extend(of_one_host.map(|master| Trouble::ReplicasOnItsHost(master.id)));
+        }
+        troubles.extend((!down.is_empty()).then_some(Trouble::Down(down)));
+        troubles.extend((!empty.is_empty()).then_some(Trouble::Empty(empty)));
+        let leftovers = self.survey.leftovers.clone();
+        troubles.extend((!leftovers.is_empty()).then_some(Trouble::Leftovers(leftovers)));
+        troubles
+    }
+
+    /// The host whose loss leaves no majority.
+    fn masters_on_one_host(&self) -> Option<Trouble> {
+        let of = self.shards().count();
+        let on = |host: IpAddr| self.shards().filter(move |node| node.address.ip() == host);
+        let host = self.hosts().into_iter().max_by_key(|host| on(*host).count())?;
+        let masters: Vec<NodeId> = on(host).map(|node| node.id).collect();
+        if of < FEWEST_MASTERS {
+            return Some(Trouble::FewMasters(self.shards().map(|node| node.id).collect()));
+        }
+        (masters.len() * 2 >= of).then_some(Trouble::MastersOnOneHost { host, masters, of })
+    }
+}

@@ -1,0 +1,69 @@
+//! Slots that are not served, or will not be if nothing is done.
+
+use crate::diagnosis::{Diagnosis, Move, Trouble};
+use sim_scenario::listing::ListedNode;
+use sim_store::id::NodeId;
+
+impl Diagnosis {
+    /// Why slots are not served now.
+    pub(super) fn service(&self) -> Vec<Trouble> {
+        // Masters that redis-cli could not reach are down, others were lost by the node that was asked.
+        let missing = &self.survey.missing;
+        let is_missing = |id: &NodeId| missing.iter().any(|(known, _)| known == id);
+        let lost = self.survey.lost.iter().filter(|id| !is_missing(id));
+        let lost: Vec<&NodeId> = lost.collect();
+        let of = self.shards().count();
+        let down: Vec<&ListedNode> =
+            self.shards().filter(|node| !node.is_up && !lost.contains(&&node.id)).collect();
+        let ids = |nodes: &[&ListedNode]| nodes.iter().map(|node| node.id).collect::<Vec<NodeId>>();
+        let mut troubles = Vec::new();
+        let has_no_majority = !down.is_empty() && (of - down.len()) * 2 <= of;
+        if has_no_majority {
+            troubles.push(Trouble::NoMajority { down: ids(&down), of });
+        }
+        let has_heir = |master: &&ListedNode| {
+            self.replicas(master.id).any(|replica| replica.is_up && !replica.never_takes_over)
+        };
+        let (waiting, stuck): (Vec<&ListedNode>, Vec<&ListedNode>) =
+            down.into_iter().partition(has_heir);
+        let (held_back, stuck): (Vec<&ListedNode>, Vec<&ListedNode>) =
+            stuck.into_iter().partition(|master| !self.is_lost(master));
+        // With a majority these would still be down.
+        troubles.extend((!stuck.is_empty()).then(|| Trouble::NoHeir(ids(&stuck))));
+        if !has_no_majority {
+            troubles.extend((!waiting.is_empty()).then(|| Trouble::NotReplacedYet(ids(&waiting))));
+            troubles.extend((!held_back.is_empty()).then(|| Trouble::HeldBack(ids(&held_back))));
+        }
+        let is_needed = |id: &&NodeId| {
+            self.node(**id).is_some_and(|node| node.slots().is_some())
+                || self.replicas(**id).count() > 0
+        };
+        troubles.extend(lost.into_iter().filter(is_needed).map(|id| Trouble::LostAddress(*id)));
+        let unowned = &self.survey.unowned;
+        troubles.extend((!unowned.is_empty()).then(|| Trouble::Unowned(unowned.clone())));
+        troubles
+    }
+
+    /// Slots that are set as migrating or importing. Each node says that of itself only.
+    pub(super) fn open_slots(&self) -> Vec<Trouble> {
+        let mut moves: Vec<Move> = Vec::new();
+        for entry in self.views.iter().flat_map(|view| &view.entries) {
+            for open in &entry.open {
+                let at = moves.iter().position(|known| known.slot == open.slot);
+                let at = at.unwrap_or_else(|| {
+                    moves.push(Move { slot: open.slot, from: None, to: None });
+                    moves.len() - 1
+                });
+                let known = &mut moves[at];
+                let (mine, other) = match open.is_importing {
+                    true => (&mut known.to, &mut known.from),
+                    false => (&mut known.from, &mut known.to),
+                };
+                *mine = Some(entry.id);
+                *other = other.or(open.other);
+            }
+        }
+        moves.sort_unstable();
+        if moves.is_empty() { Vec::new() } else { vec![Trouble::OpenSlots(moves)] }
+    }
+}

@@ -1,0 +1,161 @@
+//! The nodes that a plan is about.
+
+use sim_scenario::file::{ClusterTable, NodeTable, ScenarioFile};
+use sim_scenario::located::Located;
+
+/// The port of the first node.
+pub(in crate::fuzz) const FIRST_PORT: u32 = 7000;
+
+/// The greatest port that a node can have: its bus port is 10,000 higher.
+const LAST_PORT: u32 = u16::MAX as u32 - BUS_PORT;
+const BUS_PORT: u32 = 10_000;
+
+/// The nodes that a plan is about: the masters first, then a replica of each, and so on; behind them those that the
+/// plan adds to the cluster.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct PlanNodes {
+    first_port: u32,
+    pub(super) masters: u32,
+    pub(super) replicas: u32,
+    /// The ports of other nodes that the scenario has.
+    taken: Vec<u32>,
+    added: Vec<AddedNode>,
+    /// Those that were removed from the cluster.
+    removed: Vec<u32>,
+}
+
+/// A node that the plan adds to the cluster.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+struct AddedNode {
+    port: u32,
+    /// The shard that it becomes a part of, or gets its slots from.
+    shard: u32,
+    /// How many slots it gets.
+    slots: u32,
+}
+
+impl PlanNodes {
+    pub(super) fn new(masters: u32, replicas: u32) -> PlanNodes {
+        let (taken, added, removed) = (Vec::new(), Vec::new(), Vec::new());
+        PlanNodes { first_port: FIRST_PORT, masters, replicas, taken, added, removed }
+    }
+
+    /// Those of a scenario with this cluster.
+    pub(super) fn of(file: &ScenarioFile, table: &ClusterTable) -> PlanNodes {
+        let replicas = table.replicas_per_master.as_ref().map_or(0, |replicas| replicas.value);
+        PlanNodes {
+            first_port: table.first_port.as_ref().map_or(FIRST_PORT, |port| port.value.into()),
+            taken: file.node.iter().map(|node| node.value.port.value.into()).collect(),
+            ..PlanNodes::new(table.masters.value, replicas)
+        }
+    }
+
+    /// How many nodes the cluster has when the plan begins.
+    pub(super) fn count(&self) -> u32 {
+        self.masters * (1 + self.replicas)
+    }
+
+    pub(super) fn port(&self, node: u32) -> u32 {
+        self.added(node).map_or(self.first_port + node, |added| added.port)
+    }
+
+    pub(super) fn names(&self, nodes: &[u32]) -> String {
+        let names: Vec<String> = nodes.iter().map(|&node| self.port(node).to_string()).collect();
+        names.join(" ")
+    }
+
+    /// Every node of a shard, its first master in front.
+    pub(super) fn shard(&self, shard: u32) -> Vec<u32> {
+        let first = (0..=self.replicas).map(|round| round * self.masters + shard);
+        let added = self.added.iter().zip(self.count()..);
+        let added = added.filter(|(added, _)| added.shard == shard).map(|(_, node)| node);
+        first.chain(added).filter(|node| !self.removed.contains(node)).collect()
+    }
+
+    /// The shard that a node is a part of.
+    pub(super) fn shard_of(&self, node: u32) -> u32 {
+        self.added(node).map_or(node % self.masters, |added| added.shard)
+    }
+
+    /// Every node of the cluster, those that were added to it behind the others.
+    pub(super) fn members(&self) -> Vec<u32> {
+        let mut members = self.all();
+        members.retain(|node| !self.removed.contains(node));
+        members
+    }
+
+    /// Every node that is or was in the cluster.
+    pub(super) fn all(&self) -> Vec<u32> {
+        (0..self.count() + self.added.len() as u32).collect()
+    }
+
+    /// One more node for this shard. None, if no port is left for it.
+    pub(super) fn add(&mut self, shard: u32) -> Option<u32> {
+        let node = self.count() + self.added.len() as u32;
+        let after = self.added.last().map_or(self.first_port + self.count(), |last| last.port + 1);
+        let is_free = |port: &u32| self.taken.iter().all(|&taken| !share_a_port(taken, *port));
+        let port = (after..=LAST_PORT).find(is_free)?;
+        self.added.push(AddedNode { port, shard, slots: 0 });
+        Some(node)
+    }
+
+    /// Notes how many slots a node gets that was added as a master.
+    pub(super) fn give_slots(&mut self, node: u32, slots: u32) {
+        let place = node.checked_sub(self.count()).map(|place| place as usize);
+        if let Some(added) = place.and_then(|place| self.added.get_mut(place)) {
+            added.slots = slots;
+        }
+    }
+
+    /// How many slots a node has been given since it was added.
+    pub(super) fn given_slots(&self, node: u32) -> u32 {
+        self.added(node).map_or(0, |added| added.slots)
+    }
+
+    fn added(&self, node: u32) -> Option<&AddedNode> {
+        node.checked_sub(self.count()).and_then(|place| self.added.get(place as usize))
+    }
+
+    pub(super) fn remove(&mut self, node: u32) {
+        self.removed.push(node);
+    }
+
+    /// The nodes that the plan adds, as a scenario has them. Steps can name the id of a node that was never started
+    /// only if the file says it.
+    pub(super) fn tables(&self) -> impl Iterator<Item = Located<NodeTable>> {
+        let table = |added: &AddedNode| NodeTable {
+            port: Located::new(added.port as u16),
+            id: Some(Located::new(id(added.port))),
+            ..NodeTable::default()
+        };
+        self.added.iter().map(move |added| Located::new(table(added)))
+    }
+}
+
+/// The id of the node that is added at this port: one that is easy to find in what nodes print.
+pub(in crate::fuzz) fn id(port: u32) -> String {
+    format!("{port:0<40}")
+}
+
+/// Whether one of the two ports of a node is one of those of another node.
+fn share_a_port(one: u32, other: u32) -> bool {
+    matches!(one.abs_diff(other), 0 | BUS_PORT)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_new_node_gets_a_port_that_is_free() {
+        let mut nodes = PlanNodes { taken: vec![7006, 17_007], ..PlanNodes::new(3, 1) };
+        let added = [nodes.add(2), nodes.add(0)].map(Option::unwrap);
+        assert_eq!(added, [6, 7]);
+        assert_eq!(nodes.names(&added), "7008 7009");
+        assert_eq!(nodes.shard(2), [2, 5, 6]);
+        nodes.remove(5);
+        assert_eq!(nodes.shard(2), [2, 6]);
+        assert_eq!(nodes.members(), [0, 1, 2, 3, 4, 6, 7]);
+        assert_eq!(nodes.shard_of(6), 2);
+    }
+}

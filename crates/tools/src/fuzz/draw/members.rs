@@ -1,0 +1,69 @@
+//! Nodes that an administrator adds to the cluster, and removes from it.
+
+use crate::fuzz::draw::lines::PlanWriter;
+use crate::fuzz::draw::pick;
+use sim_store::time::Span;
+
+/// How long a server takes until it accepts clients, at most.
+const STARTED: Span = Span::millis(100);
+/// How long redis-cli and the nodes take until all know a new one.
+const JOINED: Span = Span::secs(2);
+/// How long redis-cli takes to make all nodes forget one: it asks each of them several things.
+const FORGOTTEN: Span = Span::secs(4);
+
+impl PlanWriter<'_> {
+    /// A new node that replicates the first master of the shard.
+    pub(super) fn add_replica(&mut self) {
+        let master = self.cast.port(self.shard);
+        let how = format!(" --cluster-slave --cluster-master-id {{{master}.id}}");
+        self.add_node(&how);
+    }
+
+    /// A new master that gets some slots of the shard as soon as all nodes know it.
+    pub(super) fn add_master(&mut self) {
+        let Some(node) = self.add_node("") else { return };
+        let slots = [1, 5, 20][pick(self.draws, 3)];
+        let known = JOINED + self.duration();
+        self.cast.give_slots(node, slots);
+        let reshard = self.reshard_from_to(self.shard, node, slots);
+        self.say_later(known, reshard);
+        self.maintain(known + JOINED);
+    }
+
+    fn add_node(&mut self, how: &str) -> Option<u32> {
+        if self.is_maintained() {
+            return None;
+        }
+        let node = self.cast.add(self.shard)?;
+        let (new, known) = (self.cast.port(node), self.other_masters_port());
+        self.say(format!("start {new}"));
+        let add = format!("redis-cli --cluster add-node 127.0.0.1:{new} 127.0.0.1:{known}{how}");
+        self.say_later(STARTED, add);
+        self.maintain(STARTED + JOINED);
+        Some(node)
+    }
+
+    /// A replica, or an added master, which has to give its slots back first. The shard keeps another node.
+    pub(super) fn remove_node(&mut self) {
+        if self.is_maintained() {
+            return;
+        }
+        let node = self.replica();
+        let is_left = |&other: &u32| other != node && !self.is_dead(other);
+        if node == self.shard || !self.cast.shard(self.shard).iter().any(is_left) {
+            return;
+        }
+        let (gone, slots) = (self.cast.port(node), self.cast.given_slots(node));
+        let mut later = Span::ZERO;
+        if slots > 0 {
+            let back = self.reshard_from_to(node, self.shard, slots);
+            self.say(back);
+            later = JOINED + self.duration();
+        }
+        let known = self.other_masters_port();
+        let remove = format!("redis-cli --cluster del-node 127.0.0.1:{known} {{{gone}.id}}");
+        self.say_later(later, remove);
+        self.maintain(later + FORGOTTEN);
+        self.cast.remove(node);
+    }
+}

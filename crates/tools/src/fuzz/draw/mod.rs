@@ -1,0 +1,296 @@
+//! Plans, drawn from a seed.
+//!
+//! Each seed first draws which kinds of faults and orders there are at all, so that some plans are full of
+//! one kind. What pays is an order of an administrator and a failure within a second, in the same shard: so
+//! half of the steps follow closely upon the one before, and stay in its shard.
+
+mod cast;
+mod lines;
+mod members;
+mod moves;
+mod restarts;
+mod rivals;
+mod settings;
+
+pub(super) use crate::fuzz::draw::cast::{FIRST_PORT, id as id_of_added};
+pub(super) use crate::fuzz::draw::lines::requests_before_a_move;
+
+use crate::fuzz::draw::cast::PlanNodes;
+use crate::fuzz::draw::lines::{PlanWriter, WrittenPlan};
+use crate::fuzz::draw::moves::MoveCommand;
+use crate::fuzz::draw::restarts::Upgrade;
+use crate::fuzz::draw::rivals::Rivals;
+use crate::fuzz::kind::FaultKind;
+use crate::fuzz::profile::Profile;
+use sim_scenario::file::{
+    ClusterTable, Directive, Directives, NetworkTable, ScenarioFile, ScriptTable, WorkloadTable,
+};
+use sim_scenario::located::Located;
+use sim_scenario::plan::LIMIT;
+use sim_scenario::units;
+use sim_store::rng::{Purpose, Seed, SmallStream};
+use sim_store::rules::Version;
+use sim_store::time::Span;
+
+/// The directive that says how long a node may be silent.
+pub(super) const TIMEOUT: &str = "cluster-node-timeout";
+
+/// With more nodes than this, a single plan takes hours.
+const NODES_MAX: u64 = 1_000;
+
+/// With a longer one, a plan would take hours until all have found out what has happened.
+pub(super) const TIMEOUT_MAX: Span = Span::secs(600);
+
+/// The version of nodes for which nothing else is said.
+pub(super) const OLDEST: &str = "6.2.3";
+
+/// How many keys clients write: in every shard there are some, and each is written more than once.
+const KEYS: u32 = 100;
+
+/// What the workload of a plan is called.
+const CLIENTS: &str = "writers";
+
+/// What a plan begins with: a cluster that is well, its settings and its clients.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Ground {
+    file: ScenarioFile,
+    cast: PlanNodes,
+    timeout: Span,
+}
+
+/// Why plans cannot be drawn for a scenario.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+pub enum NoGround {
+    /// It has no cluster when it begins.
+    #[error("it needs a `[cluster]` with `formed = true`: plans begin with a cluster that is well")]
+    NotFormed,
+    /// There is only one node.
+    #[error("it needs two nodes, at least")]
+    Alone,
+    /// It has too many nodes.
+    #[error("it has more than 1,000 nodes")]
+    Crowded,
+    /// Its nodes wait too long for each other.
+    #[error("its `cluster-node-timeout` is longer than 10 minutes")]
+    Patient,
+}
+
+impl Ground {
+    /// That of a scenario: everything but its script.
+    ///
+    /// # Errors
+    /// If it does not begin with a cluster.
+    pub fn of(file: ScenarioFile) -> Result<Ground, NoGround> {
+        let table = file.cluster.as_ref().map(|cluster| &cluster.value);
+        let is_formed = |table: &&ClusterTable| table.formed.as_ref().is_some_and(|is| is.value);
+        let table = table.filter(is_formed).ok_or(NoGround::NotFormed)?;
+        let cast = PlanNodes::of(&file, table);
+        match u64::from(cast.masters) * (1 + u64::from(cast.replicas)) {
+            0 | 1 => return Err(NoGround::Alone),
+            2..=NODES_MAX => {}
+            _ => return Err(NoGround::Crowded),
+        }
+        let timeout = file.config.0.iter().rfind(|directive| directive.is(TIMEOUT));
+        let timeout = timeout.and_then(|directive| directive.value.value.parse().ok());
+        let timeout = timeout.map_or(Span::secs(15), Span::millis);
+        if timeout > TIMEOUT_MAX {
+            return Err(NoGround::Patient);
+        }
+        Ok(Ground { file, cast, timeout })
+    }
+
+    /// The scenario that it is of.
+    #[must_use]
+    pub fn file(&self) -> &ScenarioFile {
+        &self.file
+    }
+
+    /// The version of its nodes, unless the profile has another one.
+    fn version<'a>(&'a self, given: Option<&'a str>) -> &'a str {
+        let own = self.file.cluster.as_ref().and_then(|cluster| cluster.value.version.as_ref());
+        let own = own.and_then(|own| Version::resolve(&own.value).ok());
+        given.or(own.map(|own| own.name)).unwrap_or(OLDEST)
+    }
+
+    /// The upgrades that are possible from its version. A cluster that is drawn may begin with an earlier one, while the
+    /// settings of a scenario may need the version that it has.
+    fn upgrades(&self, version: Option<&str>, is_drawn: bool) -> Vec<Upgrade> {
+        let version = self.version(version);
+        let mut upgrades = Upgrade::of(version);
+        upgrades.retain(|upgrade| is_drawn || upgrade.from == version);
+        upgrades
+    }
+
+    fn drawn(profile: &Profile, draws: &mut SmallStream) -> Ground {
+        let masters = between(draws, profile.masters);
+        let replicas = between(draws, profile.replicas);
+        let timeout = profile.node_timeouts[pick(draws, profile.node_timeouts.len())];
+        let latency = profile.latencies[pick(draws, profile.latencies.len())];
+        let is_cold = draws.below(3) == 0;
+        let file = ScenarioFile {
+            config: Directives(vec![Directive::new(TIMEOUT, timeout.as_millis().to_string())]),
+            network: Some(NetworkTable {
+                latency: Some(Located::new(format!("{}..{}", latency.0, latency.1))),
+                ..NetworkTable::default()
+            }),
+            cluster: Some(Located::new(ClusterTable {
+                masters: Located::new(masters),
+                replicas_per_master: Some(Located::new(replicas)),
+                formed: Some(Located::new(true)),
+                start: is_cold.then(|| Located::new("cold".to_owned())),
+                ..ClusterTable::default()
+            })),
+            workload: clients(profile.clients),
+            ..ScenarioFile::default()
+        };
+        Ground { file, cast: PlanNodes::new(masters, replicas), timeout }
+    }
+}
+
+/// Draws a plan, on this ground or on one that is drawn, too. The same seed gives the same one.
+#[must_use]
+pub(super) fn plan(seed: Seed, profile: &Profile, ground: Option<&Ground>) -> ScenarioFile {
+    let mut draws = seed.small_stream(Purpose::Plan, 0, 0);
+    let is_drawn = ground.is_none();
+    let ground = ground.cloned().unwrap_or_else(|| Ground::drawn(profile, &mut draws));
+    let moves = MoveCommand::of(ground.version(profile.version));
+    let kinds = some_kinds(profile, moves.is_some(), &mut draws);
+    let count = between(&mut draws, profile.steps);
+    let upgrades = ground.upgrades(profile.version, is_drawn);
+    let mut writer =
+        PlanWriter::new(ground.cast, ground.timeout, profile.dead_for_good, upgrades, &mut draws);
+    writer.moves = moves;
+    writer.rivals = Some(Rivals::new(seed, profile.failovers_together));
+    for _ in 0..count {
+        writer.add(&kinds);
+    }
+    let WrittenPlan { lines, end, cast, upgrade } = writer.finish();
+    let rest = profile.rest.max(ground.timeout.times(8));
+    let mut file = ground.file;
+    // What a run takes beside its script is less than the rest at its end.
+    leave_time(&mut file, end + rest.times(2));
+    file.title = Some(Located::new(format!("Plan {}", seed.0)));
+    file.seed = Some(Located::new(seed.0));
+    let version = upgrade.map(|upgrade| upgrade.from).or(profile.version);
+    if let (Some(cluster), Some(version)) = (file.cluster.as_mut(), version) {
+        cluster.value.version = Some(Located::new(version.to_owned()));
+    }
+    if is_drawn {
+        file.config.0.extend(settings::drawn(seed, &profile.settings, version));
+    }
+    add_defects(&mut file, profile);
+    add_rules(&mut file, profile);
+    file.node.extend(cast.tables());
+    for workload in &mut file.workload {
+        workload.value.started = Some(Located::new(true));
+    }
+    let installed =
+        upgrade.map(|Upgrade { to, .. }| format!("upgrade {} to {to}", cast.names(&cast.all())));
+    let lines = installed.into_iter().chain(lines).collect();
+    file.script = Located::new(script(lines, end, &file.workload, rest));
+    file
+}
+
+/// Raises the limit of a run that would reach it.
+fn leave_time(file: &mut ScenarioFile, needed: Span) {
+    let given = file.limit.as_ref().and_then(|limit| units::duration(&limit.value).ok());
+    if needed > given.unwrap_or(LIMIT) {
+        file.limit = Some(Located::new(needed.to_string()));
+    }
+}
+
+/// Lets nodes follow the wrong rules of the profile, besides those that they have.
+fn add_defects(file: &mut ScenarioFile, profile: &Profile) {
+    let Some(cluster) = file.cluster.as_mut().filter(|_| !profile.defects.is_empty()) else {
+        return;
+    };
+    let names = &mut cluster.value.defects.get_or_insert_with(|| Located::new(Vec::new())).value;
+    for defect in &profile.defects {
+        if names.iter().all(|name| name.value != defect.name()) {
+            names.push(Located::new(defect.name().to_owned()));
+        }
+    }
+}
+
+/// Lets nodes follow the rules of the profile, besides those that they have.
+fn add_rules(file: &mut ScenarioFile, profile: &Profile) {
+    let Some(cluster) = file.cluster.as_mut().filter(|_| !profile.rules.is_empty()) else { return };
+    let rules = &mut cluster.value.rules.get_or_insert_with(|| Located::new(Vec::new())).value;
+    rules.extend(profile.rules.iter().map(|change| Located::new(change.to_string())));
+}
+
+fn between(draws: &mut SmallStream, (low, high): (u32, u32)) -> u32 {
+    low + draws.below(high - low + 1)
+}
+
+fn pick(draws: &mut SmallStream, count: usize) -> usize {
+    draws.below(count as u32) as usize
+}
+
+/// About a third of the kinds that the profile has, each as often as its weight says; at least one.
+fn some_kinds(profile: &Profile, can_move_slots: bool, draws: &mut SmallStream) -> Vec<FaultKind> {
+    let mut all: Vec<(FaultKind, u32)> = FaultKind::all()
+        .map(|kind| (kind, profile.weight(kind)))
+        .filter(|(_, weight)| *weight > 0)
+        .collect();
+    if !can_move_slots && all.len() > 1 {
+        all.retain(|(kind, _)| *kind != FaultKind::MoveSlots);
+    }
+    let mut some: Vec<(FaultKind, u32)> =
+        all.iter().copied().filter(|_| draws.below(3) == 0).collect();
+    if some.is_empty() {
+        some.push(all[pick(draws, all.len())]);
+    }
+    some.iter().flat_map(|&(kind, weight)| std::iter::repeat_n(kind, weight as usize)).collect()
+}
+
+fn clients(clients: u32) -> Vec<Located<WorkloadTable>> {
+    let workload = WorkloadTable {
+        name: Located::new(CLIENTS.to_owned()),
+        clients: Some(Located::new(clients)),
+        rate: Some(Located::new(10)),
+        keys: Some(Located::new(KEYS)),
+        started: Some(Located::new(true)),
+        ..WorkloadTable::default()
+    };
+    if clients > 0 { vec![Located::new(workload)] } else { Vec::new() }
+}
+
+/// What is done beside the script, and the time that it takes until everything has to be well again.
+fn script(
+    mut lines: Vec<String>,
+    end: Span,
+    workloads: &[Located<WorkloadTable>],
+    rest: Span,
+) -> ScriptTable {
+    lines.push(format!("wait {end}"));
+    lines.extend(workloads.iter().map(|one| format!("stop workload {}", one.value.name.value)));
+    lines.push(format!("wait {rest}"));
+    lines.push("expect invariants hold".to_owned());
+    ScriptTable { strict: Some(Located::new(false)), ..lines.into_iter().collect() }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::fuzz::kind::Kinds;
+    use crate::fuzz::trial;
+
+    #[test]
+    fn each_kind_is_known_by_its_lines_and_these_can_be_read() {
+        for kind in FaultKind::all() {
+            let mut profile = Profile::default();
+            profile.version = (kind == FaultKind::MoveSlots).then_some("redis-8.10");
+            FaultKind::all().for_each(|other| profile.set_weight(other, u32::from(other == kind)));
+            let mut seen = Kinds::default();
+            for seed in (0..20).map(Seed) {
+                let file = plan(seed, &profile, None);
+                if let Err(rejected) = trial::load(&file) {
+                    panic!("{kind}: {}", rejected.render());
+                }
+                seen = seen.iter().chain(Kinds::of(&file).iter()).collect();
+            }
+            assert!(seen.include([kind.in_a_script()].into_iter().collect()), "{kind}: {seen}");
+        }
+    }
+}

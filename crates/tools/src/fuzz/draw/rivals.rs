@@ -1,0 +1,44 @@
+//! Replicas of two shards that ask for votes at the same moment.
+
+use crate::fuzz::draw::cast::PlanNodes;
+use crate::fuzz::draw::pick;
+use sim_store::rng::{Purpose, Seed, SmallStream};
+
+/// Draws the second replica. It has a stream of its own: the rest of a plan is the same with and without it.
+pub(super) struct Rivals {
+    draws: SmallStream,
+    percent: u32,
+}
+
+impl Rivals {
+    pub(super) fn new(seed: Seed, percent: u32) -> Rivals {
+        Rivals { draws: seed.small_stream(Purpose::Plan, 2, 0), percent }
+    }
+
+    /// Sometimes a node of another shard than this one, which was a replica when the plan began.
+    pub(super) fn draw(&mut self, nodes: &PlanNodes, shard: u32) -> Option<u32> {
+        let mut replicas = nodes.members();
+        replicas.retain(|&node| {
+            (nodes.masters..nodes.count()).contains(&node) && nodes.shard_of(node) != shard
+        });
+        let is_drawn = self.draws.below(100) < self.percent && !replicas.is_empty();
+        is_drawn.then(|| replicas[pick(&mut self.draws, replicas.len())])
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_rival_is_a_replica_of_another_shard() {
+        let drawn = |masters, percent| {
+            let (mut rivals, nodes) = (Rivals::new(Seed(1), percent), PlanNodes::new(masters, 1));
+            let all = (0..50).filter_map(|_| rivals.draw(&nodes, 0));
+            Vec::from_iter(all.collect::<std::collections::BTreeSet<u32>>())
+        };
+        assert_eq!(drawn(3, 100), [4, 5]);
+        assert!(drawn(3, 0).is_empty());
+        assert!(drawn(1, 100).is_empty());
+    }
+}

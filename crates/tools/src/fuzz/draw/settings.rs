@@ -1,0 +1,27 @@
+//! Settings that differ between plans.
+
+use crate::fuzz::draw::{OLDEST, pick};
+use crate::fuzz::profile::VariedSetting;
+use sim_node::config::Config;
+use sim_scenario::file::Directive;
+use sim_store::rng::{Purpose, Seed};
+use sim_store::rules::Version;
+
+/// A value for each of these settings. Those that nodes of this version have anyway are left out.
+///
+/// They are drawn apart from all else: a plan does the same with and without them.
+pub(super) fn drawn(
+    seed: Seed,
+    settings: &[VariedSetting],
+    version: Option<&str>,
+) -> Vec<Directive> {
+    let mut draws = seed.small_stream(Purpose::Plan, 1, 0);
+    let mut config = Config::of(Version::named(version.unwrap_or(OLDEST)).unwrap_or_default());
+    let mut draw = |VariedSetting { name, values }: &VariedSetting| {
+        let value = &values[pick(&mut draws, values.len())];
+        let usual = config.get(name);
+        let is_known = config.set(name, value).is_ok();
+        (is_known && config.get(name) != usual).then(|| Directive::new(name, value))
+    };
+    settings.iter().filter_map(&mut draw).collect()
+}

@@ -1,0 +1,477 @@
+//! What can be done to a cluster in a plan.
+
+use std::fmt;
+
+use sim_scenario::file::{ScenarioFile, ScriptStep};
+
+/// A kind of fault, or of an order that an administrator gives.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum FaultKind {
+    /// `partition`
+    Partition,
+    /// `split`
+    Split,
+    /// `isolate`
+    Isolate,
+    /// `one-way`
+    OneWay,
+    /// `flap`
+    Flap,
+    /// `swizzle`
+    Swizzle,
+    /// `lose-message`
+    LoseMessage,
+    /// `hold-message`
+    HoldMessage,
+    /// `slow-path`
+    SlowPath,
+    /// `lossy-path`
+    LossyPath,
+    /// `kill`
+    Kill,
+    /// `kill-for-good`
+    KillForGood,
+    /// `segfault`
+    Segfault,
+    /// `power`
+    Power,
+    /// `crash-point`
+    CrashPoint,
+    /// `pause`
+    Pause,
+    /// `slow-disk`
+    SlowDisk,
+    /// `lose-disk`
+    LoseDisk,
+    /// `lose-config`
+    LoseConfig,
+    /// `tear-config`
+    TearConfig,
+    /// `reuse-address`
+    ReuseAddress,
+    /// `clock`
+    Clock,
+    /// `failover`
+    Failover,
+    /// `force`
+    Force,
+    /// `takeover`
+    Takeover,
+    /// `reshard`
+    Reshard,
+    /// `abort-reshard`
+    AbortReshard,
+    /// `setslot`
+    SetSlot,
+    /// `bump-epoch`
+    BumpEpoch,
+    /// `replicate`
+    Replicate,
+    /// `forget`
+    Forget,
+    /// `meet`
+    Meet,
+    /// `reset`
+    Reset,
+    /// `add-replica`
+    AddReplica,
+    /// `add-master`
+    AddMaster,
+    /// `remove-node`
+    RemoveNode,
+    /// `rolling-restart`
+    RollingRestart,
+    /// `upgrade`
+    Upgrade,
+    /// `move-slots`
+    MoveSlots,
+}
+
+/// What does something: chance, or an administrator.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Doer {
+    /// The network loses, holds up or parts.
+    Network,
+    /// A process, a disk or a clock fails.
+    Machine,
+    /// An administrator types a command.
+    Administrator,
+}
+
+/// What is said of a kind: its name, its doer, how often it is drawn by default, and what it does.
+type Facts = (FaultKind, &'static str, Doer, u32, &'static str);
+
+/// All kinds.
+const FACTS: [Facts; 39] = {
+    use Doer::{Administrator, Machine, Network};
+    [
+        (FaultKind::Partition, "partition", Network, 8, "some nodes are cut off from the others"),
+        (FaultKind::Split, "split", Network, 3, "the nodes fall into three parts"),
+        (FaultKind::Isolate, "isolate", Network, 6, "a node is cut off from all others"),
+        (FaultKind::OneWay, "one-way", Network, 4, "nothing gets from a node to some others"),
+        (FaultKind::Flap, "flap", Network, 4, "some nodes are cut off again and again"),
+        (
+            FaultKind::Swizzle,
+            "swizzle",
+            Network,
+            2,
+            "nodes are cut off one by one, and come back so",
+        ),
+        // TCP loses no single message: a profile that wants to see what would come of it has to say so.
+        (
+            FaultKind::LoseMessage,
+            "lose-message",
+            Network,
+            0,
+            "messages of a type are lost on a path",
+        ),
+        (
+            FaultKind::HoldMessage,
+            "hold-message",
+            Network,
+            4,
+            "a message of a type is held on a path",
+        ),
+        (FaultKind::SlowPath, "slow-path", Network, 4, "a path becomes slow"),
+        (FaultKind::LossyPath, "lossy-path", Network, 2, "a path loses segments"),
+        (FaultKind::Kill, "kill", Machine, 10, "a process is killed and started again"),
+        (FaultKind::KillForGood, "kill-for-good", Machine, 4, "a process is killed for good"),
+        (FaultKind::Segfault, "segfault", Machine, 2, "a process crashes and is started again"),
+        (FaultKind::Power, "power", Machine, 3, "a machine loses its power and gets it back"),
+        (
+            FaultKind::CrashPoint,
+            "crash-point",
+            Machine,
+            3,
+            "a process dies at some point of its work and is started again",
+        ),
+        (FaultKind::Pause, "pause", Machine, 6, "a process stands still for some time"),
+        (FaultKind::SlowDisk, "slow-disk", Machine, 2, "syncing takes long at a node"),
+        (
+            FaultKind::LoseDisk,
+            "lose-disk",
+            Machine,
+            1,
+            "a node is started again with an empty disk",
+        ),
+        (
+            FaultKind::LoseConfig,
+            "lose-config",
+            Machine,
+            1,
+            "a node is started again without nodes.conf",
+        ),
+        (
+            FaultKind::TearConfig,
+            "tear-config",
+            Machine,
+            1,
+            "a failure of the power tears nodes.conf, which is then removed",
+        ),
+        (
+            FaultKind::ReuseAddress,
+            "reuse-address",
+            Machine,
+            2,
+            "a node comes up at the address of one that has died",
+        ),
+        (FaultKind::Clock, "clock", Machine, 1, "a clock jumps, and back"),
+        (FaultKind::Failover, "failover", Administrator, 6, "a replica is told to take over"),
+        (FaultKind::Force, "force", Administrator, 4, "the same with FORCE"),
+        (FaultKind::Takeover, "takeover", Administrator, 6, "the same with TAKEOVER"),
+        (
+            FaultKind::Reshard,
+            "reshard",
+            Administrator,
+            5,
+            "redis-cli moves slots to another master",
+        ),
+        (
+            FaultKind::AbortReshard,
+            "abort-reshard",
+            Administrator,
+            3,
+            "redis-cli dies while it moves slots",
+        ),
+        (FaultKind::SetSlot, "setslot", Administrator, 3, "an empty slot is given away by hand"),
+        (
+            FaultKind::BumpEpoch,
+            "bump-epoch",
+            Administrator,
+            3,
+            "a node is told to take a new epoch",
+        ),
+        (
+            FaultKind::Replicate,
+            "replicate",
+            Administrator,
+            4,
+            "a replica is told to follow another master",
+        ),
+        (FaultKind::Forget, "forget", Administrator, 1, "all others are told to forget a node"),
+        (FaultKind::Meet, "meet", Administrator, 1, "a node is told to meet another one"),
+        (
+            FaultKind::Reset,
+            "reset",
+            Administrator,
+            1,
+            "a replica is reset, and meets the others again",
+        ),
+        (FaultKind::AddReplica, "add-replica", Administrator, 2, "a new node becomes a replica"),
+        (FaultKind::AddMaster, "add-master", Administrator, 1, "a new master gets some slots"),
+        (
+            FaultKind::RemoveNode,
+            "remove-node",
+            Administrator,
+            1,
+            "redis-cli removes a node from the cluster",
+        ),
+        (
+            FaultKind::RollingRestart,
+            "rolling-restart",
+            Administrator,
+            1,
+            "all nodes are restarted, one after the other",
+        ),
+        (
+            FaultKind::Upgrade,
+            "upgrade",
+            Administrator,
+            1,
+            "the same, and they are another version from then on",
+        ),
+        (
+            FaultKind::MoveSlots,
+            "move-slots",
+            Administrator,
+            4,
+            "slots go to another master with all their keys at once, if the nodes can do that",
+        ),
+    ]
+};
+
+/// The last of the kinds that version 0.1.0 had at first. Its profiles name all kinds up to this one.
+const LAST_AT_FIRST: FaultKind = FaultKind::Reset;
+
+impl FaultKind {
+    /// The kinds that there were at first. A profile that weighs each of them was written by `sim fuzz --out`.
+    pub(in crate::fuzz) fn first() -> impl Iterator<Item = FaultKind> {
+        FaultKind::all().take_while(|&kind| kind <= LAST_AT_FIRST)
+    }
+
+    /// All kinds.
+    pub fn all() -> impl ExactSizeIterator<Item = FaultKind> {
+        FACTS.iter().map(|(kind, ..)| *kind)
+    }
+
+    fn facts(self) -> &'static Facts {
+        &FACTS[self as usize]
+    }
+
+    /// What profiles call it.
+    #[must_use]
+    pub fn name(self) -> &'static str {
+        self.facts().1
+    }
+
+    /// What does it.
+    #[must_use]
+    pub fn doer(self) -> Doer {
+        self.facts().2
+    }
+
+    /// How often it is drawn, compared with others, unless a profile says otherwise.
+    #[must_use]
+    pub fn usual_weight(self) -> u32 {
+        self.facts().3
+    }
+
+    /// What it does.
+    #[must_use]
+    pub fn sentence(self) -> &'static str {
+        self.facts().4
+    }
+
+    /// The kind of this name.
+    #[must_use]
+    pub fn named(name: &str) -> Option<FaultKind> {
+        FaultKind::all().find(|kind| kind.name() == name)
+    }
+
+    /// The kind that it is once it stands in a script: however many sides a partition has, it is one.
+    #[must_use]
+    pub fn in_a_script(self) -> FaultKind {
+        match self {
+            FaultKind::Split | FaultKind::Isolate => FaultKind::Partition,
+            other => other,
+        }
+    }
+
+    /// The kind that stands for all those with which a weakness is still the same one: a node that does not
+    /// answer, whatever the reason, or a replica that takes over in good order or by force.
+    fn alike(self) -> FaultKind {
+        match self {
+            FaultKind::KillForGood
+            | FaultKind::Segfault
+            | FaultKind::Power
+            | FaultKind::CrashPoint
+            | FaultKind::Pause
+            | FaultKind::RollingRestart => FaultKind::Kill,
+            FaultKind::TearConfig => FaultKind::LoseConfig,
+            FaultKind::AbortReshard | FaultKind::MoveSlots => FaultKind::Reshard,
+            FaultKind::RemoveNode => FaultKind::Forget,
+            FaultKind::Force => FaultKind::Failover,
+            FaultKind::Meet => FaultKind::Reset,
+            network if network.doer() == Doer::Network => FaultKind::Partition,
+            other => other,
+        }
+    }
+
+    /// What a line of a script does to the cluster, if it does anything.
+    #[must_use]
+    pub fn of(line: &str) -> Option<FaultKind> {
+        let words: Vec<&str> = line.split(' ').collect();
+        let words = match &words[..] {
+            ["after", _, rest @ ..] => rest,
+            all => all,
+        };
+        Some(match words {
+            ["partition", ..] => FaultKind::Partition,
+            ["cut", ..] => FaultKind::OneWay,
+            ["flap", ..] => FaultKind::Flap,
+            ["swizzle", ..] => FaultKind::Swizzle,
+            ["drop", share, ..] if share.ends_with('%') => FaultKind::LossyPath,
+            ["drop", ..] => FaultKind::LoseMessage,
+            ["hold", ..] => FaultKind::HoldMessage,
+            ["delay", ..] => FaultKind::SlowPath,
+            ["kill", .., "for", _] => FaultKind::Kill,
+            ["kill", ..] => FaultKind::KillForGood,
+            ["segfault", ..] => FaultKind::Segfault,
+            ["crash", ..] | ["power-off", _, "before" | "after" | "at", ..] => {
+                FaultKind::CrashPoint
+            }
+            ["power-off", ..] => FaultKind::Power,
+            ["pause", ..] => FaultKind::Pause,
+            ["slow", ..] => FaultKind::SlowDisk,
+            ["lose", "disk", ..] => FaultKind::LoseDisk,
+            ["lose", ..] => FaultKind::LoseConfig,
+            ["tear", ..] => FaultKind::TearConfig,
+            ["move", ..] => FaultKind::ReuseAddress,
+            ["clock", ..] => FaultKind::Clock,
+            ["restart", ..] => FaultKind::RollingRestart,
+            ["upgrade", ..] => FaultKind::Upgrade,
+            ["redis-cli", "--cluster", "add-node", _, _, "--cluster-slave", ..] => {
+                FaultKind::AddReplica
+            }
+            ["redis-cli", "--cluster", "add-node", ..] => FaultKind::AddMaster,
+            ["redis-cli", "--cluster", "del-node", ..] => FaultKind::RemoveNode,
+            ["redis-cli", "--cluster", "reshard", ..] => FaultKind::Reshard,
+            ["abort", ..] => FaultKind::AbortReshard,
+            ["redis-cli", "-p", _, "cluster", order @ ..] => match order {
+                ["failover"] => FaultKind::Failover,
+                ["failover", "force"] => FaultKind::Force,
+                ["failover", ..] => FaultKind::Takeover,
+                ["setslot", ..] => FaultKind::SetSlot,
+                ["bumpepoch"] => FaultKind::BumpEpoch,
+                ["replicate", ..] => FaultKind::Replicate,
+                ["forget", ..] => FaultKind::Forget,
+                ["meet", ..] => FaultKind::Meet,
+                ["reset", ..] => FaultKind::Reset,
+                ["migration" | "migrateslots", ..] => FaultKind::MoveSlots,
+                _ => return None,
+            },
+            _ => return None,
+        })
+    }
+}
+
+impl fmt::Display for FaultKind {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.name())
+    }
+}
+
+/// Some of the kinds.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
+pub struct Kinds(u64);
+
+impl Kinds {
+    /// What is done in a plan.
+    #[must_use]
+    pub fn of(file: &ScenarioFile) -> Kinds {
+        let kind = |step: &ScriptStep| match step {
+            ScriptStep::Line(line) => FaultKind::of(line),
+            ScriptStep::Repeat(_) => None,
+        };
+        file.script.value.steps.iter().filter_map(|step| kind(&step.value)).collect()
+    }
+
+    /// How many they are.
+    #[must_use]
+    pub fn len(self) -> u32 {
+        self.0.count_ones()
+    }
+
+    /// Whether there is none.
+    #[must_use]
+    pub fn is_empty(self) -> bool {
+        self.0 == 0
+    }
+
+    /// Whether all of these others are among them.
+    #[must_use]
+    pub fn include(self, others: Kinds) -> bool {
+        others.0 & !self.0 == 0
+    }
+
+    /// Whether something like each of these others is among them, so that what it breaks may be the same.
+    #[must_use]
+    pub fn resemble(self, others: Kinds) -> bool {
+        let alike = |kinds: Kinds| kinds.iter().map(FaultKind::alike).collect::<Kinds>();
+        alike(self).include(alike(others))
+    }
+
+    /// The kinds.
+    pub fn iter(self) -> impl Iterator<Item = FaultKind> {
+        FaultKind::all().filter(move |&kind| self.0 & (1 << kind as u64) != 0)
+    }
+}
+
+impl FromIterator<FaultKind> for Kinds {
+    fn from_iter<T: IntoIterator<Item = FaultKind>>(kinds: T) -> Kinds {
+        Kinds(kinds.into_iter().fold(0, |all, kind| all | 1 << kind as u64))
+    }
+}
+
+impl fmt::Display for Kinds {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        for (place, kind) in self.iter().enumerate() {
+            write!(f, "{}{kind}", if place == 0 { "" } else { ", " })?;
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_weakness_is_the_same_whatever_keeps_a_node_from_answering() {
+        let kinds = |all: &[FaultKind]| all.iter().copied().collect::<Kinds>();
+        assert!(kinds(&[FaultKind::Power, FaultKind::Force]).resemble(kinds(&[FaultKind::Kill])));
+        assert!(kinds(&[FaultKind::Swizzle]).resemble(kinds(&[FaultKind::OneWay])));
+        assert!(!kinds(&[FaultKind::Takeover]).resemble(kinds(&[FaultKind::Failover])));
+        assert!(
+            !kinds(&[FaultKind::Kill]).resemble(kinds(&[FaultKind::Kill, FaultKind::LoseDisk]))
+        );
+    }
+
+    #[test]
+    fn each_kind_stands_at_its_place() {
+        for (place, kind) in FaultKind::all().enumerate() {
+            assert_eq!(kind as usize, place);
+            assert_eq!(FaultKind::named(kind.name()), Some(kind));
+        }
+    }
+}

@@ -1,0 +1,355 @@
+//! Profiles as files.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::fuzz::cause::RuleChange;
+use crate::fuzz::draw::TIMEOUT_MAX;
+use crate::fuzz::kind::FaultKind;
+use crate::fuzz::profile::Profile;
+use crate::fuzz::profile::settings::{self, SettingTable};
+use sim_scenario::diagnostic::{Diagnostic, Rejected};
+use sim_scenario::file::{Directive, Directives};
+use sim_scenario::located::Located;
+use sim_scenario::plan::{defects, versions};
+use sim_scenario::source::{Bytes, Source};
+use sim_scenario::units::{self, BadUnit, SpanRange};
+use sim_scenario::{FileKind, suggest};
+use sim_store::rules::Version;
+use sim_store::time::Span;
+
+/// More nodes than this make plans slow, and find nothing that fewer do not.
+const MASTERS_MAX: u64 = 50;
+const REPLICAS_MAX: u64 = 5;
+const STEPS_MAX: u64 = 100;
+const CLIENTS_MAX: u64 = 100;
+const WEIGHT_MAX: u64 = 1_000;
+const DEAD_MAX: u64 = 100;
+/// Longer than anything in a plan lasts.
+const REST_MAX: Span = Span::secs(3_600);
+
+/// What a profile changes of another one.
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields, rename_all = "kebab-case")]
+struct ProfileFile {
+    /// The profile that holds wherever this one says nothing: `default` or `partitions`.
+    base: Option<Located<String>>,
+    /// How many masters there are: `3` or `"3..4"`.
+    masters: Option<Located<CountRange>>,
+    /// How many replicas each master has: `1` or `"0..2"`.
+    replicas_per_master: Option<Located<CountRange>>,
+    /// How many things are done: `5` or `"2..7"`.
+    steps: Option<Located<CountRange>>,
+    /// The node timeouts that are drawn: `["1s", "5s"]`.
+    node_timeouts: Option<Located<Vec<Located<String>>>>,
+    /// How long messages are under way: ranges of which each plan has one, `["1ms", "20ms..100ms"]`.
+    latencies: Option<Located<Vec<Located<String>>>>,
+    /// How many clients write meanwhile.
+    clients: Option<Located<u32>>,
+    /// How long the cluster is left alone at the end, for example `"90s"`.
+    rest: Option<Located<String>>,
+    /// How many nodes may be killed for good; at most this many are, and each shard keeps a node.
+    dead_for_good: Option<Located<u32>>,
+    /// Of a hundred orders to be elected, how many a replica of another shard gets at the same moment.
+    failovers_together: Option<Located<u32>>,
+    /// Which server every node is, for example `valkey-9.1`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    version: Option<Located<String>>,
+    /// Rules of other versions that every node follows (`+…`), and rules of its version that it does not follow (`-…`).
+    #[serde(skip_serializing_if = "Option::is_none")]
+    rules: Option<Located<Vec<Located<String>>>>,
+    /// Wrong rules that every node follows: `["half-is-a-majority"]`. What is found then is due to them.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    defects: Option<Located<Vec<Located<String>>>>,
+    /// Settings that differ between plans, each with the values that are drawn: `appendonly = ["yes", "no"]`.
+    #[serde(default, skip_serializing_if = "SettingTable::is_empty")]
+    settings: SettingTable,
+    /// How often each kind is drawn, compared with others; 0 is never.
+    #[serde(default)]
+    weights: Directives,
+}
+
+/// A number, or the least and the greatest one.
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
+#[serde(untagged)]
+enum CountRange {
+    /// Always this.
+    Exactly(u32),
+    /// From the first to the second.
+    Between(String),
+}
+
+/// Reads a profile. `name` is what messages call the file.
+pub(super) fn read(name: &str, bytes: &[u8]) -> Result<Profile, Box<Rejected>> {
+    let schema = schemars::schema_for!(ProfileFile).into();
+    let form = FileKind { schema: &schema, called: "the profile", if_empty: None };
+    let (file, source, mut mistakes) =
+        sim_scenario::tables::<ProfileFile>(name, bytes, &[], &form)?;
+    let profile = ProfileReader { source: &source, mistakes: &mut mistakes }.profile(&file);
+    if mistakes.is_empty() { Ok(profile) } else { sim_scenario::reject(source, mistakes) }
+}
+
+/// The text of a file that says all of this.
+pub(super) fn write(profile: &Profile) -> String {
+    let count = |(low, high)| Some(Located::new(CountRange::Between(format!("{low}..{high}"))));
+    let list = |all: Vec<String>| Some(Located::new(all.into_iter().map(Located::new).collect()));
+    let weight = |kind: FaultKind| Directive::new(kind.name(), profile.weight(kind).to_string());
+    let file = ProfileFile {
+        base: None,
+        masters: count(profile.masters),
+        replicas_per_master: count(profile.replicas),
+        steps: count(profile.steps),
+        node_timeouts: list(profile.node_timeouts.iter().map(Span::to_string).collect()),
+        latencies: list(
+            profile.latencies.iter().map(|(low, high)| format!("{low}..{high}")).collect(),
+        ),
+        clients: Some(Located::new(profile.clients)),
+        rest: Some(Located::new(profile.rest.to_string())),
+        dead_for_good: Some(Located::new(profile.dead_for_good)),
+        failovers_together: Some(Located::new(profile.failovers_together)),
+        settings: SettingTable::of(&profile.settings),
+        version: profile.version.map(|name| Located::new(name.to_owned())),
+        rules: list(profile.rules.iter().map(RuleChange::to_string).collect())
+            .filter(|_| !profile.rules.is_empty()),
+        defects: list(profile.defects.iter().map(|defect| defect.name().to_owned()).collect())
+            .filter(|_| !profile.defects.is_empty()),
+        weights: Directives(FaultKind::all().map(weight).collect()),
+    };
+    // Each kind has one weight, so nothing can go wrong.
+    toml::to_string(&file).unwrap_or_default()
+}
+
+/// A duration that a plan can have: from a millisecond, the unit of Redis, to this one.
+fn up_to(longest: Span, text: &str) -> Result<Span, BadUnit> {
+    let span = units::duration(text)?;
+    match (Span::millis(1)..=longest).contains(&span) {
+        true => Ok(span),
+        false => {
+            let problem = format!("not between 1ms and {}", units::human(longest));
+            Err(BadUnit { problem, hint: None })
+        }
+    }
+}
+
+/// Whether a file says all that there was to say when `sim fuzz --out` wrote it. What it does not name came later and
+/// is left out, so that its seeds go on meaning the same plans.
+fn is_whole(file: &ProfileFile) -> bool {
+    let is_weighed =
+        |kind: FaultKind| file.weights.0.iter().any(|weight| weight.name.value == kind.name());
+    file.base.is_none() && FaultKind::first().all(is_weighed)
+}
+
+struct ProfileReader<'a> {
+    source: &'a Source,
+    mistakes: &'a mut Vec<Diagnostic>,
+}
+
+impl ProfileReader<'_> {
+    fn profile(&mut self, file: &ProfileFile) -> Profile {
+        let mut profile = self.base(file.base.as_ref());
+        if is_whole(file) {
+            profile.leave_out_what_is_new();
+        }
+        self.count(&mut profile.masters, file.masters.as_ref(), 1, MASTERS_MAX);
+        self.count(&mut profile.replicas, file.replicas_per_master.as_ref(), 0, REPLICAS_MAX);
+        self.count(&mut profile.steps, file.steps.as_ref(), 1, STEPS_MAX);
+        self.list(&mut profile.node_timeouts, file.node_timeouts.as_ref(), |text| {
+            up_to(TIMEOUT_MAX, text)
+        });
+        let range = |text: &str| {
+            let SpanRange { low, high } = units::some_span_range(text)?;
+            let problem = format!("longer than {}", units::human(TIMEOUT_MAX));
+            if high > TIMEOUT_MAX { Err(BadUnit { problem, hint: None }) } else { Ok((low, high)) }
+        };
+        self.list(&mut profile.latencies, file.latencies.as_ref(), range);
+        self.number(&mut profile.clients, file.clients.as_ref(), CLIENTS_MAX);
+        self.number(&mut profile.dead_for_good, file.dead_for_good.as_ref(), DEAD_MAX);
+        self.number(&mut profile.failovers_together, file.failovers_together.as_ref(), 100);
+        if let Some(rest) = &file.rest {
+            let time = up_to(REST_MAX, &rest.value);
+            profile.rest = self.right(time, &rest.span).unwrap_or(Span::ZERO);
+        }
+        if let Some(name) = &file.version {
+            profile.version = versions::named(name, self.source, self.mistakes);
+        }
+        if let Some(changes) = &file.rules {
+            profile.rules =
+                changes.value.iter().filter_map(|change| self.rule_change(change)).collect();
+        }
+        if let Some(names) = &file.defects {
+            profile.defects = defects::named(&names.value, self.source, self.mistakes);
+        }
+        let version = profile.version.and_then(Version::named).unwrap_or_default();
+        settings::read(&file.settings, version, &mut profile.settings, self.mistakes);
+        self.weights(&mut profile, &file.weights);
+        profile
+    }
+
+    fn number(&mut self, number: &mut u32, given: Option<&Located<u32>>, most: u64) {
+        if let Some(given) = given {
+            let checked = units::count(&given.value.to_string(), 0, most);
+            *number = self.right(checked, &given.span).unwrap_or_default() as u32;
+        }
+    }
+
+    fn rule_change(&mut self, change: &Located<String>) -> Option<RuleChange> {
+        let found = RuleChange::named(&change.value);
+        if found.is_none() {
+            let message = format!("there is no change of a rule `{}`", change.value);
+            let label = "expected `+` or `-` and a rule, as `sim versions` lists them";
+            self.mistakes.push(Diagnostic::new(message, change.span.clone(), label));
+        }
+        found
+    }
+
+    fn right<T>(&mut self, result: Result<T, BadUnit>, span: &Bytes) -> Option<T> {
+        let wrong = |BadUnit { problem, hint }| {
+            let message = "this value means nothing here";
+            self.mistakes.push(Diagnostic::new(message, span.clone(), problem).maybe_hint(hint));
+        };
+        result.map_err(wrong).ok()
+    }
+
+    fn base(&mut self, base: Option<&Located<String>>) -> Profile {
+        let Some(Located { value: name, span }) = base else { return Profile::default() };
+        Profile::named(name).unwrap_or_else(|| {
+            let names = Profile::NAMED.map(|(name, _)| name);
+            let message = format!("there is no profile `{name}`");
+            let mistake = Diagnostic::new(message, span.clone(), "expected one that needs no file");
+            self.mistakes.push(mistake.maybe_hint(suggest::hint(name, names)));
+            Profile::default()
+        })
+    }
+
+    /// A number or a range of numbers, the smaller one in front.
+    fn count(
+        &mut self,
+        to: &mut (u32, u32),
+        count: Option<&Located<CountRange>>,
+        least: u64,
+        most: u64,
+    ) {
+        let Some(Located { value: count, span }) = count else { return };
+        let text = match count {
+            CountRange::Exactly(number) => number.to_string(),
+            CountRange::Between(text) => text.clone(),
+        };
+        let (low, high) = text.split_once("..").unwrap_or((&text, &text));
+        let both = units::count(low, least, most)
+            .and_then(|low| Ok((low as u32, units::count(high, least, most)? as u32)));
+        match self.right(both, span) {
+            Some((low, high)) if low > high => {
+                let hint = format!("`\"{high}..{low}\"`");
+                let label = "the first is greater than the second";
+                let mistake = Diagnostic::new("this range is empty", span.clone(), label);
+                self.mistakes.push(mistake.hint(hint));
+            }
+            Some(range) => *to = range,
+            None => {}
+        }
+    }
+
+    fn list<T>(
+        &mut self,
+        to: &mut Vec<T>,
+        list: Option<&Located<Vec<Located<String>>>>,
+        read: impl Fn(&str) -> Result<T, BadUnit>,
+    ) {
+        let Some(Located { value: list, span }) = list else { return };
+        if list.is_empty() {
+            let label = "expected one, at least";
+            self.mistakes.push(Diagnostic::new(
+                "there is nothing to draw from",
+                span.clone(),
+                label,
+            ));
+        }
+        *to = list.iter().filter_map(|item| self.right(read(&item.value), &item.span)).collect();
+    }
+
+    fn weights(&mut self, profile: &mut Profile, weights: &Directives) {
+        for weight in &weights.0 {
+            let name = &weight.name.value;
+            let Some(kind) = FaultKind::named(name) else {
+                let message = format!("there is no kind `{name}`");
+                let label = "expected something that can be done to a cluster";
+                let mistake = Diagnostic::new(message, weight.name.span.clone(), label);
+                let names: Vec<&str> = FaultKind::all().map(FaultKind::name).collect();
+                self.mistakes.push(mistake.maybe_hint(suggest::hint(name, names)));
+                continue;
+            };
+            let number = units::count(&weight.value.value, 0, WEIGHT_MAX);
+            if let Some(number) = self.right(number, &weight.value.span) {
+                profile.set_weight(kind, number as u32);
+            }
+        }
+        if FaultKind::all().all(|kind| profile.weight(kind) == 0) {
+            let span = weights.0.first().map_or(0..0, |weight| weight.value.span.clone());
+            let label = "expected a kind that is not 0";
+            self.mistakes.push(Diagnostic::new("all weights are 0", span, label));
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use sim_store::rules::Defect;
+
+    #[test]
+    fn a_file_changes_what_it_names() {
+        let text = "base = \"partitions\"\nmasters = 5\nsteps = \"1..3\"\nlatencies = [\"1ms\"]\n\
+                    defects = [\"pings-introduce\"]\n[weights]\nkill = 7\n";
+        let profile = read("a.toml", text.as_bytes()).unwrap();
+        let expected = {
+            let mut profile = Profile::named("partitions").unwrap();
+            profile.masters = (5, 5);
+            profile.steps = (1, 3);
+            profile.latencies = vec![(Span::millis(1), Span::millis(1))];
+            profile.defects = vec![Defect::PingsIntroduce];
+            profile.set_weight(FaultKind::Kill, 7);
+            profile
+        };
+        assert_eq!(profile, expected);
+        assert_eq!(read("empty.toml", b"").unwrap(), Profile::default());
+        assert_eq!(read("again.toml", write(&expected).as_bytes()).unwrap(), expected);
+    }
+
+    #[test]
+    fn what_means_nothing_is_underlined() {
+        for (text, expected) in [
+            ("mastres = 3", "unknown key `mastres`"),
+            ("base = \"partition\"", "did you mean `partitions`?"),
+            ("masters = 0", "not between 1 and 50"),
+            ("steps = \"7..2\"", "this range is empty"),
+            ("latencies = []", "there is nothing to draw from"),
+            ("rest = \"0s\"", "this value means nothing here"),
+            ("rest = \"10000h\"", "not between 1ms and 1h"),
+            ("node-timeouts = [\"1us\"]", "not between 1ms and 10m"),
+            ("node-timeouts = [\"18446744073709551615us\"]", "not between 1ms and 10m"),
+            ("latencies = [\"0s..1h\"]", "longer than 10m"),
+            ("rules = [\"elections-restart\"]", "expected `+` or `-` and a rule"),
+            ("defects = [\"no-rank\"]", "did you mean `no-ranks`?"),
+            ("defects = [\"no-ranks\", \"no-ranks\"]", "defect `no-ranks` is named twice"),
+            ("failovers-together = 101", "not between 0 and 100"),
+            ("dead-for-good = 1000", "not between 0 and 100"),
+            ("[settings]\nappendonyl = [\"no\"]", "did you mean `appendonly`?"),
+            ("[settings]\nappendonly = [\"no\", \"maybe\"]", "`appendonly` cannot be `maybe`"),
+            ("[settings]\nappendonly = \"no\"", "expected a list, found a string"),
+            ("[settings]\nappendonly = []", "there is nothing to draw from"),
+            (
+                "[settings]\ncluster-node-timeout = [5]",
+                "`node-timeouts` has the ones that are drawn",
+            ),
+            ("[weights]\nkil = 3", "did you mean `kill`?"),
+            (
+                "base = \"partitions\"\n[weights]\npartition = 0\nsplit = 0\nisolate = 0\none-way = 0\n\
+              flap = 0\nswizzle = 0\nhold-message = 0\nslow-path = 0\nlossy-path = 0",
+                "all weights are 0",
+            ),
+        ] {
+            let shown = read("a.toml", text.as_bytes()).unwrap_err().render();
+            assert!(shown.contains(expected), "{text}: {shown}");
+        }
+    }
+}

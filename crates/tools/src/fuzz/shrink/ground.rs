@@ -1,0 +1,73 @@
+//! The same plan without a part of what stands above its script.
+
+use crate::fuzz::draw::{OLDEST, TIMEOUT};
+use crate::fuzz::shrink::plan::ReadPlan;
+use sim_scenario::file::{ClusterTable, Directive};
+use sim_scenario::located::Located;
+use sim_scenario::step::Step;
+
+/// The plan without clients, if it has any.
+pub(super) fn without_clients(plan: &ReadPlan) -> Vec<ReadPlan> {
+    let mut without = plan.clone();
+    without.above.workload.clear();
+    without.steps.retain(|step| !step.step().is_some_and(is_about_a_workload));
+    let has_any = !plan.above.workload.is_empty();
+    has_any.then_some(without).into_iter().collect()
+}
+
+/// The plan that has only what it needs above its script, and those that have one part less each, or a simpler one.
+pub(super) fn simpler(plan: &ReadPlan) -> Vec<ReadPlan> {
+    let mut simplest = plan.clone();
+    let mut simpler = Vec::new();
+    let mut propose = |change: &dyn Fn(&mut ReadPlan)| {
+        let mut plan = plan.clone();
+        change(&mut plan);
+        change(&mut simplest);
+        simpler.push(plan);
+    };
+    let above = &plan.above;
+    if let Some(network) = &above.network {
+        propose(&|plan| plan.above.network = None);
+        let latency = network.latency.as_ref().map(|latency| latency.value.as_str());
+        if latency != Some("1ms") {
+            propose(&|plan| {
+                let network = plan.above.network.iter_mut();
+                network.for_each(|it| it.latency = Some(Located::new("1ms".to_owned())));
+            });
+        }
+    }
+    if let Some(cluster) = &above.cluster {
+        let mut change = |change: &dyn Fn(&mut ClusterTable)| {
+            propose(&|plan| {
+                plan.above.cluster.iter_mut().for_each(|cluster| change(&mut cluster.value));
+            });
+        };
+        if cluster.value.start.is_some() {
+            change(&|cluster| cluster.start = None);
+        }
+        if cluster.value.version.as_ref().is_some_and(|version| version.value == OLDEST) {
+            change(&|cluster| cluster.version = None);
+        }
+    }
+    // Nodes that follow remedies keep their data, too: without that they would show what is known.
+    let has_rules = above.cluster.as_ref().is_some_and(|cluster| cluster.value.rules.is_some());
+    let ends_known = |directive: &Directive| {
+        has_rules && (directive.is("appendonly") || directive.is("appendfsync"))
+    };
+    for directive in &above.config.0 {
+        if !directive.is(TIMEOUT) && !ends_known(directive) {
+            propose(&|plan| plan.above.config.0.retain(|other| other != directive));
+        }
+    }
+    if above.script.value.strict.is_some() {
+        propose(&|plan| plan.above.script.value.strict = None);
+    }
+    if simpler.len() > 1 {
+        simpler.insert(0, simplest);
+    }
+    simpler
+}
+
+fn is_about_a_workload(step: &Step) -> bool {
+    matches!(step, Step::StartWorkload(_) | Step::StopWorkload(_) | Step::ExpectWorkload(..))
+}

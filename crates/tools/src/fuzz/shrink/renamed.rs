@@ -1,0 +1,282 @@
+//! The same step where nodes have other names, and some are gone. Nodes that are gone drop out of lists; a step that
+//! is about nothing else is none any more.
+
+use crate::fuzz::shrink::plan::{ReadPlan, ReadStep};
+use sim_engine::network::{NodeNo, Site};
+use sim_engine::world::Fault;
+use sim_scenario::condition::{Condition, Sight};
+use sim_scenario::file::ScenarioFile;
+use sim_scenario::inquiry::{Asked, Inquiry};
+use sim_scenario::step::{Command, Document, Entry, Nameable, Pattern, Renaming, Selector, Step};
+
+/// The steps of a plan under something else, where nodes may have other numbers, and some are gone. `change` adapts what
+/// depends on more than names. None, if that is no plan.
+pub(super) fn under(
+    plan: &ReadPlan,
+    above: ScenarioFile,
+    moved: &dyn Fn(NodeNo) -> Option<NodeNo>,
+    change: impl Fn(Entry) -> Entry,
+) -> Option<ReadPlan> {
+    plan.under(above, |step, now| {
+        let Some(before) = &step.entry else { return Some(step.clone()) };
+        let renamed = change(entry(before, &Renaming { before: &plan.roster, now, moved })?);
+        // The same nodes may have other names now. What stays as it is keeps the words of its author.
+        let is_same = renamed == *before
+            && renamed.short_line(now).ok() == before.short_line(&plan.roster).ok();
+        if is_same { Some(step.clone()) } else { ReadStep::of(renamed, now) }
+    })
+}
+
+/// A line of the script.
+fn entry(entry: &Entry, nodes: &Renaming<'_>) -> Option<Entry> {
+    Some(match entry {
+        Entry::Step { at, after, lasts, begin, step: of } => {
+            let (at, after, lasts, begin) = (*at, *after, *lasts, *begin);
+            Entry::Step { at, after, lasts, begin, step: step(of, nodes)? }
+        }
+        Entry::Typed(text) => Entry::Typed(nodes.typed(text)?),
+    })
+}
+
+fn step(step: &Step, nodes: &Renaming<'_>) -> Option<Step> {
+    Some(match step {
+        Step::Command(of) => Step::Command(command(of, nodes)?),
+        Step::Process(action, of) => Step::Process(*action, list(of, nodes)?),
+        Step::RestartAt(node, to) => Step::RestartAt(nodes.node(*node)?, nodes.address(*to)?),
+        Step::Disturb(faults) => Step::Disturb(some(faults, |of| fault(of, nodes))?),
+        Step::Pattern(of) => Step::Pattern(pattern(of, nodes)?),
+        Step::WaitUntil(of, limit) => Step::WaitUntil(condition(of, nodes)?, *limit),
+        Step::Expect(of) => Step::Expect(condition(of, nodes)?),
+        Step::Send(of) => Step::Send(inquiry(of, nodes)?),
+        Step::ExpectReply(of) => Step::ExpectReply(inquiry(of, nodes)?),
+        Step::WaitReply(of, limit) => Step::WaitReply(inquiry(of, nodes)?, *limit),
+        Step::Listen(of) => Step::Listen(inquiry(of, nodes)?),
+        Step::Let(name, what) => Step::Let(name.clone(), nameable(what, nodes)?),
+        Step::Upgrade(of, version) => Step::Upgrade(list(of, nodes)?, *version),
+        Step::Log(of) => Step::Log(list(of, nodes)?),
+        Step::Wait(_)
+        | Step::WaitForTool(_)
+        | Step::ExpectHeard(_)
+        | Step::WaitHeard(..)
+        | Step::StartWorkload(_)
+        | Step::StopWorkload(_)
+        | Step::ExpectWorkload(..)
+        | Step::ExpectInvariants(_)
+        | Step::Note(_)
+        | Step::Ask => step.clone(),
+    })
+}
+
+/// What is left of some things. None, if nothing is.
+fn some<T>(all: &[T], renamed: impl Fn(&T) -> Option<T>) -> Option<Vec<T>> {
+    let left: Vec<T> = all.iter().filter_map(renamed).collect();
+    (!left.is_empty()).then_some(left)
+}
+
+fn list(all: &[NodeNo], nodes: &Renaming<'_>) -> Option<Vec<NodeNo>> {
+    some(all, |node| nodes.node(*node))
+}
+
+/// Groups of nodes: two, at least.
+fn groups(all: &[Vec<NodeNo>], nodes: &Renaming<'_>) -> Option<Vec<Vec<NodeNo>>> {
+    some(all, |group| list(group, nodes)).filter(|groups| groups.len() > 1)
+}
+
+fn command(command: &Command, nodes: &Renaming<'_>) -> Option<Command> {
+    Some(match command {
+        Command::RedisCli(cli) => Command::RedisCli(nodes.redis_cli(cli)?),
+        Command::Server(node) => Command::Server(nodes.node(*node)?),
+        Command::Show(document) => {
+            let node = nodes.node(document.node)?;
+            let (_, file) = document.path.rsplit_once('/')?;
+            let path = format!("{}/{file}", nodes.now.name(node));
+            Command::Show(Document { node, path, ..document.clone() })
+        }
+        Command::Version | Command::Nothing => command.clone(),
+    })
+}
+
+fn pattern(pattern: &Pattern, nodes: &Renaming<'_>) -> Option<Pattern> {
+    Some(match pattern {
+        Pattern::Flap { groups: of, every, lasts } => {
+            Pattern::Flap { groups: groups(of, nodes)?, every: *every, lasts: *lasts }
+        }
+        Pattern::Swizzle { nodes: of, every } => {
+            Pattern::Swizzle { nodes: list(of, nodes)?, every: *every }
+        }
+        Pattern::Random(_) => pattern.clone(),
+    })
+}
+
+fn fault(fault: &Fault, nodes: &Renaming<'_>) -> Option<Fault> {
+    let node = |node: &NodeNo| nodes.node(*node);
+    let site = |site: &Site| match site.node() {
+        Some(node) => nodes.node(node).map(Site::from),
+        None => Some(*site),
+    };
+    let ways = |ways: &[(Site, Site)]| some(ways, |(from, to)| Some((site(from)?, site(to)?)));
+    Some(match fault {
+        Fault::Start(of) => Fault::Start(node(of)?),
+        Fault::Kill(of) => Fault::Kill(node(of)?),
+        Fault::Crash(of) => Fault::Crash(node(of)?),
+        Fault::Terminate(of) => Fault::Terminate(node(of)?),
+        Fault::Pause(of) => Fault::Pause(node(of)?),
+        Fault::Resume(of) => Fault::Resume(node(of)?),
+        Fault::PowerOff(of) => Fault::PowerOff(node(of)?),
+        Fault::Arm(of, armed) => Fault::Arm(node(of)?, *armed),
+        Fault::Disarm(of) => Fault::Disarm(node(of)?),
+        Fault::Clock(of, ahead) => Fault::Clock(node(of)?, *ahead),
+        Fault::ClockJump(of, by) => Fault::ClockJump(node(of)?, *by),
+        Fault::Drift(of, drift) => Fault::Drift(node(of)?, *drift),
+        Fault::Partition(of) => Fault::Partition(groups(of, nodes)?),
+        Fault::Cut(of) => Fault::Cut(ways(of)?),
+        Fault::Mend(of) => Fault::Mend(ways(of)?),
+        Fault::Heal => Fault::Heal,
+        Fault::Delay(from, to, delay) => Fault::Delay(site(from)?, site(to)?, *delay),
+        Fault::Loss(from, to, share) => Fault::Loss(site(from)?, site(to)?, *share),
+        Fault::Trap((from, to, kind), trap) => Fault::Trap((node(from)?, node(to)?, *kind), *trap),
+        Fault::Release(from, to) => Fault::Release(node(from)?, node(to)?),
+        Fault::SlowDisk(of, takes) => Fault::SlowDisk(node(of)?, *takes),
+        Fault::LoseConfig(of) => Fault::LoseConfig(node(of)?),
+        Fault::TearConfig(of) => Fault::TearConfig(node(of)?),
+        Fault::Snapshot(of) => Fault::Snapshot(node(of)?),
+        Fault::Restore(of) => Fault::Restore(node(of)?),
+        Fault::LoseDisk(of) => Fault::LoseDisk(node(of)?),
+        Fault::Move(of, to) => Fault::Move(node(of)?, nodes.address(*to)?),
+    })
+}
+
+fn condition(of: &Condition, nodes: &Renaming<'_>) -> Option<Condition> {
+    let node = |node: &NodeNo| nodes.node(*node);
+    let part = |(of, inner): &(NodeNo, Condition)| Some((node(of)?, condition(inner, nodes)?));
+    Some(match of {
+        Condition::Not(inner) => Condition::Not(Box::new(condition(inner, nodes)?)),
+        Condition::Every(each) => Condition::Every(some(each, part)?),
+        Condition::Each(each) => Condition::Each(some(each, part)?),
+        Condition::Sees(of, other, Sight::ReplicaOf(master)) => {
+            Condition::Sees(node(of)?, node(other)?, Sight::ReplicaOf(node(master)?))
+        }
+        Condition::SlotOwner(slot, Some(owner)) => Condition::SlotOwner(*slot, Some(node(owner)?)),
+        Condition::RangeOwner(first, last, Some(owner)) => {
+            Condition::RangeOwner(*first, *last, Some(node(owner)?))
+        }
+        Condition::All(parts) => {
+            Condition::All(parts.iter().map(|part| condition(part, nodes)).collect::<Option<_>>()?)
+        }
+        Condition::Running(of, is_up) => Condition::Running(node(of)?, *is_up),
+        Condition::State(of, state) => Condition::State(node(of)?, *state),
+        Condition::Knows(of, count) => Condition::Knows(node(of)?, *count),
+        Condition::Sees(of, other, sight) => Condition::Sees(node(of)?, node(other)?, *sight),
+        Condition::Field(of, field, how, with) => {
+            Condition::Field(node(of)?, field.clone(), *how, with.clone())
+        }
+        Condition::Key(of, key, value) => Condition::Key(node(of)?, key.clone(), value.clone()),
+        Condition::Cluster(_)
+        | Condition::NodesAgree
+        | Condition::EpochsDiffer
+        | Condition::SlotOwner(_, None)
+        | Condition::RangeOwner(.., None)
+        | Condition::Output(_) => of.clone(),
+    })
+}
+
+fn inquiry(inquiry: &Inquiry, nodes: &Renaming<'_>) -> Option<Inquiry> {
+    let asked = match &inquiry.asked {
+        Asked::Nodes(of) => Asked::Nodes(list(of, nodes)?),
+        Asked::Running => Asked::Running,
+        Asked::Cluster(node) => Asked::Cluster(nodes.node(*node)?),
+    };
+    Some(Inquiry { asked, ..inquiry.clone() })
+}
+
+fn nameable(what: &Nameable, nodes: &Renaming<'_>) -> Option<Nameable> {
+    Some(match what {
+        Nameable::Id(id) => Nameable::Id(*id),
+        Nameable::Number(node, field) => Nameable::Number(nodes.node(*node)?, field.clone()),
+        Nameable::Node(Selector::ReplicaOf(node)) => {
+            Nameable::Node(Selector::ReplicaOf(nodes.node(*node)?))
+        }
+        Nameable::Node(Selector::MasterOf(node)) => {
+            Nameable::Node(Selector::MasterOf(nodes.node(*node)?))
+        }
+        Nameable::Node(
+            Selector::AnyNode | Selector::AnyMaster | Selector::AnyReplica | Selector::OwnerOf(_),
+        ) => what.clone(),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::fuzz::shrink::tests::read;
+
+    /// A step of a cluster in which 7001 is gone, and the nodes behind it move up.
+    fn shrunk(line: &str) -> Option<String> {
+        let (plan, step) = read(line);
+        let moved = |NodeNo(node)| (node != 1).then(|| NodeNo(node - u32::from(node > 1)));
+        let mut above = plan.above.clone();
+        let cluster = above.cluster.as_mut().unwrap();
+        cluster.value.masters.value = 5;
+        cluster.value.replicas_per_master = None;
+        let smaller = plan.under(above, |_, now| {
+            let renaming = Renaming { before: &plan.roster, now, moved: &moved };
+            ReadStep::of(entry(step.entry.as_ref().unwrap(), &renaming)?, now)
+        });
+        smaller.unwrap().steps.first().map(|step| step.text().to_owned())
+    }
+
+    #[test]
+    fn steps_follow_the_nodes_that_are_left() {
+        for (before, now) in [
+            (
+                "after 2s redis-cli -p 7003 cluster replicate {7002.id}",
+                "after 2s redis-cli -p 7002 cluster replicate {7001.id}",
+            ),
+            (
+                "after 7001ms partition 7000 7002 | rest for 3s",
+                "after 7001ms partition 7000 7001 | rest for 3s",
+            ),
+            (
+                "after 1s redis-cli -p 7002 cluster delslots 7001 7003",
+                "after 1s redis-cli -p 7001 cluster delslots 7001 7003",
+            ),
+            ("partition 7000 7001 7003 | rest for 7s", "partition 7000 7002 | rest for 7s"),
+            ("kill 7001 7002", "kill 7001"),
+            ("after 3s move 7002 to 127.0.0.1:7003", "after 3s move 7001 to 127.0.0.1:7002"),
+            ("cut 7000 -> 7001 7005 for 2s", "cut 7000 -> 7004 for 2s"),
+            (
+                "wait until slot 7001 owner 7002 within 7003ms",
+                "wait until slot 7001 owner 7001 within 7003ms",
+            ),
+            ("expect on 7004 get 7002 = 7003", "expect on 7003 get 7002 = 7003"),
+            ("> cluster forget {7002.id}", "> cluster forget {7001.id}"),
+        ] {
+            assert_eq!(shrunk(before).as_deref(), Some(now), "{before}");
+        }
+    }
+
+    #[test]
+    fn times_and_slots_that_look_like_ports_are_none() {
+        for line in [
+            "after 7001ms kill 7000 for 3s",
+            "after 7001ms kill 7000 for 7001us",
+            "redis-cli -p 7000 cluster setslot 7001 node {7000.id}",
+            "redis-cli -p 7000 set 7001 7002",
+        ] {
+            assert_eq!(shrunk(line).as_deref(), Some(line));
+        }
+    }
+
+    #[test]
+    fn a_step_that_is_only_about_nodes_that_are_gone_is_dropped() {
+        for line in [
+            "after 2s kill 7001 for 3s",
+            "partition 7001 | rest",
+            "cut 7001 -> 7002 7003",
+            "hold FAIL 7000 -> 7001 for 3s",
+            "redis-cli --cluster fix 127.0.0.1:7001",
+        ] {
+            assert_eq!(shrunk(line), None, "{line}");
+        }
+    }
+}

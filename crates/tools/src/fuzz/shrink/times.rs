@@ -1,0 +1,103 @@
+//! The same step with simpler times.
+
+use sim_scenario::step::{Entry, Pattern, Step};
+use sim_scenario::units::SpanRange;
+use sim_store::time::Span;
+
+/// A step with simpler times: first when it is done, then how long it lasts, the simplest first.
+pub(super) fn simpler(entry: &Entry) -> Vec<Entry> {
+    let mut all = Vec::new();
+    if let Entry::Step { after: Some(after), .. } = entry {
+        all.extend(simpler_spans(*after).into_iter().map(|after| done_after(entry, after)));
+    }
+    if let Some(lasts) = lasts(entry) {
+        all.extend(simpler_spans(lasts).into_iter().map(|lasts| lasting(entry, lasts)));
+    }
+    all
+}
+
+fn done_after(entry: &Entry, span: Span) -> Entry {
+    let mut entry = entry.clone();
+    if let Entry::Step { after, .. } = &mut entry {
+        *after = Some(span);
+    }
+    entry
+}
+
+/// How long a step lasts, or is waited.
+fn lasts(entry: &Entry) -> Option<Span> {
+    match entry {
+        Entry::Step { lasts: Some(lasts), .. } => Some(*lasts),
+        Entry::Step { step: Step::Wait(range), .. } if range.low == range.high => Some(range.low),
+        Entry::Step { step: Step::Pattern(Pattern::Flap { lasts, .. }), .. } => Some(*lasts),
+        _ => None,
+    }
+}
+
+fn lasting(entry: &Entry, span: Span) -> Entry {
+    let mut entry = entry.clone();
+    match &mut entry {
+        Entry::Step { lasts: Some(lasts), .. }
+        | Entry::Step { step: Step::Pattern(Pattern::Flap { lasts, .. }), .. } => *lasts = span,
+        Entry::Step { step: Step::Wait(range), .. } => *range = SpanRange { low: span, high: span },
+        _ => {}
+    }
+    entry
+}
+
+/// Times that are shorter than this one and at least as round, or longer and rounder.
+fn simpler_spans(time: Span) -> Vec<Span> {
+    const GRAINS: [u64; 7] = [10_000_000, 5_000_000, 1_000_000, 500_000, 100_000, 10_000, 1_000];
+    let grain_of =
+        |time: Span| GRAINS.iter().position(|grain| time.0.is_multiple_of(*grain)).unwrap_or(7);
+    let own = grain_of(time);
+    let mut simpler = Vec::new();
+    for grain in &GRAINS[..own] {
+        let below = time.0 / grain * grain;
+        simpler.extend([below, below + grain].map(Span));
+    }
+    // The same grain, and half as long.
+    if let Some(grain) = GRAINS.get(own) {
+        simpler.extend([Span(time.0 / 2 / grain * grain), Span(time.0 - grain.min(&time.0))]);
+    }
+    simpler.retain(|other| other.0 > 0 && *other != time);
+    simpler
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::fuzz::shrink::plan::ReadStep;
+    use crate::fuzz::shrink::tests::read;
+
+    #[test]
+    fn a_step_has_the_times_that_it_is_written_with() {
+        for (text, after, lasting_for) in [
+            ("after 3568ms pause 7004 for 1378ms", Some(3_568), Some(1_378)),
+            ("wait 90s", None, Some(90_000)),
+            ("wait 1s..2s", None, None),
+            ("after 2s redis-cli -p 7005 cluster failover takeover", Some(2_000), None),
+            ("expect invariants hold", None, None),
+            ("after 5s flap 7001 | rest every 50ms for 3s", Some(5_000), Some(3_000)),
+            ("after 7001ms swizzle 7000 7001 every 7002ms", Some(7_001), None),
+        ] {
+            let (plan, step) = read(text);
+            let entry = step.entry.unwrap();
+            let Entry::Step { after: read_after, .. } = &entry else { panic!("{text}") };
+            assert_eq!(*read_after, after.map(Span::millis), "{text}");
+            assert_eq!(lasts(&entry), lasting_for.map(Span::millis), "{text}");
+            let written = ReadStep::of(entry, &plan.roster).unwrap();
+            assert_eq!(written.text(), text);
+        }
+    }
+
+    #[test]
+    fn each_time_is_made_simpler_by_itself() {
+        let (plan, step) = read("after 3568ms pause 7004 for 1378ms");
+        let simpler = simpler(&step.entry.unwrap());
+        let lines = simpler.into_iter().map(|entry| ReadStep::of(entry, &plan.roster).unwrap());
+        let lines: Vec<String> = lines.map(|step| step.text().to_owned()).collect();
+        assert_eq!(lines[0], "after 10s pause 7004 for 1378ms");
+        assert!(lines.iter().any(|line| line == "after 3568ms pause 7004 for 1s"), "{lines:?}");
+    }
+}

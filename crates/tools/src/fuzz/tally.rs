@@ -1,0 +1,182 @@
+//! What many plans have come to.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use crate::fuzz::kind::{FaultKind, Kinds};
+use crate::fuzz::reached::RuleHit;
+use crate::fuzz::signature::Signature;
+use crate::fuzz::trial::TrialResult;
+use sim_engine::invariants::{Invariant, WritesDone};
+use sim_store::rng::Seed;
+
+/// What many plans have come to. However they are divided and in whatever order they are run: tallies that
+/// are merged are that of all their plans.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Tally {
+    /// How many plans were run.
+    pub plans: u64,
+    /// In how many of them each kind of thing was done.
+    pub kinds: BTreeMap<FaultKind, u64>,
+    /// What became of what clients have written.
+    #[serde(default)]
+    pub writes: WritesDone,
+    /// Where two masters served the same slots for some time.
+    #[serde(default)]
+    pub served_twice: ServedTwice,
+    /// How often each rule has come into play.
+    #[serde(default)]
+    pub reached: BTreeMap<RuleHit, u64>,
+    /// How often each invariant had something to be held against.
+    pub examined: BTreeMap<Invariant, u64>,
+    /// What was broken.
+    pub broken: BTreeMap<Signature, Hits>,
+    /// What of that holds if nodes that were told to change rules follow just those of their version.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub altered: BTreeMap<Signature, Hits>,
+}
+
+/// Plans in which two masters served the same slots for some time.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ServedTwice {
+    /// How many they are.
+    pub plans: u64,
+    /// The longest of these times, in microseconds.
+    pub longest_us: u64,
+}
+
+impl ServedTwice {
+    fn add(&mut self, other: ServedTwice) {
+        self.plans += other.plans;
+        self.longest_us = self.longest_us.max(other.longest_us);
+    }
+}
+
+/// The plans that have broken the same invariant in the same way.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Hits {
+    /// How many they are.
+    pub count: u64,
+    /// The simplest ones: by what is done in them, the smallest seed. Where something less is enough, it is
+    /// taken to be the cause in the others, too.
+    pub simplest: BTreeMap<Kinds, u64>,
+    /// The smallest seed of all of them. Earlier programs have not written it.
+    #[serde(default)]
+    pub first: Option<u64>,
+}
+
+impl Hits {
+    pub(super) fn count_plan(&mut self, kinds: Kinds, seed: Seed) {
+        self.count += 1;
+        self.note_first(Some(seed.0));
+        self.add(kinds, seed.0);
+    }
+
+    fn merge(&mut self, other: &Hits) {
+        self.count += other.count;
+        self.note_first(other.first);
+        for (&kinds, &seed) in &other.simplest {
+            self.add(kinds, seed);
+        }
+    }
+
+    fn note_first(&mut self, seed: Option<u64>) {
+        self.first = [self.first, seed].into_iter().flatten().min();
+    }
+
+    fn add(&mut self, kinds: Kinds, seed: u64) {
+        let same = self.simplest.entry(kinds).or_insert(seed);
+        *same = seed.min(*same);
+        let all: Vec<Kinds> = self.simplest.keys().copied().collect();
+        let is_simplest = |one: Kinds| all.iter().all(|&other| other == one || !one.include(other));
+        self.simplest.retain(|&one, _| is_simplest(one));
+    }
+
+    /// The simplest plans, those in which the least is done in front.
+    #[must_use]
+    pub fn in_order(&self) -> Vec<(Kinds, Seed)> {
+        let mut all: Vec<(Kinds, Seed)> =
+            self.simplest.iter().map(|(&kinds, &seed)| (kinds, Seed(seed))).collect();
+        all.sort_by_key(|(kinds, seed)| (kinds.len(), seed.0));
+        all
+    }
+}
+
+impl Tally {
+    /// One more plan was run.
+    pub fn add(&mut self, seed: Seed, kinds: Kinds, verdict: &TrialResult) {
+        self.plans += 1;
+        for kind in kinds.iter() {
+            *self.kinds.entry(kind).or_default() += 1;
+        }
+        self.writes.add(verdict.report.writes());
+        let longest_us = verdict.report.served_twice().0;
+        self.served_twice.add(ServedTwice { plans: u64::from(longest_us > 0), longest_us });
+        for (&turn, count) in &verdict.reached.0 {
+            *self.reached.entry(turn).or_default() += count;
+        }
+        for invariant in Invariant::ALL {
+            *self.examined.entry(invariant).or_default() += verdict.report.count(invariant);
+        }
+        for signature in &verdict.broken {
+            self.broken.entry(signature.clone()).or_default().count_plan(kinds, seed);
+        }
+    }
+
+    /// Other plans were run, too.
+    pub fn merge(&mut self, other: &Tally) {
+        self.plans += other.plans;
+        for (&kind, count) in &other.kinds {
+            *self.kinds.entry(kind).or_default() += count;
+        }
+        self.writes.add(&other.writes);
+        self.served_twice.add(other.served_twice);
+        for (&turn, count) in &other.reached {
+            *self.reached.entry(turn).or_default() += count;
+        }
+        for (&invariant, count) in &other.examined {
+            *self.examined.entry(invariant).or_default() += count;
+        }
+        for (signature, theirs) in &other.broken {
+            self.broken.entry(signature.clone()).or_default().merge(theirs);
+        }
+        for (signature, theirs) in &other.altered {
+            self.altered.entry(signature.clone()).or_default().merge(theirs);
+        }
+    }
+
+    /// The invariants that never had anything to be held against.
+    pub fn untested(&self) -> impl Iterator<Item = Invariant> {
+        let count = |invariant| self.examined.get(&invariant).copied().unwrap_or(0);
+        Invariant::ALL.into_iter().filter(move |&invariant| count(invariant) == 0)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const KILL: [FaultKind; 1] = [FaultKind::Kill];
+    const TWO: [FaultKind; 2] = [FaultKind::Kill, FaultKind::Reshard];
+    const OTHER: [FaultKind; 2] = [FaultKind::Pause, FaultKind::Reshard];
+
+    fn hits(all: &[(&[FaultKind], u64)]) -> Hits {
+        let mut hits = Hits::default();
+        for (kinds, seed) in all {
+            hits.add(kinds.iter().copied().collect(), *seed);
+        }
+        hits
+    }
+
+    #[test]
+    fn the_simplest_plans_are_kept_in_whatever_order_they_come() {
+        let all: [(&[FaultKind], u64); 4] = [(&TWO, 1), (&KILL, 9), (&OTHER, 5), (&KILL, 7)];
+        let expected =
+            [(KILL.into_iter().collect(), Seed(7)), (OTHER.into_iter().collect(), Seed(5))];
+        assert_eq!(hits(&all).in_order(), expected);
+        let mut reversed = all;
+        reversed.reverse();
+        assert_eq!(hits(&reversed), hits(&all));
+    }
+}

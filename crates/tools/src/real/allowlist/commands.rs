@@ -1,0 +1,160 @@
+//! The commands that a real server may receive.
+
+use std::borrow::Cow;
+use std::collections::BTreeSet;
+use std::sync::LazyLock;
+
+use crate::real::allowlist::{Allowlist, NotAllowed, check_printable, directives, is_listed};
+use sim_store::id::Endpoint;
+
+/// Commands that are safe with any arguments. Those that persist data write into the server's own directory.
+const UNRESTRICTED: &str = "
+    asking auth bgrewriteaof bgsave dbsize discard echo exec hello info lastsave lolwut monitor multi ping quit
+    readonly readwrite reset role save select shutdown swapdb time unwatch wait waitaof watch
+
+    copy del delex delifeq digest dump exists expire expireat expiretime flushall flushdb keys move persist pexpire
+    pexpireat pexpiretime pttl randomkey rename renamenx restore restore-asking scan sort sort_ro touch ttl type unlink
+
+    append decr decrby get getdel getex getrange getset incr incrby incrbyfloat lcs mget mset msetex msetnx psetex set
+    setex setnx setrange stralgo strlen substr
+
+    bitcount bitfield bitfield_ro bitop bitpos getbit setbit pfadd pfcount pfmerge
+
+    hdel hexists hexpire hexpireat hexpiretime hget hgetall hgetdel hgetex hincrby hincrbyfloat hkeys hlen hmget hmset
+    hpersist hpexpire hpexpireat hpexpiretime hpttl hrandfield hscan hset hsetex hsetnx hstrlen httl hvals
+
+    blmove blmpop blpop brpop brpoplpush lindex linsert llen lmove lmpop lpop lpos lpush lpushx lrange lrem lset ltrim
+    rpop rpoplpush rpush rpushx
+
+    sadd scard sdiff sdiffstore sinter sintercard sinterstore sismember smembers smismember smove spop srandmember srem
+    sscan sunion sunionstore
+
+    bzmpop bzpopmax bzpopmin zadd zcard zcount zdiff zdiffstore zincrby zinter zintercard zinterstore zlexcount zmpop
+    zmscore zpopmax zpopmin zrandmember zrange zrangebylex zrangebyscore zrangestore zrank zrem zremrangebylex
+    zremrangebyrank zremrangebyscore zrevrange zrevrangebylex zrevrangebyscore zrevrank zscan zscore zunion zunionstore
+
+    geoadd geodist geohash geopos georadius georadius_ro georadiusbymember georadiusbymember_ro geosearch geosearchstore
+
+    xack xackdel xadd xautoclaim xclaim xdel xdelex xlen xpending xrange xread xreadgroup xrevrange xsetid xtrim
+
+    psubscribe publish punsubscribe spublish ssubscribe subscribe sunsubscribe unsubscribe
+";
+
+/// Container commands and their allowed subcommands, besides HELP.
+const SUBCOMMANDS: [(&str, &str); 16] = [
+    ("acl", "cat deluser dryrun genpass getuser list log setuser users whoami"),
+    (
+        "client",
+        "caching capa getname getredir id info kill list no-evict no-touch pause reply setinfo setname tracking
+         trackinginfo unblock unpause",
+    ),
+    (
+        "cluster",
+        "addslots addslotsrange bumpepoch cancelslotmigrations count-failure-reports countkeysinslot delslots
+         delslotsrange failover flushslots forget getkeysinslot getslotmigrations info keyslot links meet migrateslots
+         migration myid myshardid nodes replicas replicate reset saveconfig set-config-epoch setslot shards slaves
+         slot-stats slots",
+    ),
+    ("command", "count docs getkeys getkeysandflags info list"),
+    ("config", "get resetstat rewrite set"),
+    // Not ERROR: a forged MOVED would send `redis-cli -c` to any host.
+    (
+        "debug",
+        "assert change-repl-id digest digest-value loadaof log object oom panic populate protocol reload segfault
+         set-active-expire sleep",
+    ),
+    ("function", "delete dump flush kill list stats"),
+    ("latency", "doctor graph histogram history latest reset"),
+    ("memory", "doctor malloc-stats purge stats usage"),
+    ("module", "list"),
+    ("object", "encoding freq idletime refcount"),
+    ("pubsub", "channels numpat numsub shardchannels shardnumsub"),
+    ("script", "exists flush kill"),
+    ("slowlog", "get len reset"),
+    ("xgroup", "create createconsumer delconsumer destroy setid"),
+    ("xinfo", "consumers groups stream"),
+];
+
+/// Commands that run Lua. They are refused like any unlisted command, and only get a more helpful reason.
+const SCRIPTS: &str = "eval eval_ro evalsha evalsha_ro fcall fcall_ro";
+
+impl Allowlist {
+    /// Returns true if the command is allowed with any arguments.
+    #[must_use]
+    pub fn is_unrestricted(name: &[u8]) -> bool {
+        // Workloads pass here with every command.
+        static NAMES: LazyLock<BTreeSet<&[u8]>> =
+            LazyLock::new(|| UNRESTRICTED.split_ascii_whitespace().map(str::as_bytes).collect());
+        NAMES.contains(name.to_ascii_lowercase().as_slice())
+    }
+
+    /// Checks a command. Those between MULTI and EXEC are sent, and therefore checked, one by one.
+    ///
+    /// # Errors
+    /// If the command or its subcommand is not listed, or if it names a file or a foreign address.
+    pub fn command(&self, words: &[impl AsRef<[u8]>]) -> Result<(), NotAllowed> {
+        if words.first().is_none_or(|name| Allowlist::is_unrestricted(name.as_ref())) {
+            return Ok(());
+        }
+        let words: Vec<Cow<'_, str>> =
+            words.iter().map(|word| String::from_utf8_lossy(word.as_ref())).collect();
+        let words: Vec<&str> = words.iter().map(AsRef::as_ref).collect();
+        let name = words[0].to_ascii_lowercase();
+        match (name.as_str(), &words[1..]) {
+            ("replicaof" | "slaveof", [no, one])
+                if no.eq_ignore_ascii_case("no") && one.eq_ignore_ascii_case("one") =>
+            {
+                Ok(())
+            }
+            ("replicaof" | "slaveof" | "migrate", [host, port, ..]) => {
+                self.host_and_port(host, port).map(drop)
+            }
+            // The server replies with an arity error.
+            ("replicaof" | "slaveof" | "migrate", _) => Ok(()),
+            ("failover", options) => options.windows(3).try_for_each(|option| match option {
+                [to, host, port] if to.eq_ignore_ascii_case("to") => {
+                    self.host_and_port(host, port).map(drop)
+                }
+                _ => Ok(()),
+            }),
+            (name, arguments) => self.container(name, arguments),
+        }
+    }
+
+    fn container(&self, name: &str, arguments: &[&str]) -> Result<(), NotAllowed> {
+        let Some((_, allowed)) = SUBCOMMANDS.iter().find(|(container, _)| *container == name)
+        else {
+            return Err(unlisted(name, is_listed(SCRIPTS, name)));
+        };
+        let Some((subcommand, arguments)) = arguments.split_first() else { return Ok(()) };
+        let subcommand = subcommand.to_ascii_lowercase();
+        if subcommand != "help" && !is_listed(allowed, &subcommand) {
+            let is_script = matches!(name, "script" | "function");
+            return Err(unlisted(&format!("{name} {subcommand}"), is_script));
+        }
+        match (name, subcommand.as_str(), arguments) {
+            ("config", "set", pairs) => pairs.chunks(2).try_for_each(|pair| {
+                directives::check(pair[0], pair.get(1).copied().unwrap_or_default())
+            }),
+            // CONFIG REWRITE copies users into redis.conf.
+            ("acl", "setuser", rules) => {
+                rules.iter().try_for_each(|rule| check_printable(rule, "an ACL rule"))
+            }
+            ("cluster", "meet", [host, port]) => self.host_and_port(host, port).map(drop),
+            ("cluster", "meet", [host, port, bus_port, ..]) => {
+                let node = self.host_and_port(host, port)?;
+                let cport = bus_port.parse().unwrap_or_default();
+                self.endpoint(Endpoint { ip: Some(node.ip()), port: node.port(), cport, pport: 0 })
+            }
+            _ => Ok(()),
+        }
+    }
+}
+
+fn unlisted(command: &str, is_script: bool) -> NotAllowed {
+    let reason = match is_script {
+        true => "the commands that a script calls cannot be checked",
+        false => "not on the list of allowed commands",
+    };
+    NotAllowed::new(format!("`{}`", command.to_ascii_uppercase()), reason)
+}

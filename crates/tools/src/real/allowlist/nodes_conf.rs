@@ -1,0 +1,57 @@
+//! The nodes.conf that a real server may start with. The server connects to every address in it.
+
+use crate::real::allowlist::{Allowlist, NotAllowed, check_printable, is_listed};
+use sim_engine::codec::split_args;
+use sim_store::id::Endpoint;
+
+/// Redis reads the rest of a much longer line as a line of its own. All slots, listed one by one, need 90 kB.
+const LINE_BYTES_MAX: usize = 128 << 10;
+/// Auxiliary fields that contain no address.
+const AUXILIARY_FIELDS: &str = "availability-zone nodename shard-id";
+
+impl Allowlist {
+    /// Checks a line of nodes.conf.
+    ///
+    /// # Errors
+    /// If it has an address that is not that of a node.
+    pub fn nodes_conf_line(&self, line: &str) -> Result<(), NotAllowed> {
+        check_printable(&line.replace('\t', " "), "nodes.conf")?;
+        let words = split_args(line.as_bytes()).filter(|_| line.len() <= LINE_BYTES_MAX);
+        let Some(words) = words else {
+            let reason = "it is too long or has an unbalanced quote";
+            return Err(NotAllowed::new("this line of nodes.conf", reason));
+        };
+        let words: Vec<_> = words.iter().map(|word| String::from_utf8_lossy(word)).collect();
+        let [id, address, rest @ ..] = &words[..] else { return Ok(()) };
+        if id.eq_ignore_ascii_case("vars") {
+            return Ok(());
+        }
+        let is_myself = rest.first().is_some_and(|flags| flags.split(',').any(|it| it == "myself"));
+        let mut fields = address.split(',');
+        let address = fields.next().unwrap_or_default();
+        match parse_endpoint(address) {
+            // A node replaces its own ports at start-up, and cannot connect to a peer without an address.
+            Some(Endpoint { ip: None, port, cport, .. })
+                if is_myself || (port, cport) == (0, 0) => {}
+            Some(endpoint) if endpoint.ip.is_some() => self.endpoint(endpoint)?,
+            _ => return Err(NotAllowed::address(address)),
+        }
+        // The first field is the hostname. Clients only use it with an endpoint type that is not allowed.
+        for field in fields.skip(1) {
+            let (name, value) = field.split_once('=').unwrap_or((field, ""));
+            if !is_listed(AUXILIARY_FIELDS, name) && !matches!(value, "" | "0") {
+                let reason = "not on the list of allowed fields";
+                return Err(NotAllowed::new(format!("the field `{name}` of nodes.conf"), reason));
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Parses `ip:port@cport`. The IP may be empty.
+fn parse_endpoint(address: &str) -> Option<Endpoint> {
+    let (ip, ports) = address.rsplit_once(':')?;
+    let (port, cport) = ports.split_once('@')?;
+    let ip = if ip.is_empty() { None } else { Some(ip.parse().ok()?) };
+    Some(Endpoint { ip, port: port.parse().ok()?, cport: cport.parse().ok()?, pport: 0 })
+}

@@ -1,0 +1,244 @@
+//! Servers, clients and `redis-cli` for input that comes from a scenario.
+//!
+//! *Architecture invariant:* outside this module and its tests, the program uses real processes only through these
+//! types, which pass every byte through an [`Allowlist`] first. `tests/all/allowlist.rs` enforces that.
+
+use std::fs;
+use std::io;
+use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::time::Duration;
+
+use crate::real::RealError;
+use crate::real::allowlist::{Allowlist, CliInput, NotAllowed};
+use crate::real::client::RespClient;
+use crate::real::group::ProcessGroup;
+use crate::real::server::Server;
+use crate::real::terminal::TerminalProgram;
+use sim_store::resp::{Args, Reply};
+
+/// The files that a server starts with.
+#[derive(Debug, Clone, Copy)]
+pub struct ServerFiles<'a> {
+    /// The name of the server's directory within that of the run.
+    pub name: &'a str,
+    /// The text of redis.conf.
+    pub config: &'a str,
+    /// The text of nodes.conf, if there is one.
+    pub nodes_conf: Option<&'a str>,
+}
+
+/// Writes a server's files and returns the server, not yet started. `settings` must not come from a scenario.
+///
+/// # Errors
+/// If a line of the files is not allowed, or if they cannot be written.
+pub fn prepare_server(
+    allowlist: &Allowlist,
+    group: &ProcessGroup,
+    program: &Path,
+    port: u16,
+    files: ServerFiles<'_>,
+    settings: Vec<String>,
+) -> Result<Server, RealError> {
+    files.config.lines().try_for_each(|line| allowlist.config_line(line))?;
+    let mut nodes = files.nodes_conf.unwrap_or_default().lines();
+    nodes.try_for_each(|line| allowlist.nodes_conf_line(line))?;
+    let folder = group.folder().join(directory_name(files.name));
+    let server = Server::new(program, folder, port, files.config, settings)?;
+    if let Some(text) = files.nodes_conf {
+        let path = server.file("nodes.conf");
+        fs::write(&path, text).map_err(RealError::refused(format!("write {}", path.display())))?;
+    }
+    Ok(server)
+}
+
+/// Turns a node's name, which may be any hostname of a listing, into a single path component.
+fn directory_name(name: &str) -> String {
+    let is_plain = |at: usize, c: char| c.is_ascii_alphanumeric() || c == '_' || c == '.' && at > 0;
+    name.char_indices().map(|(at, c)| if is_plain(at, c) { c } else { '-' }).collect()
+}
+
+/// The reason why a [`CheckedClient`] has no connection or no reply.
+#[derive(Debug, thiserror::Error)]
+pub enum CheckedError {
+    /// Nothing was sent.
+    #[error(transparent)]
+    NotAllowed(#[from] NotAllowed),
+    /// The connection failed or timed out.
+    #[error(transparent)]
+    Io(#[from] io::Error),
+}
+
+/// A connection to a node of the run.
+#[derive(Debug)]
+pub struct CheckedClient {
+    client: RespClient,
+    allowlist: Allowlist,
+}
+
+impl CheckedClient {
+    /// Connects to a node. The timeout also applies to each reply.
+    ///
+    /// # Errors
+    /// If the address is not that of a node, or if the node does not accept the connection.
+    pub fn connect(
+        allowlist: &Allowlist,
+        address: SocketAddr,
+        timeout: Duration,
+    ) -> Result<CheckedClient, CheckedError> {
+        allowlist.address(address)?;
+        let client = RespClient::connect_within(address, timeout)?;
+        Ok(CheckedClient { client, allowlist: allowlist.clone() })
+    }
+
+    /// Sends a command and waits for its reply.
+    ///
+    /// # Errors
+    /// If the command is not allowed, the connection is lost, or the reply times out.
+    pub fn call(&mut self, command: &Args) -> Result<Reply, CheckedError> {
+        self.allowlist.command(command)?;
+        Ok(self.client.call(command)?)
+    }
+
+    /// Waits for the next reply or pub/sub message.
+    ///
+    /// # Errors
+    /// If the connection is lost, or nothing arrives in time.
+    pub fn receive(&mut self) -> Result<Reply, CheckedError> {
+        Ok(self.client.hear()?)
+    }
+}
+
+/// A running `redis-cli` with a terminal of its own.
+#[derive(Debug)]
+pub struct CheckedCli {
+    terminal: TerminalProgram,
+    allowlist: Allowlist,
+    input: CliInput,
+}
+
+impl CheckedCli {
+    /// Starts redis-cli in the run's directory. With `is_piped`, its standard output is a pipe.
+    ///
+    /// # Errors
+    /// If the arguments are not allowed, or if the program cannot be run.
+    pub fn start(
+        allowlist: &Allowlist,
+        group: &ProcessGroup,
+        program: &Path,
+        arguments: &[String],
+        is_piped: bool,
+    ) -> Result<CheckedCli, RealError> {
+        let input = allowlist.cli_arguments(arguments)?;
+        let cannot = |cause| RealError::CannotRun { program: program.to_owned(), cause };
+        // A bare name is looked up in PATH. A relative path must survive the change of directory.
+        let path = match program.components().count() {
+            1 => PathBuf::from(program),
+            _ => std::path::absolute(program).map_err(cannot)?,
+        };
+        let mut command = Command::new(path);
+        command.args(arguments).current_dir(group.folder()).env("HOME", group.folder());
+        for brand in ["REDISCLI", "VALKEYCLI"] {
+            // The user's history and preferences must neither affect the run nor be changed by it.
+            command.env(format!("{brand}_HISTFILE"), "/dev/null");
+            command.env(format!("{brand}_RCFILE"), "/dev/null");
+            command.env_remove(format!("{brand}_AUTH"));
+            command.env_remove(format!("{brand}_CLUSTER_YES"));
+        }
+        let terminal = TerminalProgram::start(group, &mut command, is_piped).map_err(cannot)?;
+        Ok(CheckedCli { terminal, allowlist: allowlist.clone(), input })
+    }
+
+    /// Types a line. If the program has exited, [`CheckedCli::exit_code`] reports that.
+    ///
+    /// # Errors
+    /// If the line is not allowed.
+    pub fn type_line(&mut self, line: &str) -> Result<(), NotAllowed> {
+        self.allowlist.cli_input(self.input, line)?;
+        let _ = self.terminal.type_line(line);
+        Ok(())
+    }
+
+    /// Ends the input, as Ctrl-D does.
+    pub fn end_input(&mut self) {
+        let _ = self.terminal.end_input();
+    }
+
+    /// Returns the text on the terminal so far, including typed lines.
+    #[must_use]
+    pub fn shown(&self) -> String {
+        self.terminal.shown()
+    }
+
+    /// Returns the exit code, once the program has exited.
+    pub fn exit_code(&mut self) -> Option<i32> {
+        self.terminal.exit_code()
+    }
+
+    /// Kills the program.
+    pub fn kill(&mut self) {
+        self.terminal.kill();
+    }
+
+    /// Waits for the program, and returns its output on the terminal and in the pipe.
+    #[must_use]
+    pub fn into_output(self) -> (String, String) {
+        self.terminal.into_output()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::Read as _;
+    use std::net::TcpListener;
+
+    use super::*;
+    use sim_store::resp::args;
+
+    const TIMEOUT: Duration = Duration::from_secs(20);
+
+    #[test]
+    fn a_client_sends_no_byte_of_a_refused_command() {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let address = listener.local_addr().unwrap();
+        let foreign = CheckedClient::connect(&Allowlist::new([]), address, TIMEOUT);
+        assert!(matches!(foreign, Err(CheckedError::NotAllowed(_))));
+        let mut client =
+            CheckedClient::connect(&Allowlist::new([address]), address, TIMEOUT).unwrap();
+        let reply = client.call(&args(["CONFIG", "SET", "dir", "elsewhere"]));
+        assert!(matches!(reply, Err(CheckedError::NotAllowed(_))));
+        drop(client);
+        let mut received = Vec::new();
+        listener.accept().unwrap().0.read_to_end(&mut received).unwrap();
+        assert_eq!(received, b"");
+    }
+
+    #[test]
+    fn redis_cli_receives_neither_refused_arguments_nor_refused_lines() {
+        let (allowlist, group) = (Allowlist::loopback([7000]), ProcessGroup::new(None).unwrap());
+        let start = |line: &str| {
+            let arguments: Vec<String> = line.split(' ').map(str::to_owned).collect();
+            CheckedCli::start(&allowlist, &group, Path::new("true"), &arguments, false)
+        };
+        assert!(matches!(start("-p 7000 --rdb dump"), Err(RealError::NotAllowed(_))));
+        let mut session = start("-p 7000").unwrap();
+        assert_eq!(session.type_line("acl save").unwrap_err().subject, "`ACL SAVE`");
+        assert_eq!(session.into_output().0, "");
+    }
+
+    #[test]
+    fn a_server_gets_only_allowed_files_inside_the_directory_of_the_run() {
+        let (allowlist, group) = (Allowlist::loopback([7000]), ProcessGroup::new(None).unwrap());
+        let prepare = |config, nodes_conf| {
+            let files = ServerFiles { name: "../a:7000", config, nodes_conf };
+            prepare_server(&allowlist, &group, Path::new("unused"), 7000, files, Vec::new())
+        };
+        assert!(matches!(prepare("hz 10\ndir ..\n", None), Err(RealError::NotAllowed(_))));
+        let foreign = Some("id 127.0.0.1:7001@17001 master");
+        assert!(matches!(prepare("", foreign), Err(RealError::NotAllowed(_))));
+        assert_eq!(fs::read_dir(group.folder()).unwrap().count(), 0);
+        let server = prepare("hz 10\n", None).unwrap();
+        assert_eq!(server.file("redis.conf"), group.folder().join("-.-a-7000/redis.conf"));
+    }
+}

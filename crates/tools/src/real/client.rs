@@ -1,0 +1,101 @@
+//! A blocking client of a server.
+
+use std::io::{self, BufRead, BufReader, Read, Write};
+use std::net::{SocketAddr, TcpStream};
+use std::time::Duration;
+
+use sim_engine::codec::{Replies, write_command};
+use sim_store::resp::{Args, Reply};
+
+/// How long a reply may take, unless it is said otherwise.
+const PATIENCE: Duration = Duration::from_secs(60);
+
+/// A connection to a server.
+#[derive(Debug)]
+pub struct RespClient {
+    reader: BufReader<TcpStream>,
+    replies: Replies,
+}
+
+impl RespClient {
+    /// Connects to a host.
+    ///
+    /// # Errors
+    /// If that does not listen there.
+    pub fn connect(host: &str, port: u16) -> io::Result<RespClient> {
+        RespClient::over(TcpStream::connect((host, port))?, PATIENCE)
+    }
+
+    /// Connects to an address. Neither that nor any reply may take longer than this.
+    ///
+    /// # Errors
+    /// If nothing listens there, or does not answer.
+    pub fn connect_within(address: SocketAddr, patience: Duration) -> io::Result<RespClient> {
+        RespClient::over(TcpStream::connect_timeout(&address, patience)?, patience)
+    }
+
+    fn over(stream: TcpStream, patience: Duration) -> io::Result<RespClient> {
+        stream.set_nodelay(true)?;
+        stream.set_read_timeout(Some(patience))?;
+        Ok(RespClient { reader: BufReader::new(stream), replies: Replies::default() })
+    }
+
+    /// Sends a command and waits for its reply.
+    ///
+    /// # Errors
+    /// If the connection is lost, or the reply takes too long.
+    pub fn call(&mut self, command: &Args) -> io::Result<Reply> {
+        let mut request = Vec::new();
+        write_command(command, &mut request);
+        self.reader.get_mut().write_all(&request)?;
+        if command[0].eq_ignore_ascii_case(b"sync") {
+            return self.read_snapshot();
+        }
+        self.hear()
+    }
+
+    /// Waits for what the server says next: the reply to a command, or a message to a client that listens.
+    ///
+    /// # Errors
+    /// If the connection is lost, or nothing comes in time.
+    pub fn hear(&mut self) -> io::Result<Reply> {
+        loop {
+            let reply = self.replies.take();
+            if let Some(reply) = reply.map_err(|bad| bad_data(&bad.to_string()))? {
+                return Ok(reply);
+            }
+            let bytes = self.reader.fill_buf()?;
+            let count = bytes.len();
+            if count == 0 {
+                return Err(io::ErrorKind::UnexpectedEof.into());
+            }
+            self.replies.push(bytes);
+            self.reader.consume(count);
+        }
+    }
+
+    /// The answer to SYNC: newlines while the server is busy, then a string without an end.
+    fn read_snapshot(&mut self) -> io::Result<Reply> {
+        loop {
+            let mut line = String::new();
+            if self.reader.read_line(&mut line)? == 0 {
+                return Err(io::ErrorKind::UnexpectedEof.into());
+            }
+            match line.trim_end().split_at_checked(1) {
+                None => {}
+                Some(("$", length)) => {
+                    let length = length.parse().map_err(|_| bad_data(&line))?;
+                    let mut bytes = vec![0; length];
+                    self.reader.read_exact(&mut bytes)?;
+                    return Ok(Reply::Bulk(bytes));
+                }
+                Some(("-", error)) => return Ok(Reply::Error(error.to_owned())),
+                Some(_) => return Err(bad_data(&line)),
+            }
+        }
+    }
+}
+
+fn bad_data(what: &str) -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidData, format!("not RESP: {what}"))
+}

@@ -1,0 +1,176 @@
+//! What is wrong with a cluster, in sentences with commands, or as JSON.
+
+mod words;
+
+use std::io::{self, Write};
+
+use serde::Serialize;
+
+use crate::diagnosis::{Diagnosis, Finding, Remedy, Way};
+use sim_runner::report::width::Width;
+use sim_runner::report::write_json;
+use sim_scenario::units::several;
+use sim_store::id::NodeId;
+
+/// A diagnosis, to be shown.
+#[derive(Debug)]
+pub struct DiagnosisReport<'a> {
+    /// The cluster.
+    pub diagnosis: &'a Diagnosis,
+    /// What is wrong with it.
+    pub findings: &'a [Finding],
+}
+
+/// What is said where only CLUSTER SLOTS was read.
+const BLIND: &str = "CLUSTER SLOTS does not show which nodes are down: dead masters are listed like others, and dead \
+                     replicas are left out. CLUSTER NODES shows it.";
+
+/// The object that `--format json` prints.
+#[derive(Serialize)]
+struct DiagnosisRecord {
+    healthy: bool,
+    /// What the listings cannot tell.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    unknown: Option<&'static str>,
+    listings: usize,
+    nodes: usize,
+    masters: usize,
+    hosts: usize,
+    findings: Vec<FindingRecord>,
+}
+
+#[derive(Serialize)]
+struct FindingRecord {
+    kind: &'static str,
+    text: String,
+    nodes: Vec<String>,
+    slots: Vec<[u16; 2]>,
+    advice: Option<String>,
+    commands: Vec<String>,
+}
+
+impl DiagnosisReport<'_> {
+    /// Writes it for people.
+    ///
+    /// # Errors
+    /// If it cannot be written.
+    pub fn text(&self, out: &mut dyn Write) -> io::Result<()> {
+        if self.diagnosis.is_blind_to_failures() {
+            wrapped(out, "", BLIND)?;
+            writeln!(out)?;
+        }
+        if self.findings.is_empty() {
+            return writeln!(out, "{}", self.healthy());
+        }
+        for (number, finding) in (1..).zip(self.findings) {
+            let mark = format!("{number}. ");
+            wrapped(out, &mark, &self.trouble(&finding.trouble))?;
+            let indent = " ".repeat(mark.len());
+            if let Some(first) = self.mended_by(finding) {
+                writeln!(out, "{indent}What helps against {first} helps here, too.\n")?;
+                continue;
+            }
+            wrapped(out, &indent, &self.advice(finding))?;
+            for command in finding.remedy.iter().flat_map(|remedy| &remedy.commands) {
+                typed(out, &format!("{indent}  "), command)?;
+            }
+            writeln!(out)?;
+        }
+        wrapped(out, "", &self.checked())
+    }
+
+    /// Writes it as JSON.
+    ///
+    /// # Errors
+    /// If it cannot be written.
+    pub fn json(&self, out: &mut dyn Write) -> io::Result<()> {
+        let findings = self.findings.iter().map(|finding| {
+            let (nodes, slots) = self.concerned(&finding.trouble);
+            let advice = self.advice(finding);
+            FindingRecord {
+                kind: words::kind(&finding.trouble),
+                text: self.trouble(&finding.trouble),
+                nodes: nodes.into_iter().map(|id: NodeId| self.diagnosis.name(id)).collect(),
+                slots: slots.runs().map(|(first, last)| [first.number(), last.number()]).collect(),
+                advice: (!advice.is_empty()).then_some(advice),
+                commands: finding
+                    .remedy
+                    .as_ref()
+                    .map_or_else(Vec::new, |Remedy { commands, .. }| commands.clone()),
+            }
+        });
+        let record = DiagnosisRecord {
+            healthy: self.findings.is_empty(),
+            unknown: self.diagnosis.is_blind_to_failures().then_some(BLIND),
+            listings: self.diagnosis.asked(),
+            nodes: self.diagnosis.cluster().nodes.len(),
+            masters: self.masters(),
+            hosts: self.diagnosis.hosts().len(),
+            findings: findings.collect(),
+        };
+        write_json(out, &record)?;
+        writeln!(out)
+    }
+
+    /// The number of an earlier finding with the same commands.
+    fn mended_by(&self, finding: &Finding) -> Option<usize> {
+        let commands =
+            |finding: &Finding| finding.remedy.as_ref().map(|remedy| remedy.commands.clone());
+        let own = commands(finding).filter(|commands| !commands.is_empty())?;
+        let first =
+            self.findings.iter().position(|other| commands(other).as_ref() == Some(&own))?;
+        (!std::ptr::eq(&self.findings[first], finding)).then_some(first + 1)
+    }
+
+    fn masters(&self) -> usize {
+        self.diagnosis.cluster().nodes.iter().filter(|node| node.slots().is_some()).count()
+    }
+
+    fn healthy(&self) -> String {
+        let masters = self.masters();
+        match self.diagnosis.asked() {
+            _ if self.diagnosis.is_blind_to_failures() => format!(
+                "Nothing else is wrong: {masters} masters have all slots, each a replica on another host."
+            ),
+            1 => format!(
+                "Healthy: {masters} masters serve all slots, each with a replica on another host."
+            ),
+            _ => format!(
+                "Healthy: {masters} masters serve all slots, replicas are on other hosts, nodes agree."
+            ),
+        }
+    }
+
+    fn checked(&self) -> String {
+        let nodes = several(self.diagnosis.cluster().nodes.len(), "node");
+        let hosts = several(self.diagnosis.hosts().len(), "host");
+        let is_question = |remedy: &Remedy| remedy.way == Way::Ask;
+        let asks = self.findings.iter().filter_map(|it| it.remedy.as_ref()).any(is_question);
+        let tried = if asks { "All other advice" } else { "All advice" };
+        format!("Read: {nodes} on {hosts}. {tried} was tried out on simulated nodes.")
+    }
+}
+
+/// A paragraph behind a mark, broken so that it fits.
+fn wrapped(out: &mut dyn Write, mark: &str, text: &str) -> io::Result<()> {
+    if text.is_empty() { Ok(()) } else { write!(out, "{}", Width::default().hanging(mark, text)) }
+}
+
+/// A command, which a shell still reads as one where it is broken.
+fn typed(out: &mut dyn Write, indent: &str, command: &str) -> io::Result<()> {
+    let mut line = indent.to_owned();
+    let mut is_new = true;
+    for word in command.split(' ') {
+        if !is_new && line.len() + 1 + word.len() + 2 > Width::default().columns() {
+            writeln!(out, "{line} \\")?;
+            line = format!("{indent}  ");
+            is_new = true;
+        }
+        if !is_new {
+            line.push(' ');
+        }
+        line.push_str(word);
+        is_new = false;
+    }
+    writeln!(out, "{line}")
+}

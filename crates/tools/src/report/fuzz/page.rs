@@ -1,0 +1,115 @@
+//! What a campaign has found, as a page that needs nothing else.
+
+use std::fmt::Write as _;
+
+use crate::fuzz::campaign::Finding;
+use crate::fuzz::tally::Tally;
+use crate::report::fuzz::replay::{self, Replay};
+use crate::report::fuzz::{is_new, numbers, origin};
+use sim_engine::invariants::InvariantKind;
+use sim_runner::report::xml::Escaped;
+use sim_scenario::units::several;
+
+const STYLE: &str = "
+:root { color-scheme: light dark; font: 1rem/1.5 system-ui, sans-serif; }
+body { max-width: 60rem; margin: 2rem auto; padding: 0 1rem; }
+summary { cursor: pointer; padding: .4rem 0; }
+pre { overflow-x: auto; padding: .75rem; border: 1px solid; border-radius: .3rem; font-size: .85rem; }
+svg { width: 100%; height: auto; }
+polyline { fill: none; stroke: currentColor; stroke-width: 2; }
+text { fill: currentColor; font-size: 12px; }
+";
+
+/// The page: what is broken at any moment in front, and what is new before what is known.
+#[must_use]
+pub fn page(tally: &Tally, findings: &[Finding]) -> String {
+    let mut out = String::new();
+    // Writing to a string cannot fail.
+    let _ = write!(
+        out,
+        "<!doctype html>\n<html lang=\"en\"><head><meta charset=\"utf-8\">\
+         <meta name=\"viewport\" content=\"width=device-width\"><title>What sim fuzz has found</title>\
+         <style>{STYLE}</style></head><body>\n<h1>What sim fuzz has found</h1>\n\
+         <p>{}</p>\n{}",
+        numbers(tally, findings),
+        growth(tally)
+    );
+    for (kind, heading) in [
+        (InvariantKind::Safety, "Broken at some moment"),
+        (InvariantKind::Liveness, "Not well again after the last fault"),
+    ] {
+        let mut some: Vec<&Finding> =
+            findings.iter().filter(|finding| finding.signature.invariant.kind() == kind).collect();
+        some.sort_by_key(|finding| !is_new(finding));
+        if !some.is_empty() {
+            let _ = writeln!(out, "<h2>{heading}</h2>");
+            some.into_iter().for_each(|finding| entry(&mut out, tally, finding));
+        }
+    }
+    out.push_str("</body></html>\n");
+    out
+}
+
+/// A finding, with its scenario and its time line behind a click.
+fn entry(out: &mut String, tally: &Tally, finding: &Finding) {
+    let hits = tally.broken.get(&finding.signature).map_or(0, |hits| hits.count);
+    let Replay { scenario, timeline } = replay::explained(finding, (hits, tally.plans));
+    let _ = write!(
+        out,
+        "<details><summary><strong>{}</strong> ({}, first cut down from seed {})",
+        Escaped(&finding.signature.to_string()),
+        several(hits as usize, "plan"),
+        finding.seed.0
+    );
+    for line in origin(finding) {
+        let _ = write!(out, "<br>{}", Escaped(&line));
+    }
+    let _ = writeln!(
+        out,
+        "</summary>\n<pre tabindex=\"0\">{}</pre>\n<pre tabindex=\"0\">{}</pre></details>",
+        Escaped(&scenario),
+        Escaped(&timeline)
+    );
+}
+
+/// How many ways of breaking an invariant were known after how many plans.
+fn growth(tally: &Tally) -> String {
+    const SIZE: (f64, f64) = (800.0, 160.0);
+    let mut first: Vec<u64> = tally.broken.values().filter_map(|hits| hits.first).collect();
+    first.sort_unstable();
+    let (Some(&start), Some(&end)) = (first.first(), first.last()) else { return String::new() };
+    let x = |seed: u64| (seed - start) as f64 / (end - start).max(1) as f64 * SIZE.0;
+    let y = |count: usize| SIZE.1 - count as f64 / first.len() as f64 * SIZE.1;
+    let steps = first.iter().enumerate().map(|(count, &seed)| {
+        format!("{:.1},{:.1} {:.1},{:.1}", x(seed), y(count), x(seed), y(count + 1))
+    });
+    let points: Vec<String> = steps.collect();
+    let kinds = several(first.len(), "way");
+    format!(
+        "<figure><svg viewBox=\"-4 -16 808 184\" role=\"img\" aria-label=\"Ways of breaking an invariant over plans\">\
+         <polyline points=\"{}\"/><text x=\"0\" y=\"-4\">{kinds} of breaking an invariant</text></svg>\
+         <figcaption>Each step is a way that no earlier plan had shown: the first at seed {start}, the last at seed {end}.</figcaption></figure>\n",
+        points.join(" ")
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::fuzz::Signature;
+    use crate::fuzz::tally::Hits;
+    use sim_engine::invariants::Invariant;
+
+    #[test]
+    fn each_way_is_a_step_at_its_first_seed() {
+        let mut tally = Tally { plans: 11, ..Tally::default() };
+        for (way, first) in [("one", 0), ("two", 5)] {
+            let signature = Signature { invariant: Invariant::OneVotePerEpoch, way: way.into() };
+            let hits = Hits { count: 1, first: Some(first), ..Hits::default() };
+            tally.broken.insert(signature, hits);
+        }
+        let drawn = growth(&tally);
+        assert!(drawn.contains("\"0.0,160.0 0.0,80.0 800.0,80.0 800.0,0.0\""), "{drawn}");
+        assert_eq!(growth(&Tally::default()), "");
+    }
+}

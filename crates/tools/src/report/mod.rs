@@ -1,0 +1,8 @@
+//! The results of the analysis tools as text, JSON and CSV.
+
+pub mod diagnosis;
+pub mod fuzz;
+#[cfg(all(feature = "servers", unix))]
+pub mod verify;
+pub mod whatif;
+mod words;

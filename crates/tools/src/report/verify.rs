@@ -1,0 +1,261 @@
+//! What a comparison with real servers has come to: a table for people, an object for programs.
+
+use std::fmt::{self, Display, Formatter};
+use std::io;
+
+use serde_json::{Value, json};
+
+use crate::verify::evidence::Topic;
+use crate::verify::significance::Likeness;
+use crate::verify::{Comparison, SaidDifference, TextRow, TimeRow};
+use sim_runner::sweep::Distribution;
+use sim_scenario::visible::Visible;
+use sim_store::time::Span;
+
+/// How many differing lines of a topic are shown.
+const LINES_MAX: usize = 12;
+
+/// A comparison and what it was made of.
+#[derive(Debug, Clone, Copy)]
+pub struct VerifyReport<'a> {
+    /// What the scenario shows.
+    pub title: &'a str,
+    /// The server: `Valkey 9.1.2`.
+    pub server: &'a str,
+    /// The one that was simulated: `Redis 6.2.3`.
+    pub rules: &'a str,
+    /// What has come out.
+    pub comparison: &'a Comparison,
+}
+
+impl Display for VerifyReport<'_> {
+    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        let Comparison { runs, took, seeds, ended, times, texts } = self.comparison;
+        if !self.title.is_empty() {
+            writeln!(f, "{}", Visible(self.title))?;
+        }
+        let several = if *runs == 1 { "1 run".to_owned() } else { format!("{runs} runs") };
+        let rules = self.rules;
+        writeln!(
+            f,
+            "{}: {several} of {} s, beside {seeds} simulated ones (rules of {rules})\n",
+            self.server,
+            took.as_secs().max(1)
+        )?;
+        let mut rows =
+            vec![[String::new(), "real".to_owned(), "simulated".to_owned(), String::new()]];
+        rows.extend(
+            times.iter().map(|row| {
+                [row.name.clone(), shown(&row.real), shown(&row.simulated), verdict(row)]
+            }),
+        );
+        let done = |done: usize, of: usize| format!("{done} of {of}");
+        let (real, simulated) = (done(ended.real, *runs), done(ended.simulated, *seeds));
+        rows.push(["done".to_owned(), real, simulated, word(ended.likeness).to_owned()]);
+        let width = rows.iter().map(|row| row[0].len()).max().unwrap_or(0);
+        for [name, real, simulated, verdict] in &rows {
+            let line = format!("{name:<width$}  {real:<22}  {simulated:<22}  {verdict}");
+            writeln!(f, "{}", line.trim_end())?;
+        }
+        for (name, is_one) in KINDS {
+            let rows: Vec<&TextRow> = texts.iter().filter(|row| is_one(&row.topic)).collect();
+            let differing = rows.iter().filter(|row| !row.differences.is_empty()).count();
+            let verdict = match (rows.len(), differing) {
+                (0, _) => continue,
+                (_, 0) => "same".to_owned(),
+                (of, _) => format!("DIFFERS in {differing} of {of}"),
+            };
+            writeln!(f, "{name:<before$}{verdict}", before = width + 50)?;
+        }
+        let failures =
+            [("real servers", &ended.real_failure), ("simulated", &ended.simulated_failure)];
+        for (side, failure) in failures {
+            if let Some(failure) = failure {
+                writeln!(f, "\n{side}: {}", Visible(failure))?;
+            }
+        }
+        texts
+            .iter()
+            .filter(|row| !row.differences.is_empty())
+            .try_for_each(|row| self.differences(f, row))
+    }
+}
+
+/// Whether a topic is of a kind.
+type IsKind = fn(&Topic) -> bool;
+
+/// What is compared as text.
+const KINDS: [(&str, IsKind); 3] = [
+    ("what commands print", |topic| matches!(topic, Topic::Output(..))),
+    ("what nodes say in the end", |topic| matches!(topic, Topic::Nodes(_))),
+    ("what nodes log", |topic| matches!(topic, Topic::Log(_))),
+];
+
+impl VerifyReport<'_> {
+    fn differences(&self, f: &mut Formatter<'_>, row: &TextRow) -> fmt::Result {
+        let topic = match &row.topic {
+            Topic::Output(_, command) => format!("$ {command}"),
+            Topic::Nodes(node) => format!("{node}, in the end"),
+            Topic::Log(node) => format!("log of {node}"),
+        };
+        writeln!(f, "\n{}", Visible(&topic))?;
+        for SaidDifference { line, real, simulated } in row.differences.iter().take(LINES_MAX) {
+            let Comparison { runs, seeds, .. } = self.comparison;
+            let sign = if real * seeds > simulated * runs { "real     " } else { "simulated" };
+            let share =
+                match (*real == 0 || real == runs) && (*simulated == 0 || simulated == seeds) {
+                    true => String::new(),
+                    false => {
+                        format!("  ({real} of {runs} real runs, {simulated} of {seeds} simulated)")
+                    }
+                };
+            writeln!(f, "  {sign} | {}{share}", Visible(line))?;
+        }
+        match row.differences.len().saturating_sub(LINES_MAX) {
+            0 => Ok(()),
+            more => writeln!(f, "  and {more} more lines"),
+        }
+    }
+
+    /// Writes it as one JSON object.
+    ///
+    /// # Errors
+    /// If it cannot be written.
+    pub fn json(&self, out: &mut dyn io::Write) -> io::Result<()> {
+        let Comparison { runs, seeds, ended, times, texts, .. } = self.comparison;
+        let micros =
+            |times: &Distribution| -> Vec<u64> { times.values().iter().map(|it| it.0).collect() };
+        let time = |row: &TimeRow| {
+            json!({
+                "measure": row.name, "verdict": json_word(row.likeness),
+                "real_us": micros(&row.real), "simulated_us": micros(&row.simulated),
+            })
+        };
+        let text = |row: &TextRow| {
+            let (kind, name) = match &row.topic {
+                Topic::Output(_, command) => ("output", command),
+                Topic::Nodes(node) => ("nodes", node),
+                Topic::Log(node) => ("log", node),
+            };
+            let lines = row.differences.iter().map(|line| {
+                json!({
+                    "line": line.line, "real": line.real, "simulated": line.simulated,
+                })
+            });
+            json!({ "kind": kind, "of": name, "differences": lines.collect::<Vec<Value>>() })
+        };
+        let whole = json!({
+            "v": 1,
+            "server": self.server,
+            "rules": self.rules,
+            "same": self.comparison.is_same(),
+            "runs": runs,
+            "seeds": seeds,
+            "done": {
+                "real": ended.real, "simulated": ended.simulated, "verdict": json_word(ended.likeness),
+                "real_failure": ended.real_failure, "simulated_failure": ended.simulated_failure,
+            },
+            "times": times.iter().map(time).collect::<Vec<Value>>(),
+            "texts": texts.iter().map(text).collect::<Vec<Value>>(),
+        });
+        writeln!(out, "{whole}")
+    }
+}
+
+/// The least, the middle and the greatest, in seconds.
+fn shown(times: &Distribution) -> String {
+    let seconds = |span: Option<Span>| {
+        let tenths = span.map(|span| (span.as_millis() + 5) / 10);
+        tenths.map_or("-".to_owned(), |it| format!("{}.{:02}", it / 100, it % 100))
+    };
+    match times.count() {
+        0 => "never".to_owned(),
+        1 => format!("{} s", seconds(times.min())),
+        _ => {
+            let all = [times.min(), times.median(), times.max()].map(seconds);
+            format!("{:<6} {:<6} {} s", all[0], all[1], all[2])
+        }
+    }
+}
+
+fn verdict(row: &TimeRow) -> String {
+    let (real, simulated) = (row.real.median(), row.simulated.median());
+    match (row.likeness, real, simulated) {
+        (Likeness::Differs, Some(real), Some(simulated)) => {
+            let apart = real.0.abs_diff(simulated.0) / 100_000;
+            let word = if real < simulated { "earlier" } else { "later" };
+            let apart = format!("{}.{} s", apart / 10, apart % 10);
+            format!("DIFFERS: real servers are {apart} {word}")
+        }
+        (likeness, ..) => word(likeness).to_owned(),
+    }
+}
+
+fn word(likeness: Likeness) -> &'static str {
+    match likeness {
+        Likeness::Same => "same",
+        Likeness::Differs => "DIFFERS",
+        Likeness::TooFewRuns => "too few runs",
+    }
+}
+
+fn json_word(likeness: Likeness) -> &'static str {
+    match likeness {
+        Likeness::Same => "same",
+        Likeness::Differs => "differs",
+        Likeness::TooFewRuns => "too-few-runs",
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::*;
+    use crate::verify::EndedRow;
+
+    #[test]
+    fn a_table_has_a_verdict_in_each_row() {
+        let times = |times: [u64; 3]| times.into_iter().map(Span::millis).collect();
+        let comparison = Comparison {
+            runs: 3,
+            took: Duration::from_secs(5),
+            seeds: 200,
+            ended: EndedRow {
+                real: 3,
+                simulated: 200,
+                real_failure: None,
+                simulated_failure: None,
+                likeness: Likeness::Same,
+            },
+            times: vec![TimeRow {
+                name: "promotion".to_owned(),
+                real: times([3_000, 3_100, 3_400]),
+                simulated: times([2_800, 3_800, 4_800]),
+                likeness: Likeness::Differs,
+            }],
+            texts: vec![TextRow {
+                topic: Topic::Nodes("7000".to_owned()),
+                differences: vec![SaidDifference {
+                    line: "7001 master".to_owned(),
+                    real: 3,
+                    simulated: 0,
+                }],
+            }],
+        };
+        let (server, rules) = ("Valkey 9.1.2", "Redis 6.2.3");
+        let report = VerifyReport { title: "", server, rules, comparison: &comparison };
+        let expected = "\
+Valkey 9.1.2: 3 runs of 5 s, beside 200 simulated ones (rules of Redis 6.2.3)
+
+           real                    simulated
+promotion  3.00   3.10   3.40 s    2.80   3.80   4.80 s    DIFFERS: real servers are 0.7 s earlier
+done       3 of 3                  200 of 200              same
+what nodes say in the end                                  DIFFERS in 1 of 1
+
+7000, in the end
+  real      | 7001 master
+";
+        assert_eq!(report.to_string(), expected);
+    }
+}

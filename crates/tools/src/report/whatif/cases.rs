@@ -1,0 +1,306 @@
+//! One fault tried on each host, zone or master, or with several settings: a table, the worst first.
+
+use std::cmp::Reverse;
+use std::io::{self, Write};
+
+use crate::report::whatif::words::{AnswerPage, of_keys, paragraph, rough, share};
+use crate::report::whatif::{MARKED, RUNS_FOR_P99};
+use crate::report::words::listed;
+use crate::whatif::{Answer, FaultOutcome, Reason, names};
+use sim_engine::network::NodeNo;
+use sim_runner::report::width::Width;
+use sim_runner::story::telling::count;
+use sim_store::time::Span;
+
+/// More than these would hide the worst.
+const ROWS_MAX: usize = 8;
+/// How it is said that a cluster does not recover.
+const NO: &str = "NO";
+
+/// What is said where the cluster is down whatever is tried.
+pub(super) const DOWN_ALREADY: &str = "Redis is down already: not all keys are served before anything happens. Mend \
+                                       that first, then ask again.";
+
+/// One of the cases that were tried.
+#[derive(Debug)]
+pub struct Tried {
+    /// What it is called: a host, a value.
+    pub name: String,
+    /// What came of it.
+    pub answer: Answer,
+}
+
+/// All of them.
+#[derive(Debug)]
+pub struct Cases<'a> {
+    /// What they are: `host`, or the key that is varied.
+    pub kind: &'a str,
+    /// Each of them.
+    pub tried: &'a [Tried],
+    /// How to ask about one of them.
+    pub example: String,
+}
+
+impl Answer {
+    /// The masters whose slots are not served at the end.
+    fn unserved(&self) -> Vec<usize> {
+        let all = self.hit.iter().chain(&self.others).copied();
+        all.filter(|&shard| !self.trial.always_serves(&[shard])).collect()
+    }
+
+    /// The masters whose slots matter most: those that are never served again, else those that were hit, and the
+    /// others if they were refused for nearly as long.
+    pub(super) fn worst_off(&self) -> Vec<usize> {
+        let unserved = self.unserved();
+        if !unserved.is_empty() {
+            return unserved;
+        }
+        let missed = |shards: &[usize]| self.trial.outage(shards).median();
+        let others_too = missed(&self.others).times(2) > missed(&self.hit);
+        let others = if others_too { self.others.as_slice() } else { &[] };
+        self.hit.iter().chain(others).copied().collect()
+    }
+
+    fn slots_out(&self) -> u64 {
+        self.worst_off().iter().map(|&shard| u64::from(self.plan.masters[shard].slots.len())).sum()
+    }
+
+    /// Those nodes whose return ends the outage, as no replica has taken over.
+    pub(super) fn comes_back(&self) -> Option<Vec<NodeNo>> {
+        let Answer { plan, trial, hit, .. } = self;
+        self.lasts?;
+        let missed = |node: &&NodeNo| {
+            let shard = plan.masters.iter().position(|master| master.node == **node);
+            shard.is_some_and(|shard| {
+                trial.outage(&[shard]).median() > Span::ZERO && trial.heir(shard).is_none()
+            })
+        };
+        let away: Vec<NodeNo> = self.away.iter().filter(missed).copied().collect();
+        let is_all = hit.iter().all(|&shard| away.contains(&plan.masters[shard].node));
+        (is_all && !away.is_empty()).then_some(away)
+    }
+
+    /// Whether slots are out for so long that the masters agree on a failure.
+    pub(super) fn is_noticed(&self) -> bool {
+        self.trial.outage(&self.hit).median() > self.node_timeout()
+    }
+
+    /// The longest node timeout of the cluster.
+    pub(super) fn node_timeout(&self) -> Span {
+        let timeouts = self.plan.nodes.iter().map(|node| node.config.node_timeout.0);
+        Span::millis(timeouts.max().unwrap_or_default().unsigned_abs())
+    }
+
+    /// Whether keys are served again only when what was taken away is back.
+    #[must_use]
+    pub fn needs_a_return(&self) -> bool {
+        self.is_survived() && self.comes_back().is_some() && self.is_noticed()
+    }
+
+    /// Whether all keys are served again, whatever chance does.
+    #[must_use]
+    pub fn is_survived(&self) -> bool {
+        matches!(self.verdict, FaultOutcome::Unnoticed | FaultOutcome::Recovers)
+    }
+}
+
+/// Which server the nodes were: `Redis 8.10.2`.
+pub(super) fn servers(tried: &[Tried]) -> String {
+    tried.first().map_or_else(String::new, |tried| tried.answer.plan.version().title())
+}
+
+impl Cases<'_> {
+    /// Prints what is survived, and a table of all.
+    ///
+    /// # Errors
+    /// If it cannot be written.
+    pub fn table(&self, out: &mut dyn Write) -> io::Result<()> {
+        self.table_within(Width::default(), out)
+    }
+
+    /// The same in lines of this width.
+    ///
+    /// # Errors
+    /// If it cannot be written.
+    pub fn table_within(&self, width: Width, out: &mut dyn Write) -> io::Result<()> {
+        let out = &mut AnswerPage { out, width };
+        paragraph(out, &self.headline())?;
+        writeln!(out)?;
+        let mut order: Vec<&Tried> = self.tried.iter().collect();
+        let harm = |tried: &&Tried| {
+            let answer = &tried.answer;
+            let outage = answer.trial.outage(&answer.worst_off()).median().0;
+            Reverse((!answer.is_survived(), answer.slots_out() * outage.min(1 << 40)))
+        };
+        order.sort_by_key(harm);
+        let width =
+            order.iter().map(|tried| tried.name.len()).max().unwrap_or(0).max(self.kind.len());
+        let p99 = order.iter().all(|tried| tried.answer.trial.runs() >= RUNS_FOR_P99);
+        let columns = CaseColumns { width, p99 };
+        columns.print(
+            out,
+            [self.kind, "recovers", "not served", "median", "p99", "worst"],
+            "why",
+        )?;
+        let shown = if order.len() > ROWS_MAX + 1 { ROWS_MAX } else { order.len() };
+        for tried in &order[..shown] {
+            columns.row(tried, out)?;
+        }
+        let rest = &order[shown..];
+        if !rest.is_empty() {
+            let alike = rest.iter().all(|tried| tried.answer.verdict == FaultOutcome::Unnoticed);
+            let what = if alike { "no outage" } else { "none worse than these" };
+            writeln!(out, "{} more, {what}", rest.len())?;
+        }
+        let runs = self.tried.iter().map(|tried| tried.answer.trial.runs());
+        let (least, most) = (runs.clone().min().unwrap_or(0), runs.max().unwrap_or(0));
+        let runs = if least == most { most.to_string() } else { format!("{least} to {most}") };
+        writeln!(out, "\nFor what to do: {}", self.example)?;
+        writeln!(out, "{runs} runs for each {}, with {}.", self.kind, servers(self.tried))
+    }
+
+    fn headline(&self) -> String {
+        let (kind, all) = (self.kind, self.tried.len());
+        if is_down_already(self.tried) {
+            return DOWN_ALREADY.to_owned();
+        }
+        let those = |is_one: fn(&Answer) -> bool| -> Vec<&Tried> {
+            self.tried.iter().filter(|tried| is_one(&tried.answer)).collect()
+        };
+        let (stuck, waiting) = (those(|it| !it.is_survived()), those(Answer::needs_a_return));
+        let survived = all - stuck.len() - waiting.len();
+        let server = self.tried.first().map_or("Redis", |it| it.answer.plan.version().product());
+        let mut text = match survived == all {
+            true => format!("{server} survives the loss of any {kind} of {all}."),
+            false => format!("{server} survives the loss of {survived} of {all} {kind}s."),
+        };
+        if !stuck.is_empty() {
+            text += &format!(" {}.", refused_without(&stuck));
+        }
+        if !waiting.is_empty() {
+            let back =
+                if waiting.len() == 1 { "that is back" } else { "the one in question is back" };
+            text += &format!(" {} until {back}.", refused_without(&waiting));
+        }
+        text
+    }
+}
+
+/// `Without 10.0.0.3 or 10.0.0.4 it refuses all keys`
+fn refused_without(tried: &[&Tried]) -> String {
+    let names: Vec<String> = tried.iter().map(|tried| tried.name.clone()).collect();
+    let keys = tried.iter().max_by_key(|tried| tried.answer.slots_out());
+    let keys =
+        keys.map_or(String::new(), |tried| of_keys(&tried.answer.plan, &tried.answer.worst_off()));
+    format!("Without {} it refuses {keys}", listed(&names).replace(" and ", " or "))
+}
+
+/// How wide the columns are.
+#[derive(Clone, Copy)]
+struct CaseColumns {
+    /// That of the names.
+    width: usize,
+    /// Whether there is one for what one run of a hundred exceeds.
+    p99: bool,
+}
+
+impl CaseColumns {
+    fn print(self, out: &mut AnswerPage<'_>, cells: [&str; 6], why: &str) -> io::Result<()> {
+        let [name, recovers, keys, median, p99, worst] = cells;
+        let p99 = if self.p99 { format!("{p99:>7}") } else { String::new() };
+        let times = format!("{median:>7}{p99}{worst:>7}");
+        self.line(out, [name, recovers, keys, &times], why)
+    }
+
+    /// Prints a line. What does not fit in the last column goes on below.
+    fn line(self, out: &mut AnswerPage<'_>, cells: [&str; 4], why: &str) -> io::Result<()> {
+        let [name, recovers, keys, times] = cells;
+        let width = self.width;
+        let line = format!("{name:width$}  {recovers:8}  {keys:10} {times}  ");
+        let indent = line.chars().count();
+        let line = match recovers {
+            NO => line.replacen(NO, &format!("{MARKED}{NO}{MARKED:#}"), 1),
+            _ => line,
+        };
+        let why = out.width.behind(indent).lines(why);
+        writeln!(
+            out,
+            "{}",
+            format!("{line}{}", why.first().map_or("", String::as_str)).trim_end()
+        )?;
+        why.iter().skip(1).try_for_each(|more| writeln!(out, "{:indent$}{more}", ""))
+    }
+
+    fn row(self, tried: &Tried, out: &mut AnswerPage<'_>) -> io::Result<()> {
+        let answer = &tried.answer;
+        let shards = answer.worst_off();
+        let spread = answer.trial.outage(&shards);
+        let why = why(answer);
+        let keys = match share(&answer.plan, &shards).as_str() {
+            "100 %" => "all keys".to_owned(),
+            share => format!("{share} of keys"),
+        };
+        if !answer.is_survived() {
+            let recovers =
+                if matches!(answer.verdict, FaultOutcome::Sometimes(_)) { "at times" } else { NO };
+            let until = if self.p99 { "until you act" } else { " until you act" };
+            let until = format!("{until:>width$}", width = if self.p99 { 21 } else { 14 });
+            return self.line(out, [&tried.name, recovers, &keys, &until], &why);
+        }
+        if spread.worst() == Span::ZERO {
+            return self.print(out, [&tried.name, "yes", "-", "-", "-", "-"], &why);
+        }
+        let [median, p99, worst] = [50, 99, 100].map(|at| rough(spread.percentile(at)));
+        self.print(out, [&tried.name, "yes", &keys, &median, &p99, &worst], &why)
+    }
+}
+
+/// Whether the cluster is down whatever is tried.
+#[must_use]
+pub fn is_down_already(tried: &[Tried]) -> bool {
+    tried.iter().all(|tried| tried.answer.verdict == FaultOutcome::DownAlready)
+}
+
+/// In a few words.
+fn why(answer: &Answer) -> String {
+    let plan = &answer.plan;
+    let address = |node| names::node(plan, node);
+    match &answer.verdict {
+        FaultOutcome::Stuck(Reason::NoMajority { left, of }) => match left {
+            0 if of == &1 => "the only master with slots".to_owned(),
+            _ => format!("{} of {of} masters: no majority", of - left),
+        },
+        FaultOutcome::Stuck(Reason::NoHeir(masters)) => match masters.as_slice() {
+            [master] => {
+                let shard = plan.masters.iter().find(|shard| shard.node == *master);
+                let replicas = shard.map_or(&[][..], |shard| &shard.replicas);
+                match replicas.len() {
+                    _ if replicas.iter().any(|replica| !answer.down.contains(replica)) => {
+                        format!("{}: its replica may not take over", address(*master))
+                    }
+                    0 => format!("{} has no replica", address(*master)),
+                    1 => format!("{} and its only replica", address(*master)),
+                    _ => format!("{} and all of its replicas", address(*master)),
+                }
+            }
+            _ => format!("{} masters without a replica", masters.len()),
+        },
+        FaultOutcome::DownAlready => "it is down already".to_owned(),
+        FaultOutcome::Unnoticed if answer.is_of_the_dead() => "down already".to_owned(),
+        FaultOutcome::Unnoticed => match answer.down.is_empty() {
+            true => String::new(),
+            false => "only replicas".to_owned(),
+        },
+        _ if answer.trial.lost().median() > 0 => {
+            format!("{} writes lost", count(answer.trial.lost().median()))
+        }
+        _ => {
+            let heirs = answer.hit.iter().filter_map(|&shard| answer.trial.heir(shard));
+            match heirs.collect::<Vec<_>>().as_slice() {
+                [] => "it comes back".to_owned(),
+                [heir] => format!("then {}", address(*heir)),
+                many => format!("{} replicas take over", many.len()),
+            }
+        }
+    }
+}

@@ -1,0 +1,254 @@
+//! What `sim whatif` prints: ten lines for people (`docs/what-if.md`), and records for
+//! programs (`docs/json.md`).
+
+mod advice;
+mod cases;
+mod records;
+mod varied;
+mod why;
+mod words;
+
+use std::io::{self, Write};
+
+use anstyle::Style;
+
+pub use crate::report::whatif::cases::{Cases, Tried, is_down_already};
+pub use crate::report::whatif::records::{csv, json};
+pub use crate::report::whatif::varied::{NODE_TIMEOUT, RULES, Varied};
+pub use crate::report::whatif::why::down_already;
+use crate::report::whatif::words::{
+    AnswerPage, names, of_keys, paragraph, rough, share, slots_of, with_verb,
+};
+use crate::report::words::capital;
+use crate::whatif::{self, Answer, FaultOutcome, Spread, WhatifQuestion};
+use sim_engine::network::NodeNo;
+use sim_runner::report::width::Width;
+use sim_runner::story::telling::count;
+use sim_scenario::plan::Plan;
+use sim_scenario::units::several;
+use sim_store::time::Span;
+
+/// With fewer runs it cannot be said what one of a hundred does.
+const RUNS_FOR_P99: usize = 100;
+const MARKED: Style = Style::new().invert();
+const BOLD: Style = Style::new().bold();
+
+/// An answer, to be read by an operator.
+#[derive(Clone, Copy)]
+pub struct WhatifReport<'a> {
+    /// What was asked.
+    pub question: &'a WhatifQuestion<'a>,
+    /// What is answered.
+    pub answer: &'a Answer,
+}
+
+impl WhatifReport<'_> {
+    /// Prints the answer.
+    ///
+    /// # Errors
+    /// If it cannot be written.
+    pub fn text(&self, out: &mut dyn Write) -> io::Result<()> {
+        self.text_about("nodes.txt", Width::default(), out)
+    }
+
+    /// Prints the answer in lines of this width. Commands in it name this file as the one that holds the listing.
+    ///
+    /// # Errors
+    /// If it cannot be written.
+    pub fn text_about(&self, listing: &str, width: Width, out: &mut dyn Write) -> io::Result<()> {
+        let out = &mut AnswerPage { out, width };
+        let marked = format!("does {MARKED}NOT{MARKED:#} recover");
+        let verdict = width.paragraph(&self.verdict());
+        writeln!(out, "{}", verdict.replacen("does NOT recover", &marked, 1))?;
+        if matches!(self.answer.verdict, FaultOutcome::Recovers | FaultOutcome::Sometimes(_)) {
+            self.numbers(out)?;
+            writeln!(out)?;
+        }
+        self.why(out)?;
+        self.reboot(listing, out)?;
+        self.advice(out)?;
+        paragraph(out, &self.assumed())
+    }
+
+    fn verdict(&self) -> String {
+        let Answer { plan, trial, hit, others, .. } = self.answer;
+        let all: Vec<usize> = hit.iter().chain(others).copied().collect();
+        let out_at_last: Vec<usize> =
+            all.iter().copied().filter(|shard| !trial.always_serves(&[*shard])).collect();
+        let unserved = unserved(plan, &out_at_last);
+        let server = plan.version().product();
+        match &self.answer.verdict {
+            FaultOutcome::DownAlready => {
+                format!(
+                    "{server} is down already: {unserved} before anything happens. Mend that first, then ask again."
+                )
+            }
+            FaultOutcome::Unnoticed => format!("Clients notice nothing: {}.", self.why_unnoticed()),
+            FaultOutcome::Stuck(_) => {
+                let begins = trial.begins_after(others).median();
+                let from = match out_at_last.len() == all.len() && begins > Span::secs(1) {
+                    true => format!("From {} on {unserved}", rough(begins)),
+                    false => capital(&unserved),
+                };
+                format!("{server} does NOT recover by itself. {from}, until you act.")
+            }
+            FaultOutcome::Sometimes(some) => {
+                let runs = trial.runs();
+                format!(
+                    "{server} recovers by itself in {some} of {runs} runs. In the others {unserved}."
+                )
+            }
+            FaultOutcome::Recovers => self.recovery(),
+        }
+    }
+
+    /// When all slots are served again, and what is lost.
+    fn recovery(&self) -> String {
+        let Answer { plan, trial, hit, others, .. } = self.answer;
+        let all: Vec<usize> = hit.iter().chain(others).copied().collect();
+        let worst = rough(trial.over_after(&all).worst());
+        let how = match self.answer.comes_back() {
+            Some(nodes) => {
+                format!("as soon as {} back", with_verb(&places(plan, &nodes), "is", "are"))
+            }
+            None => "by itself".to_owned(),
+        };
+        let out = self.answer.worst_off();
+        let unserved = unserved(plan, &out);
+        let meanwhile = match trial.begins_after(&out).median() > Span::secs(1) {
+            true => format!("Meanwhile {unserved} for {}", rough(trial.outage(&out).worst())),
+            false => format!("Until then {unserved}"),
+        };
+        let lost = trial.lost();
+        let losses = match lost.median() {
+            0 => String::new(),
+            some => format!(
+                " {} acknowledged writes are lost (at worst {}).",
+                count(some),
+                count(lost.worst())
+            ),
+        };
+        let server = plan.version().product();
+        format!("{server} recovers {how}, after {worst} at worst. {meanwhile}.{losses}")
+    }
+
+    /// Why no client is hit.
+    fn why_unnoticed(&self) -> String {
+        let Answer { plan, down, away, .. } = self.answer;
+        let absent = plan.absent();
+        let is_master =
+            |node| plan.masters.iter().any(|it| it.node == node && !it.slots.is_empty());
+        let fresh = |nodes: &[NodeNo]| -> Vec<NodeNo> {
+            nodes.iter().copied().filter(|node| !absent.contains(node)).collect()
+        };
+        if self.answer.is_of_the_dead() {
+            return format!("{} down already", with_verb(&places(plan, &absent), "is", "are"));
+        }
+        let gone = fresh(if down.is_empty() { away } else { down });
+        match gone.is_empty() || gone.iter().any(|&node| is_master(node)) {
+            true => "all writes succeed".to_owned(),
+            false => match places(plan, &gone).as_slice() {
+                [place] if gone.len() > 1 || !place.contains(':') => {
+                    format!("{place} has only replicas")
+                }
+                _ => "only replicas are down".to_owned(),
+            },
+        }
+    }
+
+    fn numbers(&self, out: &mut AnswerPage<'_>) -> io::Result<()> {
+        let Answer { plan, trial, hit, others, .. } = self.answer;
+        let spans = |spread: &Spread<Span>| [50, 99, 100].map(|at| rough(spread.percentile(at)));
+        let mut rows: Vec<(String, [String; 3], String)> = Vec::new();
+        for shards in self.answer.alike() {
+            let outage = trial.outage(&shards);
+            if outage.worst() > Span::ZERO {
+                let name = format!("{}: not served for", slots_of(plan, &shards));
+                rows.push((name, spans(&outage), String::new()));
+            }
+        }
+        let outage = trial.outage(others);
+        if outage.worst() > Span::ZERO {
+            let begins = rough(trial.begins_after(others).median());
+            let (name, behind) = match hit.is_empty() {
+                true => ("all slots: not served for", String::new()),
+                false => ("all others: CLUSTERDOWN for", format!("from {begins} on")),
+            };
+            rows.push((name.to_owned(), spans(&outage), behind));
+        }
+        let lost = [50, 99, 100].map(|at| count(trial.lost().percentile(at)));
+        let rate = format!("at {} writes/s", count(self.question.rate));
+        rows.push(("acknowledged writes lost".to_owned(), lost, rate));
+        let has_p99 = trial.runs() >= RUNS_FOR_P99;
+        let p99 = |cell: &str| if has_p99 { format!("{cell:>7}") } else { String::new() };
+        let width = rows.iter().map(|(name, ..)| name.len()).max().unwrap_or(0);
+        writeln!(out, "{:width$}  median{}  worst", "", p99("p99"))?;
+        for (name, [median, nearly, worst], behind) in rows {
+            let line = format!("{name:width$} {median:>7}{}{worst:>7}   {behind}", p99(&nearly));
+            writeln!(out, "{}", line.trim_end())?;
+        }
+        Ok(())
+    }
+
+    /// What was taken for granted because the question does not say it.
+    fn assumed(&self) -> String {
+        let Answer { plan, trial, .. } = self.answer;
+        let Some(node) = plan.nodes.first() else { return String::new() };
+        let says = |name: &str| node.config.lines.iter().any(|line| line.starts_with(name));
+        let mut assumed = vec![node.config.version.title()];
+        if !says("cluster-node-timeout") {
+            let timeout = Span::millis(node.config.node_timeout.0.unsigned_abs());
+            assumed.push(format!("node timeout {}", rough(timeout)));
+        }
+        // Where it matters less, there is something else to say.
+        if self.answer.cut.is_none() && !says("cluster-require-full-coverage") {
+            assumed.push("full coverage required".to_owned());
+        }
+        if self.answer.only_kills {
+            assumed.push("only processes die".to_owned());
+        }
+        if let Some(cut) = self.answer.cut {
+            assumed.push("clients reach both sides".to_owned());
+            assumed.push(format!("the cut lasts {}", rough(cut)));
+        }
+        let absent: Vec<String> = names(plan, &plan.absent());
+        if !absent.is_empty() {
+            let stay = with_verb(&absent, "stays", "stay");
+            assumed.push(format!("{stay} down, as listed"));
+        }
+        let runs = several(trial.runs(), "run");
+        format!("{runs}. Assumed: {} (see --set).", assumed.join(", "))
+    }
+}
+
+/// What nodes are called: by their host, where all nodes of it are meant.
+fn places(plan: &Plan, nodes: &[NodeNo]) -> Vec<String> {
+    let ip = |node| plan.roster.address(node).ip();
+    let is_whole = |node: NodeNo| {
+        let all = || plan.roster.all().filter(|&other| ip(other) == ip(node));
+        all().count() > 1 && all().all(|other| nodes.contains(&other))
+    };
+    let mut places: Vec<String> = Vec::new();
+    for &node in nodes {
+        let place = match is_whole(node) {
+            true => whatif::names::host(plan, ip(node)),
+            false => whatif::names::node(plan, node),
+        };
+        if !places.contains(&place) {
+            places.push(place);
+        }
+    }
+    places
+}
+
+/// `no key is served`, `1/6 of the keys are not served`
+fn unserved(plan: &Plan, shards: &[usize]) -> String {
+    match of_keys(plan, shards).as_str() {
+        "all keys" => "no key is served".to_owned(),
+        keys => format!("{keys} are not served"),
+    }
+}
+
+pub(super) fn share_of(answer: &Answer, shards: &[usize]) -> String {
+    share(&answer.plan, shards)
+}

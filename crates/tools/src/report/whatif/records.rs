@@ -1,0 +1,149 @@
+//! Answers for programs.
+
+use std::io::{self, Write};
+
+use serde_json::{Value, json as object};
+
+use crate::report::whatif::Tried;
+use crate::whatif::advice::{command_to, rebalance};
+use crate::whatif::{Advice, Answer, FaultOutcome, Reason, Spread, names};
+use sim_runner::report::json::VERSION;
+use sim_runner::report::write_json;
+use sim_store::time::Span;
+
+/// Prints an object for each case, one line each.
+///
+/// # Errors
+/// If it cannot be written.
+pub fn json(tried: &[Tried], out: &mut dyn Write) -> io::Result<()> {
+    for Tried { name, answer } in tried {
+        let trial = &answer.trial;
+        let advice: Vec<Value> = answer.advice.iter().map(|one| advice(answer, one)).collect();
+        let record = object!({
+            "v": VERSION,
+            "type": "whatif",
+            "case": name,
+            "version": answer.plan.version().title(),
+            "verdict": word(&answer.verdict),
+            "runs": trial.runs(),
+            "recovered": trial.recovered(),
+            "slots_hit": slots(answer, &answer.hit),
+            "slots_unserved": if answer.is_survived() { 0 } else { slots(answer, &answer.worst_off()) },
+            "outage_us": spans(&trial.outage(&answer.hit)),
+            "others_outage_us": spans(&trial.outage(&answer.others)),
+            "lost_writes": numbers(&trial.lost()),
+            "advice": advice,
+        });
+        write_json(out, &record)?;
+        writeln!(out)?;
+    }
+    Ok(())
+}
+
+/// Prints comma-separated values, one line for each case, times in microseconds.
+///
+/// # Errors
+/// If it cannot be written.
+pub fn csv(tried: &[Tried], out: &mut dyn Write) -> io::Result<()> {
+    let of = |name: &str| ["median", "p99", "max"].map(|part| format!("{name}_{part}")).join(",");
+    let columns = [of("outage_us"), of("others_outage_us"), of("lost_writes")].join(",");
+    writeln!(out, "case,verdict,runs,recovered,slots_hit,{columns}")?;
+    for Tried { name, answer } in tried {
+        let trial = &answer.trial;
+        let (verdict, hit) = (word(&answer.verdict), slots(answer, &answer.hit));
+        write!(out, "{name},{verdict},{},{},{hit}", trial.runs(), trial.recovered())?;
+        for spread in [trial.outage(&answer.hit), trial.outage(&answer.others)] {
+            for at in [50, 99, 100] {
+                write!(out, ",{}", spread.percentile(at).as_micros())?;
+            }
+        }
+        let lost = trial.lost();
+        for at in [50, 99, 100] {
+            write!(out, ",{}", lost.percentile(at))?;
+        }
+        writeln!(out)?;
+    }
+    Ok(())
+}
+
+fn word(verdict: &FaultOutcome) -> &'static str {
+    match verdict {
+        FaultOutcome::DownAlready => "down-already",
+        FaultOutcome::Unnoticed => "unnoticed",
+        FaultOutcome::Recovers => "recovers",
+        FaultOutcome::Sometimes(_) => "sometimes",
+        FaultOutcome::Stuck(Reason::NoMajority { .. }) => "no-majority",
+        FaultOutcome::Stuck(Reason::NoHeir(_)) => "no-replica",
+        FaultOutcome::Stuck(Reason::Unclear) => "stuck",
+    }
+}
+
+fn slots(answer: &Answer, shards: &[usize]) -> u64 {
+    shards.iter().map(|&shard| u64::from(answer.plan.masters[shard].slots.len())).sum()
+}
+
+fn spans(spread: &Spread<Span>) -> Value {
+    let at = |per_cent| spread.percentile(per_cent).as_micros();
+    object!({ "median": at(50), "p99": at(99), "max": at(100) })
+}
+
+fn numbers(spread: &Spread<u64>) -> Value {
+    let at = |per_cent| spread.percentile(per_cent);
+    object!({ "median": at(50), "p99": at(99), "max": at(100) })
+}
+
+fn advice(answer: &Answer, advice: &Advice) -> Value {
+    let plan = &answer.plan;
+    let address = |node| names::node(plan, node);
+    let typed = |nodes: &[_], command: &str| -> Vec<String> {
+        nodes.iter().map(|&node| command_to(plan, node, command)).collect()
+    };
+    match advice {
+        Advice::TakeOver { replicas, served_after, lost } => object!({
+            "do": "take-over", "commands": typed(replicas, "cluster failover takeover"),
+            "served_after_us": spans(served_after), "lost_writes": numbers(lost),
+        }),
+        Advice::Force { replicas, served_after, lost } => object!({
+            "do": "force", "commands": typed(replicas, "cluster failover force"),
+            "served_after_us": spans(served_after), "lost_writes": numbers(lost),
+        }),
+        Advice::DoNotStart { lost, is_fine_with_aof } => object!({
+            "do-not": "start-first", "lost_writes": numbers(lost), "fine_with_aof": is_fine_with_aof,
+        }),
+        Advice::Start { served_after, lost, is_fine_with_aof } => object!({
+            "do": "start", "served_after_us": spans(served_after), "lost_writes": numbers(lost),
+            "fine_with_aof": is_fine_with_aof,
+        }),
+        Advice::ServeTheRest { served_after } => object!({
+            "do": "serve-the-rest", "served_after_us": spans(served_after),
+            "commands": ["redis-cli config set cluster-require-full-coverage no"],
+        }),
+        Advice::StartSoon(bare) => {
+            let bare: Vec<String> = bare.iter().map(|&node| address(node)).collect();
+            object!({ "do": "start-soon", "without_replica": bare })
+        }
+        Advice::FailOverFirst { replicas, outage, lost } => object!({
+            "before": "fail-over", "commands": typed(replicas, "cluster failover"),
+            "outage_us": spans(outage), "lost_writes": numbers(lost),
+        }),
+        Advice::SpreadSlots(asked) => {
+            object!({ "later": "spread-slots", "commands": [rebalance(plan, *asked)] })
+        }
+        Advice::MoveMasters(replicas) => {
+            object!({ "later": "move-masters", "commands": typed(replicas, "cluster failover") })
+        }
+        Advice::MoveReplica(replica, host) => {
+            object!({ "later": "move-replica", "node": address(*replica), "host": names::host(plan, *host) })
+        }
+        Advice::AddReplica(master, host) => {
+            object!({ "later": "add-replica", "master": address(*master), "host": names::host(plan, *host) })
+        }
+        Advice::AppendOnly { lost } => object!({
+            "later": "append-only", "lost_writes": numbers(lost), "config": { "appendonly": "yes" },
+        }),
+        Advice::MinReplicas { lost } => object!({
+            "later": "min-replicas", "lost_writes": numbers(lost),
+            "config": { "min-replicas-to-write": 1, "min-replicas-max-lag": 2 },
+        }),
+    }
+}

@@ -1,0 +1,126 @@
+//! Numbers and names as an operator reads them.
+
+use std::io::{self, Write};
+
+use crate::report::whatif::BOLD;
+use crate::report::words::listed;
+use crate::whatif;
+use sim_engine::network::NodeNo;
+use sim_runner::report::width::Width;
+use sim_scenario::plan::Plan;
+use sim_store::slot::SLOTS;
+use sim_store::time::Span;
+
+/// How wide the words are that stand before a paragraph.
+const MARGIN: usize = 7;
+
+/// A duration with two digits: more would be a lie about a real cluster.
+pub(super) fn rough(span: Span) -> String {
+    let ms = span.as_millis();
+    match ms {
+        0 => "0 s".to_owned(),
+        1..95 => format!("{ms} ms"),
+        95..9_950 => {
+            let tenths = (ms + 50) / 100;
+            match tenths % 10 {
+                0 => format!("{} s", tenths / 10),
+                part => format!("{}.{part} s", tenths / 10),
+            }
+        }
+        _ if ms < 120_000 => format!("{} s", (ms + 500) / 1_000),
+        _ => format!("{} min", (ms + 30_000) / 60_000),
+    }
+}
+
+/// How much of all slots these masters have: `1/6`, or in per cent.
+pub(super) fn share(plan: &Plan, shards: &[usize]) -> String {
+    /// Thirteenths tell a reader nothing.
+    const PARTS_MAX: u32 = 12;
+    let slots: u32 = shards.iter().map(|&shard| u32::from(plan.masters[shard].slots.len())).sum();
+    let all = u32::from(SLOTS);
+    let simple = (1..=PARTS_MAX).find_map(|of| {
+        let parts = (slots * of + all / 2) / all;
+        let is_near = (parts * all).abs_diff(slots * of) * 100 <= all * of;
+        (parts > 0 && parts < of && is_near).then(|| format!("{parts}/{of}"))
+    });
+    simple.unwrap_or_else(|| format!("{} %", (slots * 100).div_ceil(all)))
+}
+
+/// `all keys`, `1/6 of the keys`
+pub(super) fn of_keys(plan: &Plan, shards: &[usize]) -> String {
+    let slots: u32 = shards.iter().map(|&shard| u32::from(plan.masters[shard].slots.len())).sum();
+    match slots == u32::from(SLOTS) {
+        true => "all keys".to_owned(),
+        false => format!("{} of the keys", share(plan, shards)),
+    }
+}
+
+/// The slots of masters in a few words.
+pub(super) fn slots_of(plan: &Plan, shards: &[usize]) -> String {
+    let runs = || shards.iter().flat_map(|&shard| plan.masters[shard].slots.runs());
+    match (runs().next(), runs().count()) {
+        (Some((first, last)), 1) if first == last => format!("slot {first}"),
+        (Some((first, last)), 1) => format!("slots {first}-{last}"),
+        _ if shards.len() == 1 => format!("{} slots", plan.masters[shards[0]].slots.len()),
+        _ => format!("slots of {} masters", shards.len()),
+    }
+}
+
+/// The addresses of nodes.
+pub(super) fn names(plan: &Plan, nodes: &[NodeNo]) -> Vec<String> {
+    nodes.iter().map(|&node| whatif::names::node(plan, node)).collect()
+}
+
+/// `10.0.0.5:6379 is`, `10.0.0.5:6379 and 10.0.0.6:6379 are`
+pub(super) fn with_verb(names: &[String], one: &str, several: &str) -> String {
+    format!("{} {}", listed(names), if names.len() == 1 { one } else { several })
+}
+
+/// Where an answer is printed.
+pub(super) struct AnswerPage<'a> {
+    pub(super) out: &'a mut dyn Write,
+    pub(super) width: Width,
+}
+
+impl Write for AnswerPage<'_> {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.out.write(bytes)
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        self.out.flush()
+    }
+}
+
+/// A paragraph that begins at the left.
+pub(super) fn paragraph(out: &mut AnswerPage<'_>, text: &str) -> io::Result<()> {
+    write!(out.out, "{}", out.width.paragraph(text))
+}
+
+/// A paragraph with a word before it.
+pub(super) fn wrapped(out: &mut AnswerPage<'_>, label: &str, text: &str) -> io::Result<()> {
+    let text = out.width.hanging(&format!("{label:MARGIN$}"), text);
+    match text.strip_prefix("Do ") {
+        Some(rest) => write!(out.out, "{BOLD}Do{BOLD:#} {rest}"),
+        None => write!(out.out, "{text}"),
+    }
+}
+
+/// A line that is not broken, because it is to be typed.
+pub(super) fn typed(out: &mut AnswerPage<'_>, line: &str) -> io::Result<()> {
+    writeln!(out, "{:MARGIN$}{line}", "")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn durations_have_two_digits() {
+        let said = [0, 40, 120, 784, 5_480, 9_970, 22_600, 100_000, 306_000];
+        let said = said.map(|ms| rough(Span::millis(ms)));
+        let expected =
+            ["0 s", "40 ms", "0.1 s", "0.8 s", "5.5 s", "10 s", "23 s", "100 s", "5 min"];
+        assert_eq!(said, expected);
+    }
+}

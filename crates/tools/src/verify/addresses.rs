@@ -1,0 +1,177 @@
+//! The addresses of a scenario, and those that its nodes have on this machine.
+
+use std::net::{IpAddr, SocketAddr};
+
+use crate::real::ports::BUS_OFFSET;
+use sim_engine::network::NodeNo;
+use sim_scenario::roster::{HOME, Roster};
+use sim_scenario::step::{RedisCli, Renaming};
+
+/// Where redis-cli goes if it is told no port.
+const USUAL_PORT: u16 = 6379;
+
+/// Where the nodes of a scenario are on this machine.
+#[derive(Debug)]
+pub(super) struct AddressBook<'a> {
+    scenario: &'a Roster,
+    real: Roster,
+}
+
+impl<'a> AddressBook<'a> {
+    /// Gives each node a port of its own on loopback.
+    pub(super) fn new(scenario: &'a Roster, ports: &[u16]) -> AddressBook<'a> {
+        let mut real = Roster::default();
+        for &port in ports {
+            // All ports differ.
+            let _ = real.add(SocketAddr::new(HOME, port));
+        }
+        AddressBook { scenario, real }
+    }
+
+    pub(super) fn port(&self, node: NodeNo) -> u16 {
+        self.real.address(node).port()
+    }
+
+    fn renaming<'r>(&'r self, moved: &'r dyn Fn(NodeNo) -> Option<NodeNo>) -> Renaming<'r> {
+        Renaming { before: self.scenario, now: &self.real, moved }
+    }
+
+    /// The same run of redis-cli, to the nodes as they are here.
+    pub(super) fn redis_cli(&self, cli: &RedisCli) -> RedisCli {
+        let mut cli = cli.clone();
+        let names_port = cli.words.iter().any(|word| word == "-p") || cli.is_cluster_manager();
+        if !names_port && self.scenario.addresses().any(|node| node.port() == USUAL_PORT) {
+            cli.words.splice(0..0, ["-p".to_owned(), USUAL_PORT.to_string()]);
+        }
+        let mut here = self.renaming(&Some).redis_cli(&cli).unwrap_or(cli);
+        let command = here.words.len() - here.command().len();
+        self.translate_rest(&mut here.words[command..]);
+        for typed in &mut here.typed {
+            let mut words: Vec<String> = typed.text.split(' ').map(str::to_owned).collect();
+            let is_counted = words.len() > 1 && words[0].parse::<i32>().is_ok();
+            let command = words.split_off(usize::from(is_counted));
+            words.extend(self.command(&command));
+            typed.text = words.join(" ");
+        }
+        here
+    }
+
+    /// A command that is sent without redis-cli.
+    pub(super) fn command(&self, words: &[String]) -> Vec<String> {
+        let mut words = self.renaming(&Some).words(words);
+        self.translate_rest(&mut words);
+        words
+    }
+
+    /// Translates the addresses that [`Renaming`] leaves alone: those of `connect` and `FAILOVER TO`, and the bus
+    /// port of `CLUSTER MEET`.
+    fn translate_rest(&self, words: &mut [String]) {
+        let is = |word: &String, name: &str| word.eq_ignore_ascii_case(name);
+        let host = match words {
+            [cluster, meet, _, port, bus_port] if is(cluster, "cluster") && is(meet, "meet") => {
+                let here = port.parse().ok().and_then(|port: u16| port.checked_add(BUS_OFFSET));
+                let there = here.and_then(|here| self.scenario_address(here));
+                if let (Some(here), Some((_, there))) = (here, there)
+                    && *bus_port == there.to_string()
+                {
+                    *bus_port = here.to_string();
+                }
+                return;
+            }
+            [name, ..] if is(name, "connect") => 1,
+            [name, ..] if is(name, "failover") => {
+                words.iter().position(|word| is(word, "to")).map_or(words.len(), |to| to + 1)
+            }
+            _ => return,
+        };
+        if let Some([host, port, ..]) = words.get_mut(host..) {
+            let name = if host == "localhost" { HOME.to_string() } else { host.clone() };
+            if let Ok(node) = self.scenario.find(&format!("{name}:{port}")) {
+                (*host, *port) = (HOME.to_string(), self.port(node).to_string());
+            }
+        }
+    }
+
+    /// A nodes.conf of the scenario, with the addresses that the nodes have here.
+    pub(super) fn nodes_conf(&self, text: &str) -> String {
+        let mut here = text.to_owned();
+        for node in self.scenario.all() {
+            let (then, now) = (self.scenario.address(node), self.real.address(node));
+            let bus = |address: SocketAddr| address.port().saturating_add(BUS_OFFSET);
+            here = here.replace(&format!(" {then}@{}", bus(then)), &format!(" {now}@{}", bus(now)));
+        }
+        here
+    }
+
+    /// A text that servers or redis-cli have printed here, with the addresses of the scenario.
+    pub(super) fn text(&self, text: &str) -> String {
+        let mut said = String::with_capacity(text.len());
+        let mut rest = text;
+        while let Some(begin) = rest.find(|c: char| c.is_ascii_alphanumeric()) {
+            let (before, word) = rest.split_at(begin);
+            said.push_str(before);
+            let end = word.find(|c: char| !c.is_ascii_alphanumeric()).unwrap_or(word.len());
+            let (word, behind) = word.split_at(end);
+            match word.parse().ok().and_then(|port| self.scenario_address(port)) {
+                Some((ip, port)) => {
+                    let home = format!("{HOME}:");
+                    if ip != HOME && said.ends_with(&home) {
+                        said.truncate(said.len() - home.len());
+                        said.push_str(&format!("{ip}:"));
+                    }
+                    said.push_str(&port.to_string());
+                }
+                None => said.push_str(word),
+            }
+            rest = behind;
+        }
+        said + rest
+    }
+
+    /// The address in the scenario of a port for clients, or of a bus port.
+    fn scenario_address(&self, port: u16) -> Option<(IpAddr, u16)> {
+        let node = |port| self.real.at(SocketAddr::new(HOME, port));
+        let bus = || node(port.checked_sub(BUS_OFFSET)?).map(|node| (node, BUS_OFFSET));
+        let (node, offset) = node(port).map(|node| (node, 0)).or_else(bus)?;
+        let address = self.scenario.address(node);
+        Some((address.ip(), address.port().saturating_add(offset)))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use sim_scenario::step::Manner;
+
+    #[test]
+    fn addresses_are_those_of_the_scenario_in_all_that_is_printed() {
+        let mut scenario = Roster::default();
+        for address in ["127.0.0.1:7000", "10.0.0.1:6379", "10.0.0.2:6379"] {
+            scenario.add(address.parse().unwrap()).unwrap();
+        }
+        let book = AddressBook::new(&scenario, &[12_000, 12_001, 12_002]);
+        for (here, there) in [
+            ("MOVED 5 127.0.0.1:12000", "MOVED 5 127.0.0.1:7000"),
+            ("a 127.0.0.1:12001@22001 slave", "a 10.0.0.1:6379@16379 slave"),
+            ("127.0.0.1:12002> ", "10.0.0.2:6379> "),
+            ("12000a 112000 12000.", "12000a 112000 7000."),
+        ] {
+            assert_eq!(book.text(here), there);
+        }
+        let words = |line: &str| line.split(' ').map(str::to_owned).collect::<Vec<_>>();
+        for (there, here) in [
+            ("-h 10.0.0.2 -p 6379 get 6379", "-h 127.0.0.1 -p 12002 get 6379"),
+            ("--cluster check 10.0.0.1:6379", "--cluster check 127.0.0.1:12001"),
+            ("-p 7000 cluster meet 10.0.0.1 6379", "-p 12000 cluster meet 127.0.0.1 12001"),
+            ("-h 10.0.0.2 ping", "-p 12002 -h 127.0.0.1 ping"),
+            ("-p 7000 failover to 10.0.0.1 6379", "-p 12000 failover to 127.0.0.1 12001"),
+            (
+                "-p 7000 cluster meet 10.0.0.1 6379 16379",
+                "-p 12000 cluster meet 127.0.0.1 12001 22001",
+            ),
+        ] {
+            let cli = book.redis_cli(&RedisCli::new(words(there), Manner::Whole));
+            assert_eq!(cli.words, words(here));
+        }
+    }
+}

@@ -1,0 +1,335 @@
+//! What a run leaves behind that can be compared: what was printed, what nodes say in the end, what they have logged, and
+//! how long things took. Ids, times and counters, which differ from run to run, are masked.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::{IpAddr, SocketAddr};
+use std::ops::ControlFlow;
+
+use crate::verify::nodes::NodeLine;
+use sim_engine::workload::Summary;
+use sim_runner::runner::record::{Ending, Job, Record, Sink, What};
+use sim_store::text::log::Role;
+use sim_store::time::Wall;
+
+/// Something that is said in a run.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Topic {
+    /// What a command has printed: how many commands were typed before it, and its line.
+    Output(usize, String),
+    /// What a node says of the cluster in the end.
+    Nodes(String),
+    /// What a node has logged since the script began.
+    Log(String),
+}
+
+/// The evidence of one run.
+#[derive(Debug, Clone)]
+pub struct Evidence {
+    /// How it ended.
+    pub ending: Ending,
+    /// What was wrong, if anything was.
+    pub failure: Option<String>,
+    /// The lines of each topic, masked, each once.
+    pub said: BTreeMap<Topic, BTreeSet<String>>,
+    /// What each measure came to, in microseconds, if it occurred.
+    pub times: Vec<Option<u64>>,
+    /// The longest outage of each workload, in microseconds.
+    pub outages: Vec<(String, u64)>,
+}
+
+/// Collects what is printed and logged.
+#[derive(Debug, Default)]
+pub(super) struct Collector {
+    outputs: Vec<(String, String)>,
+    /// What a redis-cli has printed that was not waited for.
+    beside: String,
+    /// The longest outage of each workload, in microseconds.
+    pub(super) outages: Vec<(String, u64)>,
+    /// What each node has logged, and when.
+    logs: BTreeMap<usize, Vec<(Wall, String)>>,
+}
+
+impl Sink for Collector {
+    fn record(&mut self, record: &Record) -> ControlFlow<()> {
+        match &record.what {
+            What::Command(line) => self.outputs.push((line.clone(), String::new())),
+            What::Output(Job::Foreground, _, text) => self.add(text),
+            What::Output(_, _, text) => self.beside.push_str(text),
+            What::Typed(text) => self.add(&format!("{text}\n")),
+            What::Exited(Job::Foreground, code @ 1..) => self.add(&format!("\n[exit {code}]\n")),
+            // Reports of crashes and the like have no date.
+            What::Log { line, .. } if line.role != Role::Nobody => {
+                let logged = (line.wall, line.text.clone());
+                self.logs.entry(line.node.index()).or_default().push(logged);
+            }
+            What::Workload(outcome) => {
+                let Summary { name, .. } = &outcome.summary;
+                self.outages.push((name.clone(), outcome.summary.longest_outage().0));
+            }
+            _ => {}
+        }
+        ControlFlow::Continue(())
+    }
+}
+
+impl Collector {
+    fn add(&mut self, text: &str) {
+        if let Some((_, output)) = self.outputs.last_mut() {
+            output.push_str(text);
+        }
+    }
+
+    /// The whole log of a node since the script began, in the place of what the script has shown of it.
+    pub(super) fn put_log(&mut self, node: usize, lines: Vec<String>) {
+        let lines = lines.into_iter().map(|line| (Wall(0), line));
+        self.logs.insert(node, lines.collect());
+    }
+
+    /// Forgets what was logged before the script began.
+    pub(super) fn began(&mut self, at: Wall) {
+        self.logs.values_mut().for_each(|lines| lines.retain(|(logged, _)| *logged > at));
+    }
+
+    /// Masks everything. `ids` are the names of nodes by their ids; `names` all of them by their numbers; `nodes` what
+    /// each running node prints for CLUSTER NODES.
+    pub(super) fn said(
+        self,
+        ids: &BTreeMap<String, String>,
+        names: &[String],
+        nodes: &[(usize, String)],
+    ) -> BTreeMap<Topic, BTreeSet<String>> {
+        let mask = Mask { ids };
+        let outputs = self.outputs.into_iter().enumerate().map(|(number, (line, text))| {
+            (
+                Topic::Output(number, mask.with_names(&line)),
+                text.lines().filter_map(|line| mask.output(line)).collect(),
+            )
+        });
+        let mut said: BTreeMap<Topic, BTreeSet<String>> = outputs.collect();
+        for (node, text) in nodes {
+            let lines = NodeLine::read(text);
+            let lines = lines.iter().map(|line| mask.node(line)).collect();
+            said.insert(Topic::Nodes(names[*node].clone()), lines);
+        }
+        for (node, lines) in self.logs {
+            let lines = lines.into_iter().map(|(_, line)| line);
+            let lines = lines.filter(|line| !is_of_the_machine(line)).map(|line| mask.log(&line));
+            said.insert(Topic::Log(names[node].clone()), lines.collect());
+        }
+        said
+    }
+}
+
+/// What a server logs about the machine, its files and its build, not about the cluster.
+fn is_of_the_machine(line: &str) -> bool {
+    const BEGINNINGS: [&str; 30] = [
+        // Stacks of crashes.
+        "(0000",
+        "Accessing address",
+        "Bio thread for job type",
+        "Crashed running the instruction",
+        "Killed by PID",
+        "dump of function",
+        // How a connection fails depends on proxies.
+        "Error condition on socket for SYNC",
+        "Error reply to PING from master",
+        "IP address for this node updated to",
+        "Missing implement of connection type",
+        "Static Module",
+        // Where a scenario names an id, a real server finds it in a nodes.conf.
+        "No cluster configuration found",
+        "Node configuration loaded",
+        "Ready to accept connections",
+        "WARNING",
+        "Redis version=",
+        "Valkey version=",
+        "Configuration loaded",
+        "Increased maximum number",
+        "monotonic clock",
+        "Running mode=",
+        "Server initialized",
+        "Loading RDB produced",
+        "RDB age",
+        "RDB memory usage",
+        "Done loading RDB",
+        "DB loaded from",
+        "oO0OoO0OoO0Oo",
+        "Fork CoW",
+        "RDB: ",
+    ];
+    line.is_empty()
+        || line.contains(" crashed by signal: ")
+        || BEGINNINGS.iter().any(|begin| line.starts_with(begin))
+}
+
+/// The message of `6653:M 27 May 2021 04:44:38.997 * Ready to accept connections`. Reports of crashes and the like have
+/// lines without a date.
+pub(super) fn log_text(line: &str) -> Option<&str> {
+    let is_header = line.split(' ').next().is_some_and(|word| {
+        word.split_once(':').is_some_and(|(pid, role)| {
+            pid.bytes().all(|byte| byte.is_ascii_digit()) && role.len() == 1
+        })
+    });
+    line.splitn(7, ' ').nth(6).filter(|_| is_header)
+}
+
+/// Puts masks over what differs from run to run.
+struct Mask<'a> {
+    ids: &'a BTreeMap<String, String>,
+}
+
+impl Mask<'_> {
+    /// A line that a command has printed. Lines of dots say how long something took.
+    fn output(&self, line: &str) -> Option<String> {
+        // The version is known.
+        let is_version = line.contains(" server v=");
+        if is_version || line.trim_matches(['.', ' ']).is_empty() {
+            return None;
+        }
+        if let Some(logged) = log_text(line) {
+            return Some(self.log(logged));
+        }
+        if let [of_node] = &NodeLine::read(line)[..] {
+            let epoch = of_node.config_epoch;
+            return Some(format!("{} epoch {epoch}", self.node(of_node)));
+        }
+        let line = self.with_names(line);
+        let is_counter = line.starts_with("cluster_stats_") || line.ends_with("s)");
+        Some(numbers(&line, if is_counter { 0 } else { 1_000_000_000 }))
+    }
+
+    /// What is said of a node: `7000 slave of 7003 connected 0-5460`.
+    fn node(&self, line: &NodeLine) -> String {
+        let name = |id: &String| self.ids.get(id).cloned().unwrap_or_else(|| "<id>".to_owned());
+        let flags: Vec<&str> =
+            line.flags.iter().map(String::as_str).filter(|flag| *flag != "myself").collect();
+        let mut said = format!("{} {}", name(&line.id), flags.join(","));
+        if let Some(master) = &line.master {
+            said += &format!(" of {}", name(master));
+        }
+        // Nodes try again and again to reach one that is dead.
+        if !line.is_connected && !line.has("fail") {
+            said += " disconnected";
+        }
+        if !line.slots.is_empty() {
+            said += &format!(" {}", line.slots.join(" "));
+        }
+        said
+    }
+
+    fn log(&self, line: &str) -> String {
+        // A connection that was reset has no address any more. It depends on how busy the machine is.
+        if line.starts_with("Connection with replica ") {
+            return "Connection with replica … lost.".to_owned();
+        }
+        numbers(&self.with_names(line), 0)
+    }
+
+    /// Puts names in the place of ids, also of those that redis-cli has cut to eight digits.
+    fn with_names(&self, line: &str) -> String {
+        let is_digit = |c: char| c.is_ascii_digit() || ('a'..='f').contains(&c);
+        let mut masked = String::new();
+        let mut rest = line;
+        while let Some(begin) = rest.find(is_digit) {
+            masked.push_str(&rest[..begin]);
+            let word = &rest[begin..];
+            let end = word.find(|c| !is_digit(c)).unwrap_or(word.len());
+            let (word, behind) = word.split_at(end);
+            let known = match word.len() {
+                40 => self.ids.get(word),
+                8 if behind.starts_with("...") => {
+                    self.ids.iter().find(|(id, _)| id.starts_with(word)).map(|(_, name)| name)
+                }
+                _ => None,
+            };
+            match known {
+                // The quotes keep it apart from numbers.
+                Some(name) => masked.push_str(&format!("<{name}>")),
+                None if word.len() == 40 => masked.push_str("<id>"),
+                None => masked.push_str(word),
+            }
+            rest = behind;
+        }
+        masked + rest
+    }
+}
+
+/// Masks numbers from this one on, but for the names and the addresses of nodes.
+fn numbers(line: &str, least: u64) -> String {
+    let masked = line.split(' ').map(|word| match is_address(word) {
+        true => word.to_owned(),
+        false => numbers_of_word(word, least),
+    });
+    masked.collect::<Vec<_>>().join(" ")
+}
+
+/// `127.0.0.1:7000`, `127.0.0.1:7000@17000,` or `127.0.0.1`
+fn is_address(word: &str) -> bool {
+    let word = word.trim_matches(|c: char| !c.is_ascii_alphanumeric());
+    let address = word.split('@').next().unwrap_or_default();
+    address.parse::<SocketAddr>().is_ok() || address.parse::<IpAddr>().is_ok()
+}
+
+fn numbers_of_word(word: &str, least: u64) -> String {
+    let mut masked = String::new();
+    let mut rest = word;
+    if let Some((name, behind)) = word.rsplit_once('>') {
+        masked = format!("{name}>");
+        rest = behind;
+    }
+    while let Some(begin) = rest.find(|c: char| c.is_ascii_digit()) {
+        let end = rest[begin..].find(|c: char| !c.is_ascii_digit());
+        let end = end.map_or(rest.len(), |end| begin + end);
+        masked.push_str(&rest[..begin]);
+        let number = &rest[begin..end];
+        let is_small = number.parse::<u64>().is_ok_and(|number| number < least);
+        masked.push_str(if is_small { number } else { "N" });
+        rest = &rest[end..];
+    }
+    masked + rest
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn what_differs_from_run_to_run_is_masked() {
+        let id = "9f876cbd724438705f7a5ee8bfda9c4d7999aaba";
+        let ids = BTreeMap::from([(id.to_owned(), "7000".to_owned())]);
+        let mask = Mask { ids: &ids };
+        for (log, masked) in [
+            (
+                format!("Marking node {id} as failing (quorum reached)."),
+                "Marking node <7000> as failing (quorum reached).",
+            ),
+            (
+                "Start of election delayed for 739 milliseconds (rank #0, offset 0).".to_owned(),
+                "Start of election delayed for N milliseconds (rank #N, offset N).",
+            ),
+            (
+                "Connecting to MASTER 127.0.0.1:7000".to_owned(),
+                "Connecting to MASTER 127.0.0.1:7000",
+            ),
+        ] {
+            assert_eq!(mask.log(&log), masked);
+        }
+        for (output, masked) in [
+            (format!("M: {id} 127.0.0.1:7000"), Some("M: <7000> 127.0.0.1:7000")),
+            (
+                "127.0.0.1:7000 (9f876cbd...) -> 0 keys | 5461 slots".to_owned(),
+                Some("127.0.0.1:7000 (<7000>...) -> 0 keys | 5461 slots"),
+            ),
+            (
+                format!(
+                    "{id} 127.0.0.1:7000@17000 myself,master - 0 1622090679000 1 connected 0-5460"
+                ),
+                Some("7000 master 0-5460 epoch 1"),
+            ),
+            ("cluster_stats_messages_sent:281".to_owned(), Some("cluster_stats_messages_sent:N")),
+            ("...".to_owned(), None),
+        ] {
+            assert_eq!(mask.output(&output).as_deref(), masked);
+        }
+    }
+}

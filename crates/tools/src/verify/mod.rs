@@ -1,0 +1,307 @@
+//! The same scenario on real servers and in the simulator, and where they differ.
+//!
+//! [`Verification`] carries out a [`Plan`] on real processes as often as it is asked to, runs it in the simulator with many
+//! seeds, and compares what both leave behind: what commands have printed, what nodes say in the end and have logged,
+//! and how long things took.
+#![allow(clippy::disallowed_methods, clippy::disallowed_types)] // Real servers live in real time.
+
+mod addresses;
+mod cluster;
+mod comparison;
+mod conditions;
+pub mod evidence;
+mod impossible;
+mod nodes;
+mod refusals;
+mod script;
+mod sightings;
+pub mod significance;
+mod signs;
+mod workload;
+
+use std::cell::RefCell;
+use std::path::{Path, PathBuf};
+use std::rc::Rc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
+
+use rayon::iter::Either;
+use rayon::prelude::*;
+
+pub use crate::verify::comparison::{Comparison, EndedRow, SaidDifference, TextRow, TimeRow};
+pub use crate::verify::impossible::impossible;
+pub use crate::verify::refusals::{foreign_addresses, refusal_at};
+pub use crate::verify::signs::Sightings;
+
+use crate::real::RealError;
+use crate::real::program::ServerProgram;
+use crate::verify::cluster::{Materials, RealCluster};
+use crate::verify::evidence::{Collector, Evidence, log_text};
+use crate::verify::script::{Halt, RealRun};
+use crate::verify::sightings::Deed;
+use crate::verify::significance::SEEDS_MIN;
+use crate::verify::signs::Signs;
+use sim_engine::invariants::Invariant;
+use sim_engine::network::NodeNo;
+use sim_engine::world::stats::Stats;
+use sim_runner::runner::record::Ending;
+use sim_runner::runner::{self, LiveLogs, Options};
+use sim_runner::sweep::{self, Event, Instruments, Measure, Quantity, WriteCounts};
+use sim_scenario::diagnostic::Diagnostic;
+use sim_scenario::plan::Plan;
+use sim_store::rng::{Purpose, Seed};
+use sim_store::time::{Span, Time, Wall};
+
+/// A scenario that is to be carried out on real servers and in the simulator.
+#[derive(Debug)]
+pub struct Verification<'a> {
+    /// The scenario.
+    pub plan: &'a Plan,
+    /// The server.
+    pub program: &'a ServerProgram,
+    /// The real redis-cli.
+    pub client: &'a Path,
+    /// How often it is done on real servers.
+    pub runs: usize,
+    /// How many of these runs go on at once.
+    pub at_once: usize,
+    /// How many seeds are simulated.
+    pub seeds: u64,
+    /// Where the files of the servers are kept, a folder for each run, if they are.
+    pub keep: Option<&'a Path>,
+}
+
+/// Returns the directory under `keep` for the real run with this index.
+#[must_use]
+pub fn run_directory(keep: &Path, index: usize) -> PathBuf {
+    keep.join(format!("run-{}", index + 1))
+}
+
+/// What a real run has left behind, and how long it took.
+type RealOutcome = Result<(Evidence, Duration), RealError>;
+
+impl Verification<'_> {
+    /// Does it. `done` is called after each real run.
+    ///
+    /// # Errors
+    /// If the real servers cannot be used.
+    pub fn compare(&self, done: &(dyn Fn() + Sync)) -> Result<Comparison, RealError> {
+        self.compare_from(Seed(1), done)
+    }
+
+    /// Like [`compare`](Self::compare), with the simulated seeds starting at `first`.
+    ///
+    /// # Errors
+    /// If the real servers cannot be used.
+    pub fn compare_from(
+        &self,
+        first: Seed,
+        done: &(dyn Fn() + Sync),
+    ) -> Result<Comparison, RealError> {
+        // Real servers do not tell when they read a command.
+        let is_seen = |measure: &Measure| match measure.quantity {
+            Quantity::Time(course) => course.from != Event::Deed(sweep::event::Deed::Meet),
+            Quantity::Count(_) => false,
+        };
+        let measures: Vec<Measure> =
+            Measure::all_of(self.plan).into_iter().filter(is_seen).collect();
+        let (real, took) = self.real_runs(&measures, done)?;
+        let (_, simulated) = self.simulated_runs(first, &measures, None);
+        Ok(Comparison::of(&measures, &real, &simulated, took))
+    }
+
+    /// How often real servers break an invariant.
+    ///
+    /// # Errors
+    /// If the real servers cannot be used.
+    pub fn sightings(&self, of: Invariant) -> Result<Sightings, RealError> {
+        let (broken, held) = self.simulated_runs(Seed(1), &[], Some(of));
+        if broken.len() < SEEDS_MIN {
+            return Ok(Sightings::TooRare(broken.len()));
+        }
+        let Some(signs) = Signs::of(&broken, &held) else { return Ok(Sightings::NoSign) };
+        let (real, _) = self.real_runs(&[], &|| ())?;
+        let seen = real.iter().filter(|run| signs.are_in(run)).count();
+        Ok(match signs.are_special {
+            true => Sightings::Seen(seen, real.len()),
+            false => Sightings::EndedAlike(seen, real.len()),
+        })
+    }
+
+    /// The simulated runs: those that break an invariant, and all others.
+    fn simulated_runs(
+        &self,
+        first: Seed,
+        measures: &[Measure],
+        invariant: Option<Invariant>,
+    ) -> (Vec<Evidence>, Vec<Evidence>) {
+        let seeds = (0..self.seeds).into_par_iter().map(|offset| first.0 + offset);
+        seeds.partition_map(|seed| {
+            let (evidence, breaks) = simulated(self.plan, measures, Seed(seed), invariant);
+            if breaks { Either::Left(evidence) } else { Either::Right(evidence) }
+        })
+    }
+
+    fn real_runs(
+        &self,
+        measures: &[Measure],
+        done: &(dyn Fn() + Sync),
+    ) -> Result<(Vec<Evidence>, Duration), RealError> {
+        let begun = AtomicUsize::new(0);
+        let mut runs: Vec<(usize, RealOutcome)> = Vec::new();
+        std::thread::scope(|scope| {
+            let work = || {
+                let mut mine = Vec::new();
+                loop {
+                    let number = begun.fetch_add(1, Ordering::Relaxed);
+                    if number >= self.runs {
+                        return mine;
+                    }
+                    let run = self.real_run(measures, number);
+                    if run.is_err() {
+                        // The others would not get further.
+                        begun.store(self.runs, Ordering::Relaxed);
+                    }
+                    mine.push((number, run));
+                    done();
+                }
+            };
+            let threads: Vec<_> =
+                (0..self.at_once.clamp(1, self.runs)).map(|_| scope.spawn(work)).collect();
+            for thread in threads {
+                // A panic is our own bug, and is shown by the thread.
+                runs.extend(thread.join().unwrap_or_default());
+            }
+        });
+        runs.sort_by_key(|(number, _)| *number);
+        let runs: Result<Vec<_>, RealError> = runs.into_iter().map(|(_, run)| run).collect();
+        let (evidence, took): (Vec<Evidence>, Vec<Duration>) = runs?.into_iter().unzip();
+        Ok((evidence, took.into_iter().max().unwrap_or_default()))
+    }
+
+    fn real_run(&self, measures: &[Measure], number: usize) -> RealOutcome {
+        let Verification { plan, program, client, .. } = *self;
+        let keep = self.keep.map(|keep| run_directory(keep, number));
+        let has_proxies = impossible::needs_proxies(plan);
+        let materials = Materials { plan, program, client, keep: keep.as_deref(), has_proxies };
+        let mut cluster = RealCluster::new(materials)?;
+        cluster.settle()?;
+        let nodes: Vec<NodeNo> = plan.roster.all().collect();
+        // How they started is not what the script is about.
+        let logged: Vec<usize> = nodes.iter().map(|&node| cluster.log(node).len()).collect();
+        let mut collector = Collector::default();
+        let seed = Seed(plan.header.seed.0.wrapping_add(number as u64));
+        let mut run = RealRun::new(plan, cluster, seed, &mut collector);
+        let begun = cluster::wall();
+        let (ending, failure) = match run.run() {
+            Ok(()) => (Ending::Done, None),
+            Err(Halt::Failed(ending, mistake)) => (ending, Some(told(plan, &mistake))),
+            Err(Halt::Broken(error)) => return Err(error),
+        };
+        let took = run.begun.elapsed();
+        let RealRun { mut cluster, watch, .. } = run;
+        // First of all, as they go on.
+        let last_words = last_words(&mut cluster, &nodes);
+        let ended = cluster::wall();
+        let ids = cluster.names();
+        for &node in &nodes {
+            let mut lines = cluster.log(node).split_off(logged[node.index()]);
+            lines.retain(|line| logged_at(line).is_none_or(|at| at <= ended));
+            for line in &lines {
+                if let (Some(epoch), Some(at)) = (election(line), logged_at(line)) {
+                    let at = Time(at.0.saturating_sub(begun.0));
+                    watch.add_at(at, Deed::Election(node, epoch));
+                }
+            }
+            let texts = lines.iter().filter_map(|line| log_text(line)).map(str::to_owned).collect();
+            collector.put_log(node.index(), texts);
+        }
+        drop(cluster);
+        let mut instruments = Instruments::new(measures);
+        watch.tell(&mut instruments);
+        let times = instruments.read(measures, &WriteCounts::default(), &Stats::default());
+        let outages = std::mem::take(&mut collector.outages);
+        let said = collector.said(&ids, &plan.roster.names(), &last_words);
+        Ok((Evidence { ending, failure, said, times, outages }, took))
+    }
+}
+
+/// What CLUSTER NODES prints on each node that runs.
+fn last_words(cluster: &mut RealCluster<'_>, nodes: &[NodeNo]) -> Vec<(usize, String)> {
+    let text = |&node: &NodeNo| {
+        let reply =
+            if cluster.is_up(node) { cluster.ask(node, "CLUSTER NODES")? } else { return None };
+        Some((node.index(), reply.text()?.to_owned()))
+    };
+    nodes.iter().filter_map(text).collect()
+}
+
+/// Runs a scenario in the simulator with one seed. Says whether it breaks the invariant, if one is given.
+fn simulated(
+    plan: &Plan,
+    measures: &[Measure],
+    seed: Seed,
+    breaks: Option<Invariant>,
+) -> (Evidence, bool) {
+    // Gossip carries whole seconds of the clock. Real scripts begin at any moment between two of them.
+    let mut plan = plan.clone();
+    let lot = seed.stream(Purpose::Script, u64::MAX, 0).span(Span::ZERO, Span::secs(1));
+    plan.header.start = plan.header.start + lot;
+    let plan = &plan;
+    let instruments = Rc::new(RefCell::new(Instruments::new(measures)));
+    let options = Options {
+        seed: Some(seed),
+        live_logs: LiveLogs::All,
+        judged: breaks.is_some(),
+        ..Options::default()
+    };
+    let mut collector = Collector::default();
+    let observer = Box::new(Rc::clone(&instruments));
+    let finished = runner::run_watched(plan, &options, &mut collector, Some(observer));
+    let mut found = finished.report.iter().flat_map(|report| report.breaches());
+    let is_broken = found.any(|breach| Some(breach.invariant) == breaks);
+    let (world, summary) = (&finished.world, &finished.summary);
+    let mut ids = std::collections::BTreeMap::new();
+    let mut last_words = Vec::new();
+    for node in plan.roster.all() {
+        if let Some(id) = runner::id_of(world, node) {
+            ids.insert(id.to_string(), plan.name(node));
+        }
+        if runner::is_up(world, node)
+            && let Some(bus) = world.node(node).and_then(sim_node::Node::cluster)
+        {
+            last_words.push((node.index(), bus.nodes_text(world.ids())));
+        }
+    }
+    collector.began(plan.header.start + Span(finished.began.0));
+    let times = instruments.borrow_mut().read(measures, &WriteCounts::default(), &summary.stats);
+    let evidence = Evidence {
+        outages: std::mem::take(&mut collector.outages),
+        ending: summary.ending,
+        failure: summary.failure.as_ref().map(|mistake| told(plan, mistake)),
+        said: collector.said(&ids, &plan.roster.names(), &last_words),
+        times,
+    };
+    (evidence, is_broken)
+}
+
+/// What went wrong, with the line of the file.
+fn told(plan: &Plan, mistake: &Diagnostic) -> String {
+    let step = plan.steps.iter().find(|step| step.span == mistake.span);
+    let step = step.map_or(String::new(), |step| format!("`{}`: ", step.text));
+    format!("{step}{}: {}", mistake.message, mistake.label)
+}
+
+/// When a line was logged.
+fn logged_at(line: &str) -> Option<Wall> {
+    let date: Vec<&str> = line.split(' ').skip(1).take(4).collect();
+    let date = jiff::civil::DateTime::strptime("%d %b %Y %H:%M:%S%.f", date.join(" ")).ok()?;
+    let micros = jiff::tz::TimeZone::UTC.to_timestamp(date).ok()?.as_microsecond();
+    u64::try_from(micros).ok().map(Wall)
+}
+
+/// The epoch of the election that a line of a log is about.
+fn election(line: &str) -> Option<u64> {
+    let rest = line.split("Starting a failover election for epoch ").nth(1)?;
+    rest.split(|c: char| !c.is_ascii_digit()).next()?.parse().ok()
+}

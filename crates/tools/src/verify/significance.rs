@@ -1,0 +1,120 @@
+//! Whether what a few real runs show can be the same as what many simulated ones show.
+
+use sim_runner::sweep::Distribution;
+use sim_store::time::Span;
+
+/// How real runs compare with simulated ones.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Likeness {
+    /// They can be the same.
+    Same,
+    /// They are not.
+    Differs,
+    /// So few runs show nothing.
+    TooFewRuns,
+}
+
+/// With fewer simulated runs, a single real one tells nothing.
+pub const SEEDS_MIN: usize = 50;
+/// Fewer real values than this tell nothing of their distribution.
+const RUNS_MIN: usize = 8;
+/// The chance to call equal distributions different: that of a line, of which there are many, and that of a time.
+const LINE_CHANCE: f64 = 0.000_1;
+/// The same where all simulated runs agree.
+const CERTAIN_LINE_CHANCE: f64 = 0.01;
+/// Kolmogorov's limit for a chance of 1 in 1,000.
+const TIME_LIMIT: f64 = 1.95;
+/// Times that differ by less are the same to any user: schedulers and the pauses between two looks decide them.
+const JITTER: Span = Span::millis(40);
+
+/// Compares a share of runs: something was so in `real` of `runs` real runs, and in `simulated` of `all` others.
+#[must_use]
+pub fn share(real: usize, runs: usize, simulated: usize, all: usize) -> Likeness {
+    let chance = (simulated as f64 + 0.5) / (all as f64 + 1.0);
+    let tail = at_least(real, runs, chance).min(at_least(runs - real, runs, 1.0 - chance));
+    let is_certain = simulated == 0 || simulated == all;
+    let limit = if is_certain { CERTAIN_LINE_CHANCE } else { LINE_CHANCE };
+    if tail < limit { Likeness::Differs } else { Likeness::Same }
+}
+
+/// The chance that something with this chance happens at least so often.
+fn at_least(times: usize, of: usize, chance: f64) -> f64 {
+    let mut term = (1.0 - chance).powi(i32::try_from(of).unwrap_or(i32::MAX));
+    let mut below = 0.0;
+    for number in 0..times {
+        below += term;
+        term *= (of - number) as f64 / (number + 1) as f64 * chance / (1.0 - chance);
+    }
+    (1.0 - below).clamp(0.0, 1.0)
+}
+
+/// Compares times: those of real runs with the distribution of simulated ones (Kolmogorov and Smirnov).
+#[must_use]
+pub fn times(real: &Distribution, simulated: &Distribution) -> Likeness {
+    let (Some(least), Some(most)) = (simulated.min(), simulated.max()) else {
+        return if real.count() == 0 { Likeness::Same } else { Likeness::Differs };
+    };
+    // Rarer ones than were simulated lie a little outside.
+    let margin = Span((most.0 - least.0) / 4).max(JITTER.times(4));
+    let is_outside = |value: &&Span| value.0 + margin.0 < least.0 || value.0 > most.0 + margin.0;
+    let outside = real.values().iter().filter(is_outside).count();
+    if outside * 10 > real.count() {
+        return Likeness::Differs;
+    }
+    if real.count() < RUNS_MIN {
+        return Likeness::TooFewRuns;
+    }
+    let count = (real.count() as f64, simulated.count() as f64);
+    let limit = TIME_LIMIT * (1.0 / count.0 + 1.0 / count.1).sqrt();
+    // What lies apart by less than the jitter is no distance.
+    let is_apart = |earlier: &Distribution, later: &Distribution| {
+        earlier.values().iter().any(|&value| {
+            let share = |of: &Distribution, until: u64| {
+                of.values().partition_point(|value| value.0 <= until) as f64 / of.count() as f64
+            };
+            share(earlier, value.0) - share(later, value.0 + JITTER.0) > limit
+        })
+    };
+    match is_apart(real, simulated) || is_apart(simulated, real) {
+        true => Likeness::Differs,
+        false => Likeness::Same,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use sim_store::rng::{Purpose, Seed};
+
+    fn drawn(seed: u64, count: u64, low: u64, high: u64) -> Distribution {
+        let draw = |number| {
+            let mut stream = Seed(seed).stream(Purpose::Script, number, 0);
+            stream.span(Span::millis(low), Span::millis(high))
+        };
+        (0..count).map(draw).collect()
+    }
+
+    #[test]
+    fn equal_distributions_are_the_same_and_shifted_ones_differ() {
+        let simulated = drawn(1, 500, 2_000, 4_000);
+        let called = |low, high, likeness| {
+            (2..102)
+                .filter(|&seed| times(&drawn(seed, 20, low, high), &simulated) == likeness)
+                .count()
+        };
+        assert!(called(2_000, 4_000, Likeness::Same) >= 98);
+        assert!(called(3_200, 5_000, Likeness::Differs) >= 98);
+        assert_eq!(times(&drawn(3, 2, 2_000, 4_000), &simulated), Likeness::TooFewRuns);
+        assert_eq!(times(&drawn(3, 1, 9_000, 9_001), &simulated), Likeness::Differs);
+    }
+
+    #[test]
+    fn one_run_tells_only_what_is_so_in_all_others_or_in_none() {
+        assert_eq!(share(1, 1, 0, SEEDS_MIN), Likeness::Differs);
+        assert_eq!(share(1, 1, 0, 200), Likeness::Differs);
+        assert_eq!(share(0, 1, 200, 200), Likeness::Differs);
+        assert_eq!(share(1, 1, 3, 200), Likeness::Same);
+        assert_eq!(share(0, 20, 100, 200), Likeness::Differs);
+        assert_eq!(share(7, 20, 100, 200), Likeness::Same);
+    }
+}

@@ -1,0 +1,39 @@
+//! What to do before a planned stop, so that clients do not notice it.
+
+use crate::whatif::advice::{Advice, Advisor};
+use crate::whatif::faults;
+use crate::whatif::question::ExtraSteps;
+use sim_engine::network::NodeNo;
+use sim_store::time::Span;
+
+impl Advisor<'_> {
+    /// Lets replicas elsewhere take over before their masters are stopped.
+    pub(super) fn fail_over_first(&self) -> Option<Advice> {
+        if !faults::could_be_planned(self.plan()) {
+            return None;
+        }
+        let stopped = &self.answer.away;
+        let masters = self.plan().masters.iter();
+        let masters = masters.filter(|it| !it.slots.is_empty() && stopped.contains(&it.node));
+        let heirs = masters.filter_map(|master| {
+            let mut replicas = master.replicas.iter().copied();
+            replicas.find(|replica| !stopped.contains(replica) && self.may_take_over(*replica))
+        });
+        let replicas: Vec<NodeNo> = heirs.collect();
+        if replicas.is_empty() {
+            return None;
+        }
+        let steps = replicas.iter().flat_map(|&replica| {
+            let name = self.plan().name(replica);
+            let done = format!("wait until {name} info role = master within 1m");
+            [self.tell(replica, "cluster failover"), done]
+        });
+        let trial =
+            self.attempt(&ExtraSteps { first: steps.collect(), ..ExtraSteps::default() })?;
+        let (outage, lost) = (trial.outage(&self.shards()), trial.lost());
+        let usual = self.answer.trial.outage(&self.shards()).median();
+        let is_better = outage.worst() == Span::ZERO || outage.median().times(2) < usual;
+        (trial.always_recovered() && is_better && lost.worst() == 0)
+            .then_some(Advice::FailOverFirst { replicas, outage, lost })
+    }
+}

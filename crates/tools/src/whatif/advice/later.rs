@@ -1,0 +1,144 @@
+//! What to change so that the same fault is survived the next time.
+
+use std::net::{IpAddr, SocketAddr};
+
+use crate::whatif::advice::now::AOF;
+use crate::whatif::advice::{Advice, Advisor};
+use crate::whatif::names;
+use crate::whatif::question::ExtraSteps;
+use sim_engine::network::NodeNo;
+use sim_scenario::listing::{ListedNode, ListedRole};
+use sim_scenario::plan::Plan;
+use sim_store::id::NodeId;
+use sim_store::rules::majority;
+use sim_store::slot::{SLOTS, Slot};
+
+/// How long a cluster gets to know a change before the fault.
+const SETTLES: &str = "wait 10s";
+
+impl Advisor<'_> {
+    /// Gives slots to the masters that have none: only masters with slots vote.
+    pub(super) fn spread_slots(&self) -> Option<Advice> {
+        let mut question = self.question.clone();
+        let masters = question.cluster.nodes.iter_mut().filter(|node| node.is_up);
+        let mut masters: Vec<&mut ListedNode> =
+            masters.filter(|it| it.master().is_none()).collect();
+        let asked = masters.iter().find(|node| node.slots().is_some())?.address;
+        masters.iter().find(|node| node.slots().is_none())?;
+        // As `redis-cli --cluster rebalance` leaves them, but for which master has which.
+        let (count, all) = (masters.len(), usize::from(SLOTS));
+        for (number, master) in masters.iter_mut().enumerate() {
+            let its = all * number / count..all * (number + 1) / count;
+            let slots = its.filter_map(|slot| Slot::new(u16::try_from(slot).ok()?));
+            master.role = ListedRole::Master(Box::new(slots.collect()));
+        }
+        let trial = self.attempt_on(&question, &ExtraSteps::default())?;
+        let asked = self.plan().roster.at(asked)?;
+        trial.always_recovered().then_some(Advice::SpreadSlots(asked))
+    }
+
+    /// Moves so many masters away from where the fault hits that a majority is left. Where it hits a single one, it
+    /// would hit as hard wherever that is.
+    pub(super) fn move_masters(&self, of: usize) -> Option<Advice> {
+        let hit = self.answer.hit.iter().map(|&shard| &self.plan().masters[shard]);
+        let dead = hit.clone().filter(|master| self.is_down(master.node)).count();
+        let too_many = majority(of).checked_sub(of - dead).filter(|_| dead > 1)?;
+        let heirs = hit.filter(|master| self.is_down(master.node)).filter_map(|master| {
+            master.replicas.iter().copied().find(|&replica| self.may_take_over(replica))
+        });
+        let replicas: Vec<NodeNo> = heirs.take(too_many).collect();
+        if replicas.len() < too_many || replicas.is_empty() {
+            return None;
+        }
+        let command = |&node: &NodeNo| self.tell(node, "cluster failover");
+        let before = replicas.iter().map(command).chain([SETTLES.to_owned()]).collect();
+        let trial = self.attempt(&ExtraSteps { before, ..ExtraSteps::default() })?;
+        trial.always_recovered().then_some(Advice::MoveMasters(replicas))
+    }
+
+    /// Gives a master a replica that the fault does not hit: its own on another host, or a new one.
+    pub(super) fn heirs_elsewhere(&self, masters: &[NodeNo]) -> Option<Advice> {
+        let &[master] = masters else { return None };
+        let host = self.quiet_host()?;
+        let shard = self.plan().masters.iter().find(|shard| shard.node == master)?;
+        let mut question = self.question.clone();
+        let nodes = &mut question.cluster.nodes;
+        let port = (6_379..).find(|&port| {
+            let address = SocketAddr::new(host, port);
+            nodes.iter().all(|node| node.address != address)
+        })?;
+        let advice = match shard.replicas.first() {
+            Some(&replica) => {
+                let address = self.plan().roster.address(replica);
+                nodes.iter_mut().find(|node| node.address == address)?.address =
+                    SocketAddr::new(host, port);
+                Advice::MoveReplica(replica, host)
+            }
+            None => {
+                let address = self.plan().roster.address(master);
+                let master_id = nodes.iter().find(|node| node.address == address)?.id;
+                nodes.push(replica(master_id, SocketAddr::new(host, port))?);
+                Advice::AddReplica(master, host)
+            }
+        };
+        let trial = self.attempt_on(&question, &ExtraSteps::default())?;
+        trial.always_recovered().then_some(advice)
+    }
+
+    /// The host with the fewest nodes of those that the fault does not hit.
+    fn quiet_host(&self) -> Option<IpAddr> {
+        let hit: Vec<IpAddr> =
+            self.answer.down.iter().map(|&node| self.plan().roster.address(node).ip()).collect();
+        let nodes = &self.question.cluster.nodes;
+        let count = |host: &IpAddr| nodes.iter().filter(|node| node.address.ip() == *host).count();
+        self.question.hosts().into_iter().filter(|host| !hit.contains(host)).min_by_key(count)
+    }
+
+    /// Lets masters write an append-only file: one that starts again has only its last RDB file otherwise.
+    pub(super) fn append_only(&self) -> Option<Advice> {
+        let before = self.answer.trial.lost().median();
+        if before == 0 || self.answer.cut.is_some() {
+            return None;
+        }
+        let trial =
+            self.attempt(&ExtraSteps { set: vec![AOF.to_owned()], ..ExtraSteps::default() })?;
+        let lost = trial.lost();
+        (trial.always_recovered() && lost.median() * 2 < before)
+            .then_some(Advice::AppendOnly { lost })
+    }
+
+    /// Lets masters refuse writes that no replica gets.
+    pub(super) fn min_replicas(&self) -> Option<Advice> {
+        let before = self.answer.trial.lost().median();
+        if before == 0 {
+            return None;
+        }
+        let set = ["config.min-replicas-to-write=1", "config.min-replicas-max-lag=2"];
+        let set = set.map(str::to_owned).into();
+        let trial = self.attempt(&ExtraSteps { set, ..ExtraSteps::default() })?;
+        let lost = trial.lost();
+        (trial.always_recovered() && lost.median() * 2 < before)
+            .then_some(Advice::MinReplicas { lost })
+    }
+}
+
+/// The command line that gives all masters as many slots.
+#[must_use]
+pub fn rebalance(plan: &Plan, asked: NodeNo) -> String {
+    let asked = names::node(plan, asked);
+    format!("redis-cli --cluster rebalance {asked} --cluster-use-empty-masters")
+}
+
+/// A replica that is not there yet.
+fn replica(master: NodeId, address: SocketAddr) -> Option<ListedNode> {
+    Some(ListedNode {
+        id: "f".repeat(40).parse().ok()?,
+        address,
+        host_name: None,
+        role: ListedRole::ReplicaOf(master),
+        config_epoch: 0,
+        is_up: true,
+        never_takes_over: false,
+        place: 0..0,
+    })
+}

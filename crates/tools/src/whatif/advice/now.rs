@@ -1,0 +1,107 @@
+//! What to do when it has happened.
+
+use crate::whatif::advice::{Advice, Advisor};
+use crate::whatif::question::ExtraSteps;
+use sim_engine::network::NodeNo;
+use sim_store::rules::majority;
+
+/// Lets a process that is started again have what it had written before it died.
+pub(super) const AOF: &str = "config.appendonly=yes";
+
+impl Advisor<'_> {
+    /// Promotes by force as many replicas as it takes to have a majority again.
+    pub(super) fn take_over(&self, left: usize, of: usize) -> Option<Advice> {
+        let missing = majority(of) - left;
+        let masters = self.answer.hit.iter().map(|&shard| &self.plan().masters[shard]);
+        let dead = masters.filter(|master| self.is_down(master.node));
+        let replicas: Vec<NodeNo> =
+            dead.filter_map(|master| self.heir_of(master)).take(missing).collect();
+        if replicas.len() < missing {
+            return None;
+        }
+        let command = |&node: &NodeNo| self.tell(node, "cluster failover takeover");
+        let after = replicas.iter().map(command).collect();
+        let trial = self.attempt(&ExtraSteps { after, ..ExtraSteps::default() })?;
+        trial.always_recovered().then(|| Advice::TakeOver {
+            replicas,
+            served_after: trial.cured_after(&self.shards()),
+            lost: trial.lost(),
+        })
+    }
+
+    /// Promotes the replicas of masters that have only such as never take over by themselves.
+    pub(super) fn force(&self, masters: &[NodeNo]) -> Option<Advice> {
+        let dead = self.plan().masters.iter().filter(|master| masters.contains(&master.node));
+        let replicas: Option<Vec<NodeNo>> = dead.map(|master| self.heir_of(master)).collect();
+        let replicas = replicas?;
+        let command = |&node: &NodeNo| self.tell(node, "cluster failover force");
+        let after = replicas.iter().map(command).collect();
+        let trial = self.attempt(&ExtraSteps { after, ..ExtraSteps::default() })?;
+        trial.always_recovered().then(|| Advice::Force {
+            replicas,
+            served_after: trial.cured_after(&self.shards()),
+            lost: trial.lost(),
+        })
+    }
+
+    /// What comes of starting the dead masters while their replicas still follow them.
+    pub(super) fn do_not_start(&self) -> Option<Advice> {
+        let after = vec![self.start_all()?];
+        let trial = self.attempt(&ExtraSteps { after: after.clone(), ..ExtraSteps::default() })?;
+        let lost = trial.lost();
+        if lost.median() == 0 {
+            return None;
+        }
+        Some(Advice::DoNotStart { lost, is_fine_with_aof: self.is_fine_with_aof(after) })
+    }
+
+    /// Starts the nodes that are down.
+    pub(super) fn start(&self) -> Option<Advice> {
+        let after = vec![self.start_all()?];
+        let trial = self.attempt(&ExtraSteps { after: after.clone(), ..ExtraSteps::default() })?;
+        trial.always_recovered().then(|| Advice::Start {
+            served_after: trial.cured_after(&self.shards()),
+            lost: trial.lost(),
+            is_fine_with_aof: self.is_fine_with_aof(after),
+        })
+    }
+
+    fn is_fine_with_aof(&self, after: Vec<String>) -> bool {
+        let change = ExtraSteps { after, set: vec![AOF.to_owned()], ..ExtraSteps::default() };
+        self.attempt(&change)
+            .is_some_and(|trial| trial.always_recovered() && trial.lost().worst() == 0)
+    }
+
+    /// Lets the others serve although some slots have no owner that runs.
+    pub(super) fn serve_the_rest(&self) -> Option<Advice> {
+        let others = &self.answer.others;
+        if others.is_empty() || self.answer.trial.always_serves(others) {
+            return None;
+        }
+        let running = self.plan().roster.members().filter(|&node| !self.is_down(node));
+        let running: Vec<String> = running.map(|node| self.plan().name(node)).collect();
+        let command = "config set cluster-require-full-coverage no";
+        let after = vec![format!("send on {} {command}", running.join(" "))];
+        let trial = self.attempt(&ExtraSteps { after, ..ExtraSteps::default() })?;
+        let served_after = trial.cured_after(others);
+        trial.always_serves(others).then_some(Advice::ServeTheRest { served_after })
+    }
+
+    /// Starts the nodes that are down after others have taken over.
+    pub(super) fn start_soon(&self) -> Option<Advice> {
+        let had_replicas = self.plan().masters.iter().filter(|master| !master.replicas.is_empty());
+        let bare = had_replicas.filter_map(|master| {
+            let all = std::iter::once(master.node).chain(master.replicas.iter().copied());
+            let mut left = all.filter(|&node| !self.is_down(node));
+            left.next().filter(|_| left.next().is_none())
+        });
+        let bare: Vec<NodeNo> = bare.collect();
+        if bare.is_empty() {
+            return None;
+        }
+        let after = vec![self.start_all()?];
+        let trial = self.attempt(&ExtraSteps { after, ..ExtraSteps::default() })?;
+        let is_harmless = trial.lost().worst() <= self.answer.trial.lost().worst();
+        (trial.always_recovered() && is_harmless).then_some(Advice::StartSoon(bare))
+    }
+}

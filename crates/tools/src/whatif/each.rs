@@ -1,0 +1,86 @@
+//! `each host`, `each zone`, `each master`: one fault that is tried on all of them.
+
+use crate::whatif::{Bench, WhatifQuestion};
+use sim_scenario::listing::ListedNode;
+
+/// What a fault is tried on.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Each {
+    /// Every master with slots.
+    Master,
+    /// Every machine.
+    Host,
+    /// Every zone.
+    Zone,
+}
+
+/// One of them.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Case {
+    /// What it is called.
+    pub name: String,
+    /// What happens to it.
+    pub faults: Vec<String>,
+}
+
+impl Each {
+    /// All that there are, and the words for them.
+    pub const ALL: [(&'static str, Each); 3] =
+        [("master", Each::Master), ("host", Each::Host), ("zone", Each::Zone)];
+
+    /// What one of them is called.
+    #[must_use]
+    pub fn word(self) -> &'static str {
+        Each::ALL.iter().find(|(_, each)| *each == self).map_or("", |(word, _)| word)
+    }
+}
+
+impl WhatifQuestion<'_> {
+    /// What the faults are to be tried on, if they say `each`.
+    #[must_use]
+    pub fn each(&self) -> Option<Each> {
+        let says = |word: &str| {
+            let phrase = format!("each {word}");
+            self.faults.iter().any(|fault| fault.contains(&phrase))
+        };
+        Each::ALL.iter().find(|(word, _)| says(word)).map(|(_, each)| *each)
+    }
+
+    /// In how many of how many runs a master is replaced that only hangs for four seconds: the price of a
+    /// short node timeout.
+    #[must_use]
+    pub fn hasty(&self, bench: &Bench<'_>) -> Option<(usize, usize)> {
+        const RUNS: u32 = 40;
+        let able = |node: &&ListedNode| node.is_up && node.slots().is_some();
+        let master = self.cluster.nodes.iter().find(able)?;
+        let faults = vec![format!("pause {} for 4s", master.address)];
+        let plan = WhatifQuestion { faults, ..self.clone() }.plan().ok()?;
+        let trial = bench.run(&plan, self.runs.min(RUNS));
+        Some((trial.replaced(), trial.runs()))
+    }
+
+    /// All of them.
+    #[must_use]
+    pub fn cases(&self, each: Each) -> Vec<Case> {
+        let phrase = format!("each {}", each.word());
+        let case = |name: String, words: String| Case {
+            faults: self.faults.iter().map(|fault| fault.replace(&phrase, &words)).collect(),
+            name,
+        };
+        match each {
+            Each::Master => {
+                let masters = self.cluster.nodes.iter().filter(|node| node.slots().is_some());
+                let up = masters.filter(|node| node.is_up).map(|node| node.called());
+                up.map(|name| case(name.clone(), name)).collect()
+            }
+            Each::Host => {
+                let names = self.host_names().into_iter();
+                names.map(|name| case(name.clone(), format!("host {name}"))).collect()
+            }
+            Each::Zone => {
+                let names = self.zones.iter().map(|(name, _)| name.clone());
+                names.map(|name| case(name.clone(), format!("zone {name}"))).collect()
+            }
+        }
+    }
+}

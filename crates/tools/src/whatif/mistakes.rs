@@ -1,0 +1,120 @@
+//! Mistakes in a fault, with hints for a reader that knows a cluster and not the language of scenarios.
+
+use crate::whatif::WhatifQuestion;
+use crate::whatif::faults::FAULT;
+use sim_scenario::diagnostic::{Diagnostic, Rejected, Topic};
+use sim_scenario::listing::ListedNode;
+use sim_scenario::source::Source;
+use sim_scenario::step;
+use sim_scenario::suggest;
+
+/// What happens to clusters. Other steps can be asked about, too, and are not what a beginner looks for.
+const FAULTS: [&str; 10] = [
+    "kill",
+    "stop",
+    "restart",
+    "reboot",
+    "power-off",
+    "pause",
+    "partition",
+    "cut",
+    "delay",
+    "drop",
+];
+
+/// What `each` can be followed by.
+const GROUPS: [&str; 3] = ["host", "zone", "master"];
+
+/// Gives mistakes in a fault the hints that fit a question.
+pub(super) fn explained(
+    question: &WhatifQuestion<'_>,
+    mut rejected: Box<Rejected>,
+) -> Box<Rejected> {
+    let Rejected { source, diagnostics } = &mut *rejected;
+    for mistake in diagnostics {
+        let piece = source.piece(mistake.span.start);
+        if piece.name == FAULT {
+            let fault: String = toml::from_str(&format!("text = {}", piece.text))
+                .map_or_else(|_| piece.text.clone(), |Quoted { text }| text);
+            mistake.hint = hint(question, source, &fault, mistake).or(mistake.hint.take());
+        }
+    }
+    rejected
+}
+
+#[derive(serde::Deserialize)]
+struct Quoted {
+    text: String,
+}
+
+fn hint(
+    question: &WhatifQuestion<'_>,
+    source: &Source,
+    fault: &str,
+    mistake: &Diagnostic,
+) -> Option<String> {
+    let known = |verb: &&str| step::verbs().any(|known| known == *verb);
+    let verb = step::from_verb(fault).next().unwrap_or_default();
+    let host = question.host_names().into_iter().next()?;
+    let word = source.text(&mistake.span);
+    if !known(&verb) {
+        let faults: Vec<&str> = FAULTS.into_iter().filter(known).collect();
+        return Some(match suggest::nearest(verb, faults.iter().copied()) {
+            Some(near) if !verb.is_empty() => format!("did you mean `{near}`?"),
+            _ => {
+                format!("a fault is one of: {}; for example `kill host {host}`", faults.join(", "))
+            }
+        });
+    }
+    if mistake.topic == Topic::UnknownNode && fault.contains(&format!("zone {word}")) {
+        return Some(format!("say which hosts it has: `--zone {word}={host}`"));
+    }
+    if mistake.topic == Topic::UnknownNode && fault.contains(&format!("host {word}")) {
+        let is_node = question.cluster.nodes.iter().any(|node| node.called() == word);
+        return Some(match is_node {
+            true => format!("did you mean `{}`?", fault.replace("host ", "")),
+            false => format!("the hosts are {}", question.host_names().join(", ")),
+        });
+    }
+    if mistake.topic == Topic::UnknownNode {
+        return instead(question, fault, word).map(|fault| format!("did you mean `{fault}`?"));
+    }
+    // Nothing is underlined where the line ends too early.
+    if word.is_empty() && verb == "partition" {
+        return Some(format!("for example \"partition host {host} | rest\", in quotes"));
+    }
+    let is_short = word.is_empty() && fault.split_whitespace().count() <= 2;
+    let takes_nodes =
+        matches!(verb, "kill" | "stop" | "restart" | "reboot" | "power-off" | "pause");
+    (is_short && takes_nodes).then(|| {
+        let node = question.cluster.nodes.first().map(ListedNode::called);
+        format!("for example `{verb} host {host}` or `{verb} {}`", node.unwrap_or_default())
+    })
+}
+
+/// The fault as it was most likely meant, where a word names no node.
+fn instead(question: &WhatifQuestion<'_>, fault: &str, word: &str) -> Option<String> {
+    let is_host = |name: &str| {
+        let is_named =
+            question.cluster.nodes.iter().any(|at| at.host_name.as_deref() == Some(name));
+        is_named || question.hosts().iter().any(|host| host.to_string() == name)
+    };
+    let words: Vec<&str> = fault.split_whitespace().collect();
+    let at = words.iter().position(|&other| other == word)?;
+    let behind = words.get(at + 1).copied().unwrap_or_default();
+    let better = match word {
+        "each" => format!("each {}", suggest::nearest(behind, GROUPS).unwrap_or("host")),
+        "hosts" | "machine" | "server" if is_host(behind) => format!("host {behind}"),
+        "zones" => format!("zone {behind}"),
+        "every" => format!("each {behind}"),
+        "node" | "nodes" | "master" | "replica" | "slave" if !behind.is_empty() => {
+            behind.to_owned()
+        }
+        word if is_host(word) => format!("host {word}"),
+        _ => return None,
+    };
+    let takes_two = word != better.trim_start_matches("host ") && !behind.is_empty();
+    let rest = &words[(at + 1 + usize::from(takes_two)).min(words.len())..];
+    let all = words[..at].iter().copied().chain([better.as_str()]).chain(rest.iter().copied());
+    Some(all.collect::<Vec<_>>().join(" "))
+}

@@ -1,0 +1,40 @@
+//! What an operator calls nodes and hosts. Where a listing has names instead of addresses, the addresses of the
+//! simulated nodes are made up: no command can be sent to them.
+
+use std::net::IpAddr;
+
+use sim_engine::network::NodeNo;
+use sim_scenario::listing::is_made_up;
+use sim_scenario::plan::Plan;
+use sim_scenario::roster::GroupKind;
+
+/// A host by its address, or by its name where the address is made up.
+#[must_use]
+pub fn host(plan: &Plan, ip: IpAddr) -> String {
+    let address = ip.to_string();
+    let on_it = plan.roster.group(GroupKind::Host, &address);
+    let mut names = plan.roster.group_names(GroupKind::Host);
+    let is_its = |name: &&str| {
+        *name != address
+            && plan.roster.group(GroupKind::Host, name).iter().any(|it| on_it.contains(it))
+    };
+    let name = if is_made_up(ip) { names.find(is_its).map(str::to_owned) } else { None };
+    name.unwrap_or(address)
+}
+
+/// A node by its host and port.
+#[must_use]
+pub fn node(plan: &Plan, node: NodeNo) -> String {
+    let address = plan.roster.address(node);
+    match is_made_up(address.ip()) {
+        true => format!("{}:{}", host(plan, address.ip()), address.port()),
+        false => address.to_string(),
+    }
+}
+
+/// What is typed to send a node a command.
+#[must_use]
+pub fn command_to(plan: &Plan, node: NodeNo, command: &str) -> String {
+    let address = plan.roster.address(node);
+    format!("redis-cli -h {} -p {} {command}", host(plan, address.ip()), address.port())
+}

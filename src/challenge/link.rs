@@ -1,0 +1,121 @@
+//! What stands in a link to a challenge: which one it is, and how many steps there are to beat.
+
+use std::fmt;
+use std::str::FromStr;
+
+use thiserror::Error;
+
+use crate::challenge::{Challenge, NoChallenge};
+
+/// The form of links that this program writes. Another meaning needs another number.
+const FORM: u32 = 1;
+/// No solution is longer.
+const STEPS_MAX: usize = 1_000;
+
+/// What stands in a link to a challenge. As text: `1.lost-write.3`.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ChallengeLink {
+    /// The name of the challenge.
+    pub challenge: String,
+    /// How many steps the sender of the link has needed, if the challenge was done.
+    pub steps: Option<usize>,
+}
+
+/// Why a link does not lead to a challenge.
+#[derive(Debug, Error)]
+pub enum BadLink {
+    /// A later version of the program has written it.
+    #[error("this link was made by a later version of this program")]
+    Later,
+    /// It is none, or a part of it is missing.
+    #[error("this link to a challenge is not whole")]
+    Damaged,
+    /// There is no such challenge.
+    #[error(transparent)]
+    Challenge(#[from] NoChallenge),
+}
+
+impl BadLink {
+    /// What would do.
+    #[must_use]
+    pub fn hint(&self) -> String {
+        match self {
+            BadLink::Later => "open it with a newer playground".to_owned(),
+            BadLink::Damaged => "ask for it again, and copy all of it".to_owned(),
+            BadLink::Challenge(error) => error.hint(),
+        }
+    }
+}
+
+impl fmt::Display for ChallengeLink {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{FORM}.{}", self.challenge)?;
+        self.steps.map_or(Ok(()), |steps| write!(f, ".{steps}"))
+    }
+}
+
+impl FromStr for ChallengeLink {
+    type Err = BadLink;
+
+    fn from_str(text: &str) -> Result<ChallengeLink, BadLink> {
+        let mut parts = text.split('.');
+        let form: u32 = parts.next().and_then(|form| form.parse().ok()).ok_or(BadLink::Damaged)?;
+        if form > FORM {
+            return Err(BadLink::Later);
+        }
+        let name = parts.next().filter(|name| form == FORM && !name.is_empty());
+        let name = name.ok_or(BadLink::Damaged)?;
+        let steps = match parts.next() {
+            None => None,
+            Some(steps) => {
+                let steps = steps.parse().ok().filter(|steps| (1..=STEPS_MAX).contains(steps));
+                Some(steps.ok_or(BadLink::Damaged)?)
+            }
+        };
+        if parts.next().is_some() {
+            return Err(BadLink::Damaged);
+        }
+        let challenge = Challenge::named(name)?.name;
+        Ok(ChallengeLink { challenge, steps })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn said(text: &str) -> String {
+        let error = text.parse::<ChallengeLink>().expect_err("it leads nowhere");
+        format!("{error}; {}", error.hint())
+    }
+
+    #[test]
+    fn a_link_leads_where_it_was_written() {
+        for steps in [None, Some(3)] {
+            let link = ChallengeLink { challenge: "lost-write".to_owned(), steps };
+            assert_eq!(link.to_string().parse::<ChallengeLink>().unwrap(), link);
+        }
+    }
+
+    #[test]
+    fn a_link_that_leads_nowhere_says_why() {
+        assert!(said("2.lost-write.3").starts_with("this link was made by a later version"));
+        for damaged in [
+            "",
+            "1",
+            "1.",
+            "x.lost-write",
+            "0.lost-write",
+            "1.lost-write.",
+            "1.lost-write.0",
+            "1.lost-write.3.4",
+        ] {
+            assert!(said(damaged).contains("not whole"), "{damaged}");
+        }
+        assert_eq!(
+            said("1.lost-wirte"),
+            "there is no challenge `lost-wirte`; did you mean `lost-write`?"
+        );
+        assert!(said("1.pineapple").contains("one of: one-kill, lost-write, "));
+    }
+}

@@ -1,0 +1,109 @@
+//! What a player can do: patterns of steps, such as `kill NODE` and `redis-cli -p NODE cluster failover`.
+
+use std::fmt;
+
+use sim_scenario::units;
+
+/// Looks at the cluster and changes nothing, so a player may do it as often as needed.
+const LOOKS: [&str; 10] = [
+    "redis-cli -p NODE cluster nodes",
+    "redis-cli -p NODE cluster info",
+    "redis-cli -p NODE cluster slots",
+    "redis-cli -p NODE cluster shards",
+    "redis-cli -p NODE info",
+    "redis-cli -p NODE info WORD",
+    "redis-cli -p NODE role",
+    "redis-cli -p NODE dbsize",
+    "redis-cli -p NODE get WORD",
+    "redis-cli -p NODE ping",
+];
+
+/// The length of an id.
+const ID_DIGITS: usize = 40;
+
+/// A kind of step. Words in capital letters stand for others.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct PlayerTool(String);
+
+impl PlayerTool {
+    pub(super) fn new(pattern: &str) -> PlayerTool {
+        PlayerTool(pattern.to_owned())
+    }
+
+    /// Whether a step is of this kind. `nodes` are the names of all nodes.
+    #[must_use]
+    pub fn fits(&self, step: &str, nodes: &[String]) -> bool {
+        // With `-c`, redis-cli goes where nodes send it. That is no other command.
+        let mut words = step.split_whitespace().filter(|&word| word != "-c");
+        let is_node = |word: &str| nodes.iter().any(|node| node == word);
+        let fits = |pattern: &str, word: &str| match pattern {
+            "NODE" => is_node(word),
+            "{NODE.id}" => {
+                let name = word.strip_prefix('{').and_then(|word| word.strip_suffix(".id}"));
+                name.map_or_else(|| is_id(word), is_node)
+            }
+            "TIME" => units::positive(word).is_ok(),
+            "SLOT" => word.parse::<u16>().is_ok(),
+            // Nothing that a shell, a template or the options of redis-cli could give a meaning.
+            "WORD" => word.chars().all(|c| c.is_ascii_alphanumeric() || "_:.".contains(c)),
+            _ => pattern.eq_ignore_ascii_case(word),
+        };
+        let is_alike =
+            self.0.split(' ').all(|pattern| words.next().is_some_and(|word| fits(pattern, word)));
+        is_alike && words.next().is_none()
+    }
+}
+
+impl fmt::Display for PlayerTool {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.fmt(f)
+    }
+}
+
+/// Whether a word is the id of a node, as CLUSTER NODES shows it.
+fn is_id(word: &str) -> bool {
+    word.len() == ID_DIGITS && word.chars().all(|c| c.is_ascii_hexdigit())
+}
+
+/// Whether a step only looks.
+pub(super) fn looks(step: &str, nodes: &[String]) -> bool {
+    LOOKS.iter().any(|look| PlayerTool::new(look).fits(step, nodes))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn fits(tool: &str, step: &str) -> bool {
+        PlayerTool::new(tool).fits(step, &["7000".to_owned(), "7001".to_owned()])
+    }
+
+    #[test]
+    fn a_tool_does_one_thing_to_one_node() {
+        assert!(fits("kill NODE", "kill 7000"));
+        for other in
+            ["kill 7000 7001", "kill all", "kill zone a", "kill 7002", "kill 7000 for 1s", "kill"]
+        {
+            assert!(!fits("kill NODE", other), "{other}");
+        }
+        assert!(fits("pause NODE for TIME", "pause 7001 for 1500ms"));
+        assert!(!fits("pause NODE for TIME", "pause 7001 for 0s"));
+    }
+
+    #[test]
+    fn no_other_command_gets_through() {
+        let tool = "redis-cli -p NODE cluster forget {NODE.id}";
+        assert!(fits(tool, "redis-cli -p 7000 CLUSTER FORGET {7001.id}"));
+        let id = "9f876cbd724438705f7a5ee8bfda9c4d7999aaba";
+        assert!(fits(tool, &format!("redis-cli -c -p 7000 cluster forget {id}")));
+        for other in [
+            "redis-cli -p 7000 flushall",
+            "redis-cli -p 7000 cluster forget {7001.id} | sh",
+            "redis-cli -p 7000 cluster forget {7002.id}",
+            "redis-cli -p 7000 -x cluster forget {7001.id}",
+        ] {
+            assert!(!fits(tool, other), "{other}");
+        }
+        assert!(!fits("redis-cli -p NODE set WORD WORD", "redis-cli -p 7000 set a {7001.id}"));
+    }
+}

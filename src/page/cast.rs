@@ -1,0 +1,92 @@
+//! The nodes on the page: all, or those shards of a large cluster in which something happens.
+
+use std::collections::BTreeSet;
+
+use crate::page::NODES_MAX;
+use sim_engine::network::NodeNo;
+use sim_engine::world::Fault;
+use sim_node::effect::Notice;
+use sim_node::effect::notice::FailEvidence;
+use sim_runner::story::timeline::Shard;
+use sim_runner::story::{Act, Story, Timeline, Turn};
+
+/// The nodes that are on the page.
+#[derive(Debug, Default)]
+pub(super) struct ShownNodes(BTreeSet<NodeNo>);
+
+impl ShownNodes {
+    /// Of a cluster that is too large, shards are taken as long as there is room. `chosen`: nodes whose shards
+    /// are wanted; if there are none, it is those in which something happens.
+    pub(super) fn of(story: &Story<'_>, timeline: &Timeline, chosen: &[NodeNo]) -> ShownNodes {
+        let roster = &story.plan.roster;
+        if chosen.is_empty() && roster.members().count() <= NODES_MAX {
+            return ShownNodes(roster.members().collect());
+        }
+        let wanted = if chosen.is_empty() { busy(story, timeline) } else { chosen.to_vec() };
+        let mut cast = ShownNodes::default();
+        let mut seen = BTreeSet::new();
+        for node in wanted.into_iter().filter(|&node| seen.insert(node)) {
+            // A plain server is in no shard.
+            let has_it = |shard: &&Shard| shard.master == node || shard.replicas.contains(&node);
+            timeline.shards.iter().find(has_it).into_iter().for_each(|shard| cast.add(shard));
+        }
+        if cast.0.is_empty() {
+            timeline.shards.iter().for_each(|shard| cast.add(shard));
+        }
+        cast
+    }
+
+    fn add(&mut self, shard: &Shard) {
+        let nodes = [shard.master].into_iter().chain(shard.replicas.iter().copied());
+        if self.0.contains(&shard.master) || self.0.len() + nodes.clone().count() <= NODES_MAX {
+            self.0.extend(nodes);
+        }
+    }
+
+    /// Whether a node is on the page.
+    pub(super) fn has(&self, node: NodeNo) -> bool {
+        self.0.contains(&node)
+    }
+}
+
+/// The nodes in whose shards something happens. Those that go, come or take over are named before those that notice
+/// it.
+fn busy(story: &Story<'_>, timeline: &Timeline) -> Vec<NodeNo> {
+    let (mut first, mut then) = (Vec::new(), Vec::new());
+    for turn in story.turns.iter().filter(|turn| turn.at >= timeline.zero && !turn.is_found) {
+        first.extend(doer(story, turn));
+        match &turn.act {
+            Act::Fault(Fault::Partition(groups)) => first.extend(mixed(groups)),
+            Act::Fault(fault) => first.extend(fault.nodes()),
+            Act::Notice(node, Notice::Fail { about, by: FailEvidence::Majority { .. } }) => {
+                first.extend(story.node(*about));
+                then.push(*node);
+            }
+            _ => {}
+        }
+    }
+    first.into_iter().chain(then).collect()
+}
+
+/// The node that comes, goes, or gets another place in the cluster with a turn.
+fn doer(story: &Story<'_>, turn: &Turn) -> Option<NodeNo> {
+    match turn.act {
+        Act::Started(node, _) | Act::Crashed(node) | Act::Ended(node, _) => Some(node),
+        Act::Notice(node, notice) => match notice {
+            Notice::Candidate { .. }
+            | Notice::Promoted { .. }
+            | Notice::Yields(_)
+            | Notice::SlotMigration { .. }
+            | Notice::Migrated { .. } => Some(node),
+            Notice::Slots { to: Some(to), .. } => story.node(to).filter(|&to| to == node),
+            _ => None,
+        },
+        _ => None,
+    }
+}
+
+/// Nodes from all groups in turn, so that each group is on the page.
+fn mixed(groups: &[Vec<NodeNo>]) -> impl Iterator<Item = NodeNo> {
+    let longest = groups.iter().map(Vec::len).max().unwrap_or(0);
+    (0..longest).flat_map(|at| groups.iter().filter_map(move |group| group.get(at).copied()))
+}

@@ -1,0 +1,60 @@
+//! The moments at which acknowledged writes are lost, as clients find out when they check their writes at the end.
+
+use crate::page::event::{PageEvent, PageEventKind};
+use sim_engine::network::NodeNo;
+use sim_engine::workload::Cause;
+use sim_runner::story::Story;
+use sim_store::time::Time;
+
+/// A node that takes over or starts has done all that belongs to it after so many microseconds. What is lost by it is told then.
+const SETTLED: u64 = 50_000;
+
+/// Adds to the events of a story those that cost writes. Several workloads can lose writes by the same event.
+pub(super) fn add(story: &Story<'_>, zero: Time, events: &mut Vec<PageEvent>) {
+    let mut found: Vec<(Time, Cause, u64)> = Vec::new();
+    for event in story.workloads.iter().flat_map(|its| &its.events).filter(|event| event.lost > 0) {
+        let is_same =
+            |&&mut (at, cause, _): &&mut (Time, Cause, u64)| (at, cause) == (event.at, event.cause);
+        match found.iter_mut().find(is_same) {
+            Some((_, _, writes)) => *writes += event.lost,
+            None => found.push((event.at, event.cause, event.lost)),
+        }
+    }
+    let lost: Vec<PageEvent> = found
+        .into_iter()
+        .map(|(at, cause, writes)| {
+            let what = lost(cause, writes);
+            let at = settled(events, at.max(zero).0, &what);
+            PageEvent { at, found: false, sent: None, what }
+        })
+        .collect();
+    events.extend(lost);
+    events.sort_by_key(|event| event.at);
+}
+
+fn lost(cause: Cause, writes: u64) -> PageEventKind {
+    let (node, other) = match cause {
+        Cause::Failover { heir, master, .. } => (heir, master),
+        Cause::Merge { master, heir, .. } => (master, Some(heir)),
+        Cause::Restart(node) | Cause::Flush(node) | Cause::Unseen(node) => (node, None),
+    };
+    let how = match cause {
+        Cause::Merge { over: false, .. } => "deserted",
+        _ => cause.word(),
+    };
+    PageEventKind::Lost { node: node.0, writes, how, other: other.map(|NodeNo(other)| other) }
+}
+
+/// When the node is done with what it does at a time.
+fn settled(events: &[PageEvent], at: u64, what: &PageEventKind) -> u64 {
+    let &PageEventKind::Lost { node: loser, .. } = what else { return at };
+    let is_part = |event: &&PageEvent| match event.what {
+        PageEventKind::Role { node, .. }
+        | PageEventKind::Slots { node, .. }
+        | PageEventKind::State { node, .. } => {
+            node == loser && (at..at + SETTLED).contains(&event.at)
+        }
+        _ => false,
+    };
+    events.iter().filter(is_part).map(|event| event.at).max().unwrap_or(at)
+}

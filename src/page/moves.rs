@@ -1,0 +1,129 @@
+//! Joins what nodes hear of slots that move. A resharding moves them one by one, and scattered slots change their
+//! owners one by one, although a single message tells of them.
+
+use std::collections::BTreeMap;
+
+use crate::page::event::{PageEvent, PageEventKind};
+use sim_engine::network::NodeNo;
+
+/// Slots that a node hears of within so many microseconds are told at once.
+const TOGETHER: u64 = 250_000;
+
+/// Events as they come.
+#[derive(Default)]
+pub(super) struct PageEvents {
+    events: Vec<PageEvent>,
+    /// The moves that each node has heard of last, which more may join.
+    open: BTreeMap<u32, OpenEvent>,
+}
+
+struct OpenEvent {
+    since: u64,
+    until: u64,
+    /// Where they stand among the events. Several are of one time.
+    events: Vec<usize>,
+}
+
+impl PageEvents {
+    /// Takes the next event.
+    pub(super) fn add(&mut self, mut event: PageEvent) {
+        if let PageEventKind::Slots { node, ref mut runs, from, to } = event.what {
+            if let Some(earlier) = self.earlier(node, event.at, (from, to)) {
+                return extend(earlier, event.at, runs);
+            }
+            let (at, place) = (event.at, self.events.len());
+            match self.open.get_mut(&node) {
+                Some(open) if open.until == at => open.events.push(place),
+                _ => {
+                    self.open.insert(node, OpenEvent { since: at, until: at, events: vec![place] });
+                }
+            }
+        }
+        self.events.push(event);
+    }
+
+    /// A node does something else: that comes after what it has heard until then.
+    pub(super) fn end_of(&mut self, node: NodeNo) {
+        self.open.remove(&node.0);
+    }
+
+    /// The event that a move joins.
+    fn earlier(
+        &mut self,
+        node: u32,
+        at: u64,
+        way: (Option<u32>, Option<u32>),
+    ) -> Option<&mut PageEvent> {
+        let open = self.open.get_mut(&node)?;
+        let is_same = |place: &&usize| match self.events[**place].what {
+            PageEventKind::Slots { from, to, .. } => (from, to) == way,
+            _ => false,
+        };
+        let place = *open.events.iter().find(is_same)?;
+        let is_now = open.until == at;
+        let is_soon = open.events.len() == 1 && at - open.since <= TOGETHER;
+        if !is_now && !is_soon {
+            return None;
+        }
+        open.until = at;
+        Some(&mut self.events[place])
+    }
+
+    /// All events, in order.
+    pub(super) fn events(mut self) -> Vec<PageEvent> {
+        self.events.sort_by_key(|event| event.at);
+        self.events
+    }
+}
+
+/// Adds slots to an event, which is then as late as the last of them.
+fn extend(event: &mut PageEvent, now: u64, more: &[(u16, u16)]) {
+    event.at = now;
+    let PageEventKind::Slots { runs, .. } = &mut event.what else { return };
+    for &(first, last) in more {
+        match runs.last_mut() {
+            Some(before) if before.1.checked_add(1) == Some(first) => before.1 = last,
+            _ => runs.push((first, last)),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The events that are left of moves of single slots: when, by which node, from which to which, and the slot.
+    fn joined(moves: &[(u64, u32, u32, u32, u16)]) -> Vec<(u64, u32, usize)> {
+        let mut all = PageEvents::default();
+        for &(at, node, from, to, slot) in moves {
+            let runs = vec![(slot, slot)];
+            let what = PageEventKind::Slots { node, runs, from: Some(from), to: Some(to) };
+            all.add(PageEvent { at, found: false, sent: None, what });
+        }
+        let summary = |event: &PageEvent| match &event.what {
+            PageEventKind::Slots { node, runs, .. } => (event.at, *node, runs.len()),
+            _ => unreachable!("only slots move here"),
+        };
+        all.events().iter().map(summary).collect()
+    }
+
+    #[test]
+    fn slots_that_move_one_by_one_are_told_together() {
+        let moves =
+            [(10, 7, 0, 1, 5), (12, 8, 0, 1, 5), (30_000, 7, 0, 1, 6), (31_000, 8, 0, 1, 6)];
+        assert_eq!(joined(&moves), [(30_000, 7, 1), (31_000, 8, 1)]);
+        assert_eq!(joined(&[(10, 7, 0, 1, 5), (400_000, 7, 0, 1, 6)]).len(), 2);
+    }
+
+    #[test]
+    fn scattered_slots_of_one_message_are_sorted_by_owner() {
+        let moves = [(10, 7, 0, 1, 1), (10, 7, 0, 2, 2), (10, 7, 0, 1, 3), (10, 7, 0, 2, 4)];
+        assert_eq!(joined(&moves), [(10, 7, 2), (10, 7, 2)]);
+    }
+
+    #[test]
+    fn a_slot_that_moves_on_is_not_moved_back() {
+        let moves = [(10, 7, 0, 1, 1), (20, 7, 1, 2, 1), (30, 7, 0, 1, 2)];
+        assert_eq!(joined(&moves), [(10, 7, 1), (20, 7, 1), (30, 7, 1)]);
+    }
+}

@@ -1,0 +1,57 @@
+//! A run with all that a page needs to know of it.
+
+use std::ops::ControlFlow;
+
+use crate::page::{Logged, Shown};
+use sim_engine::network::NodeNo;
+use sim_runner::runner::record::{Record, Sink, What};
+use sim_runner::runner::{LiveLogs, Options};
+use sim_runner::story::{Story, Timeline};
+use sim_scenario::plan::Plan;
+use sim_store::time::Time;
+
+/// A run that is over.
+#[derive(Debug)]
+pub struct Played<'a> {
+    /// What has happened in it.
+    pub story: Story<'a>,
+    timeline: Timeline,
+    logs: Vec<Logged>,
+}
+
+/// Keeps what nodes write to their logs, and passes on the rest.
+struct Logs<'s> {
+    kept: Vec<Logged>,
+    sink: &'s mut dyn Sink,
+}
+
+impl Sink for Logs<'_> {
+    fn record(&mut self, record: &Record) -> ControlFlow<()> {
+        if let What::Log { line, .. } = &record.what {
+            self.kept.push(Logged { at: record.at, line: line.clone() });
+            return ControlFlow::Continue(());
+        }
+        self.sink.record(record)
+    }
+
+    fn progress(&mut self, now: Time) {
+        self.sink.progress(now);
+    }
+}
+
+impl<'a> Played<'a> {
+    /// Carries out a plan. `sink` is told of everything but logs.
+    pub fn of(plan: &'a Plan, sink: &mut dyn Sink) -> Played<'a> {
+        let options = Options { live_logs: LiveLogs::All, ..Options::default() };
+        let mut logs = Logs { kept: Vec::new(), sink };
+        let story = Story::with_deliveries(plan, &options, &mut logs);
+        let timeline = Timeline::of(&story);
+        Played { story, timeline, logs: logs.kept }
+    }
+
+    /// The run as it is shown: called `name`, and with the shards of the nodes in `only` alone, if there are any.
+    #[must_use]
+    pub fn shown(&'a self, name: &'a str, only: &'a [NodeNo]) -> Shown<'a> {
+        Shown { name, story: &self.story, timeline: &self.timeline, logs: &self.logs, only }
+    }
+}

@@ -1,0 +1,235 @@
+//! Puts what has happened into the words of the page.
+
+use crate::page::cast::ShownNodes;
+use crate::page::event::{PageEvent, PageEventKind};
+use crate::page::fates::Fates;
+use crate::page::keys;
+use crate::page::losses;
+use crate::page::moves::PageEvents;
+use crate::page::opening::{begin, master};
+use crate::page::silences;
+use crate::page::surplus::Surplus;
+use sim_engine::network::{NodeNo, Site};
+use sim_engine::world::Fault;
+use sim_node::effect::notice::{Coverage, Denial, FailEvidence, Mandate, Suspicion};
+use sim_node::effect::{Exit, Notice};
+use sim_node::wire::packet::MessageType;
+use sim_runner::story::timeline::{Plot, was_never_linked};
+use sim_runner::story::{Act, Story, Timeline, Turn};
+use sim_store::id::{GroupIx, NodeIx};
+
+/// Everything from the beginning of the story on.
+pub(super) fn events(story: &Story<'_>, timeline: &Timeline, cast: &ShownNodes) -> Vec<PageEvent> {
+    let mut reader = StoryReader { story, timeline, fates: Fates::of(story) };
+    let (mut surplus, mut moves) = (Surplus::default(), PageEvents::default());
+    let begin = begin(story, timeline.zero);
+    for (number, turn) in story.turns.iter().enumerate() {
+        let mut events = reader.fates.unheard(turn.at);
+        if number >= begin {
+            events.extend(reader.event(number, turn));
+        } else {
+            events.clear();
+        }
+        reader.fates.pass(turn);
+        for event in events.into_iter().filter(|event| event.what.is_told(cast)) {
+            if let (Some(node), false) =
+                (turn.act.node(), matches!(event.what, PageEventKind::Slots { .. }))
+            {
+                moves.end_of(node);
+            }
+            surplus.without(event).into_iter().for_each(|event| moves.add(event));
+        }
+    }
+    let mut events = moves.events();
+    losses::add(story, timeline.zero, &mut events);
+    silences::add(story, timeline.zero, cast, &mut events);
+    keys::add(story, timeline.zero, cast, &mut events);
+    events
+}
+
+struct StoryReader<'a> {
+    story: &'a Story<'a>,
+    timeline: &'a Timeline,
+    fates: Fates<'a>,
+}
+
+impl StoryReader<'_> {
+    fn event(&self, number: usize, turn: &Turn) -> Option<PageEvent> {
+        let what = self.read(number, turn)?;
+        let sent = self.fates.sent_late(turn, &what);
+        Some(PageEvent { at: turn.at.0, found: turn.is_found, sent, what })
+    }
+
+    fn read(&self, number: usize, turn: &Turn) -> Option<PageEventKind> {
+        match turn.act {
+            Act::Typed(ref text) => {
+                let changes = |plot: &Plot| matches!(plot, Plot::Typed(_));
+                self.line(number, changes).map(|_| PageEventKind::Typed { text: text.clone() })
+            }
+            Act::Fault(ref fault) => self.fault(number, fault),
+            Act::Started(node, _) => Some(PageEventKind::Up { node: node.0, how: "started" }),
+            Act::Crashed(node) => Some(PageEventKind::Down { node: node.0, how: "crashed" }),
+            Act::Ended(node, exit) => {
+                let how = match exit {
+                    None => "killed",
+                    Some(Exit::Shutdown) => "shut down",
+                    Some(Exit::Fatal) => "ended by an error",
+                    Some(Exit::Crash) => "crashed",
+                };
+                Some(PageEventKind::Down { node: node.0, how })
+            }
+            Act::Refused(..) => None,
+            Act::Astray { .. } => {
+                Some(PageEventKind::Fault { text: self.line(number, |_| true)?.to_owned() })
+            }
+            Act::Notice(node, notice) => self.notice(turn, node.0, notice),
+        }
+    }
+
+    /// What a line of the time line says that tells of a turn.
+    fn line(&self, turn: usize, is_it: impl Fn(&Plot) -> bool) -> Option<&str> {
+        let mut lines = self.timeline.lines.iter();
+        let line = lines.find(|line| line.told.contains(&turn) && is_it(&line.plot))?;
+        Some(&line.text)
+    }
+
+    fn fault(&self, number: usize, fault: &Fault) -> Option<PageEventKind> {
+        Some(match fault {
+            // The end and the beginning of a process are told for themselves.
+            Fault::Start(_) | Fault::Kill(_) | Fault::Crash(_) | Fault::Terminate(_) => {
+                return None;
+            }
+            Fault::PowerOff(node) => PageEventKind::Down { node: node.0, how: "without power" },
+            Fault::Pause(node) => PageEventKind::Down { node: node.0, how: "paused" },
+            Fault::Resume(node) => PageEventKind::Up { node: node.0, how: "resumed" },
+            Fault::Partition(groups) => {
+                let group = |group: &Vec<NodeNo>| group.iter().map(|node| node.0).collect();
+                PageEventKind::Partition { groups: groups.iter().map(group).collect() }
+            }
+            Fault::Cut(ways) => PageEventKind::Cut { ways: between_nodes(ways) },
+            Fault::Mend(ways) => PageEventKind::Mend { ways: between_nodes(ways) },
+            Fault::Heal => PageEventKind::Heal,
+            _ => PageEventKind::Fault { text: self.line(number, |_| true)?.to_owned() },
+        })
+    }
+
+    fn notice(&self, turn: &Turn, node: u32, notice: Notice) -> Option<PageEventKind> {
+        let who = |name: NodeIx| self.story.node(name).map(|node| node.0);
+        let all =
+            |group: GroupIx| self.story.named(group).iter().copied().filter_map(who).collect();
+        Some(match notice {
+            Notice::Pfail { about, why } => {
+                let silent = match why {
+                    Suspicion::Silent { unanswered, .. } => {
+                        let waited = u64::try_from(unanswered.0).unwrap_or(0) * 1_000;
+                        Some(turn.at.0.saturating_sub(waited))
+                    }
+                    Suspicion::Inherited => None,
+                };
+                let broken = self.fates.broken(turn, about);
+                PageEventKind::Suspect { node, about: who(about)?, silent, broken }
+            }
+            Notice::PfailCleared(about) => PageEventKind::Relieved { node, about: who(about)? },
+            Notice::Fail { about, by } => {
+                let (by, reporters, needed) = match by {
+                    FailEvidence::Majority { reporters, needed } => (None, all(reporters), needed),
+                    FailEvidence::Message(by) => (who(by), Vec::new(), 0),
+                    FailEvidence::Inherited => (None, Vec::new(), 0),
+                };
+                let missed = match by {
+                    None if needed > 0 => self.fates.missed(turn, MessageType::Fail),
+                    _ => Vec::new(),
+                };
+                PageEventKind::Fail { node, about: who(about)?, by, reporters, needed, missed }
+            }
+            Notice::FailCleared(about) => PageEventKind::Cleared { node, about: who(about)? },
+            Notice::Reported { about, by } => {
+                PageEventKind::Reported { node, about: who(about)?, by: who(by)? }
+            }
+            Notice::ReportOver { about, by } => {
+                PageEventKind::ReportOver { node, about: who(about)?, by: who(by)? }
+            }
+            Notice::State { ok, why } => {
+                let reaches = match why {
+                    Coverage::Minority { reachable, masters } => Some((reachable, masters)),
+                    _ => None,
+                };
+                PageEventKind::State { node, ok, reaches }
+            }
+            Notice::Candidate { delay, rank, .. } => {
+                PageEventKind::Candidate { node, delay: delay.0, rank }
+            }
+            Notice::DataTooOld { age, allowed } => {
+                // As the time line counts: from the last that the replica heard of its master.
+                let patience = self.fates.view().node(NodeNo(node)).node_timeout();
+                let age = (!was_never_linked(age)).then_some((age + patience).0);
+                PageEventKind::TooOld { node, age, allowed: (allowed + patience).0 }
+            }
+            Notice::Election { epoch, .. } => {
+                let missed = self.fates.missed(turn, MessageType::AuthRequest);
+                PageEventKind::Election { node, epoch: epoch.0, missed }
+            }
+            Notice::ElectionExpired { votes, needed, .. } => {
+                PageEventKind::Expired { node, votes, needed }
+            }
+            Notice::Vote { to, epoch } => {
+                let to = who(to)?;
+                let mut missed = self.fates.missed(turn, MessageType::AuthAck);
+                missed.retain(|&node| node == to);
+                PageEventKind::Vote { node, to, epoch: epoch.0, missed }
+            }
+            Notice::VoteRefused { to, epoch, why } => {
+                PageEventKind::Denied { node, to: who(to)?, epoch: epoch.0, why: denial(why) }
+            }
+            Notice::VoteReceived { from, votes, needed, .. } => {
+                PageEventKind::Voted { node, by: who(from)?, votes, needed }
+            }
+            Notice::Promoted { over, epoch, by } => {
+                let voters = match by {
+                    Mandate::Votes { from, .. } => all(from),
+                    Mandate::Nobody => Vec::new(),
+                };
+                PageEventKind::Promoted { node, over: who(over)?, epoch: epoch.0, voters }
+            }
+            Notice::Yields(to) => PageEventKind::Yields { node, to: who(to)? },
+            Notice::Migrated { from, to } => {
+                PageEventKind::Migrated { node, from: who(from)?, to: who(to)? }
+            }
+            Notice::SlotMigration { from, to, slots, begins } => {
+                PageEventKind::MovesAtOnce { node, from: who(from)?, to: who(to)?, slots, begins }
+            }
+            Notice::Known(about) => PageEventKind::Known { node, about: who(about)? },
+            Notice::Forgotten(about) => PageEventKind::Forgotten { node, about: who(about)? },
+            Notice::Role { of, role } => {
+                PageEventKind::Role { node, about: who(of)?, master: master(self.story, role) }
+            }
+            Notice::ConfigEpoch { of, epoch } => {
+                PageEventKind::Epoch { node, about: who(of)?, epoch: epoch.0 }
+            }
+            Notice::Slots { first, last, from, to } => {
+                let (from, to) = (from.and_then(who), to.and_then(who));
+                PageEventKind::Slots { node, runs: vec![(first.number(), last.number())], from, to }
+            }
+            _ => return None,
+        })
+    }
+}
+
+fn between_nodes(ways: &[(Site, Site)]) -> Vec<(u32, u32)> {
+    let way = |&(from, to): &(Site, Site)| Some((from.node()?.0, to.node()?.0));
+    ways.iter().filter_map(way).collect()
+}
+
+/// Why a vote is not given, in words that continue "it does not vote for 7003:".
+fn denial(why: Denial) -> &'static str {
+    match why {
+        Denial::OldRequest(_) => "the request is of an epoch that is over",
+        Denial::AlreadyVoted => "it has given its vote in this epoch",
+        Denial::IsMaster => "that is a master",
+        Denial::MasterUnknown => "its master is unknown",
+        Denial::MasterUp => "its master has not failed, as far as is known here",
+        Denial::JustStarted => "it has just been started",
+        Denial::TooSoon(_) => "it has voted for another replica of the same master not long ago",
+        Denial::OldSlot(..) => "another node has the slots with a newer epoch",
+    }
+}

@@ -1,0 +1,19 @@
+//! The times in which nodes waited for an answer, also where it came before they suspected anything.
+
+use crate::page::cast::ShownNodes;
+use crate::page::event::{PageEvent, PageEventKind};
+use sim_runner::story::Story;
+use sim_store::time::Time;
+
+/// Adds to the events of a story when others fell silent, and when they answered.
+pub(super) fn add(story: &Story<'_>, zero: Time, cast: &ShownNodes, events: &mut Vec<PageEvent>) {
+    let silences = story.deliveries.silences().iter();
+    for silence in silences.filter(|silence| silence.to.is_none_or(|to| to > zero)) {
+        let (node, about) = (silence.node.0, silence.about.0);
+        let event = |at: Time, what| PageEvent { at: at.0, found: false, sent: None, what };
+        let from = event(silence.from.max(zero), PageEventKind::Silent { node, about });
+        let to = silence.to.map(|to| event(to, PageEventKind::Answered { node, about }));
+        events.extend([from].into_iter().chain(to).filter(|event| event.what.is_told(cast)));
+    }
+    events.sort_by_key(|event| event.at);
+}

@@ -1,0 +1,90 @@
+//! Leaves out reports that change nothing: a node that holds another one for failed already still hears so from all
+//! others. In a large cluster these are nearly all reports that there are.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::page::event::{PageEvent, PageEventKind};
+
+/// The failures that each node believes in, and the nodes that have reported them since. Such a report counts again
+/// if that changes.
+#[derive(Debug, Default)]
+pub(super) struct Surplus(BTreeMap<(u32, u32), BTreeSet<u32>>);
+
+impl Surplus {
+    /// What is told when this happens next.
+    pub(super) fn without(&mut self, event: PageEvent) -> Vec<PageEvent> {
+        let mut told = Vec::new();
+        match event.what {
+            PageEventKind::Fail { node, about, .. } => {
+                self.0.entry((node, about)).or_default();
+            }
+            PageEventKind::Reported { node, about, by } => {
+                if let Some(reporters) = self.0.get_mut(&(node, about)) {
+                    reporters.insert(by);
+                    return Vec::new();
+                }
+            }
+            PageEventKind::ReportOver { node, about, by } => {
+                let reporters = self.0.get_mut(&(node, about));
+                if reporters.is_some_and(|reporters| reporters.remove(&by)) {
+                    return Vec::new();
+                }
+            }
+            PageEventKind::Cleared { node, about } => {
+                let reporters = self.0.remove(&(node, about)).unwrap_or_default();
+                told.extend(reporters.into_iter().map(|by| PageEvent {
+                    at: event.at,
+                    found: true,
+                    sent: None,
+                    what: PageEventKind::Reported { node, about, by },
+                }));
+            }
+            PageEventKind::Forgotten { node, about } => {
+                self.0.remove(&(node, about));
+            }
+            PageEventKind::Up { node, how: "started" } => self.0.retain(|&(who, _), _| who != node),
+            _ => {}
+        }
+        told.insert(0, event);
+        told
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn told(events: Vec<PageEventKind>) -> Vec<usize> {
+        let mut surplus = Surplus::default();
+        let events =
+            events.into_iter().map(|what| PageEvent { at: 0, found: false, sent: None, what });
+        events.map(|event| surplus.without(event).len()).collect()
+    }
+
+    #[test]
+    fn a_report_of_a_known_failure_waits_until_it_counts_again() {
+        let (node, about) = (1, 0);
+        let fail = || PageEventKind::Fail {
+            node,
+            about,
+            by: None,
+            reporters: vec![2],
+            needed: 2,
+            missed: vec![],
+        };
+        let reported = |by| PageEventKind::Reported { node, about, by };
+        let over = |by| PageEventKind::ReportOver { node, about, by };
+        let cleared = PageEventKind::Cleared { node, about };
+        let events = vec![
+            reported(2),
+            fail(),
+            reported(3),
+            reported(4),
+            over(2),
+            over(3),
+            cleared,
+            reported(3),
+        ];
+        assert_eq!(told(events), [1, 1, 0, 0, 1, 0, 2, 1]);
+    }
+}

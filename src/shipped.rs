@@ -1,0 +1,102 @@
+//! The scenarios and lessons that come inside the program. Messages and command lines call them `@NAME`.
+
+use include_dir::{Dir, File, include_dir};
+
+/// Everything in `scenarios`, with its folders.
+static SCENARIOS: Dir<'_> = include_dir!("$CARGO_MANIFEST_DIR/scenarios");
+
+/// Everything in `lessons`.
+static LESSONS: Dir<'_> = include_dir!("$CARGO_MANIFEST_DIR/lessons");
+
+/// What the words of the lessons mean, one to a line: `word = "meaning"`.
+pub const GLOSSARY: &str = include_str!("../lessons/words.toml");
+
+/// A scenario that comes along.
+#[derive(Debug, Clone, Copy)]
+pub struct Shipped {
+    file: &'static File<'static>,
+    folder: &'static str,
+}
+
+impl Shipped {
+    /// All scenarios: those without a folder first, lessons last.
+    pub fn all() -> impl Iterator<Item = Shipped> {
+        let of = |folder| move |file| Shipped { file, folder };
+        let scenarios = SCENARIOS.files().chain(SCENARIOS.dirs().flat_map(Dir::files)).map(of(""));
+        scenarios.chain(Shipped::lessons())
+    }
+
+    /// The lessons, in their order.
+    pub fn lessons() -> impl Iterator<Item = Shipped> {
+        let is_lesson = |file: &&File<'_>| !file.path().ends_with("words.toml");
+        LESSONS.files().filter(is_lesson).map(|file| Shipped { file, folder: "lessons/" })
+    }
+
+    /// The one with this name, without `@`.
+    #[must_use]
+    pub fn named(name: &str) -> Option<Shipped> {
+        Shipped::all().find(|shipped| shipped.name() == name)
+    }
+
+    /// What it is called, without `@`: its path without the ending.
+    #[must_use]
+    pub fn name(&self) -> String {
+        let path = self.file.path().with_extension("").to_string_lossy().replace('\\', "/");
+        format!("{}{path}", self.folder)
+    }
+
+    /// What it shows.
+    #[must_use]
+    pub fn title(&self) -> &'static str {
+        let text = self.file.contents_utf8().unwrap_or_default();
+        let title = text.lines().find_map(|line| line.strip_prefix("title"));
+        title.map_or("", |rest| rest.trim_matches([' ', '=', '"']))
+    }
+
+    /// Its text.
+    #[must_use]
+    pub fn text(&self) -> &'static [u8] {
+        self.file.contents()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use sim_scenario::parse;
+
+    use super::*;
+    use crate::{Options, Silence, Span, Time, load, run};
+
+    #[test]
+    fn each_has_a_name_and_a_title() {
+        assert!(Shipped::named("found/refused_for_ever").is_some());
+        assert!(Shipped::named("lessons/words").is_none());
+        assert_eq!(Shipped::lessons().count(), 13);
+        assert!(Shipped::all().all(|shipped| !shipped.title().is_empty()));
+    }
+
+    fn fingerprint(name: &str, text: &[u8]) -> u64 {
+        let plan = load(name, text, &[]).unwrap_or_else(|rejected| panic!("{}", rejected.render()));
+        let options =
+            Options { until: Some(Time::ZERO + Span::millis(1_500)), ..Options::default() };
+        run(&plan, &options, &mut Silence).summary.fingerprint
+    }
+
+    #[test]
+    #[ignore = "slow: cargo test --lib shipped:: -- --ignored"]
+    fn a_scenario_that_is_written_again_runs_as_before() {
+        let mut count = 0;
+        for shipped in Shipped::all() {
+            let name = shipped.name();
+            if name.starts_with("found/") || name.starts_with("lessons/") {
+                continue;
+            }
+            let written = parse(&name, shipped.text(), &[]).unwrap().to_toml().unwrap();
+            let [before, after] =
+                [shipped.text(), written.as_bytes()].map(|text| fingerprint(&name, text));
+            assert_eq!(before, after, "{name}");
+            count += 1;
+        }
+        assert!(count > 50, "{count}");
+    }
+}
