@@ -63,9 +63,9 @@
 //!
 //! # Inside
 //!
-//! What is documented here stays as it is. The modules behind it can be used, too; they are described in `docs/code.md`,
-//! and `RUSTDOCFLAGS="--cfg internals" cargo doc --open` shows them. `default-features = false` leaves out the command
-//! line and what it needs.
+//! The items on this page are the stable API. They are implemented in the `sim-*` crates of the workspace, which
+//! `docs/code.md` describes and whose interfaces may change. `default-features = false` leaves out the command line and
+//! its dependencies.
 
 mod challenge;
 #[doc(hidden)]
