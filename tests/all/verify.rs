@@ -200,19 +200,32 @@ fn weaknesses_show_on_real_servers() {
     assert_same([long, short].concat(), 10, Strictness::End);
 }
 
-#[test]
-#[ignore = "needs real Valkey (REAL_VALKEY)"]
-fn a_cluster_of_valkey_comes_to_the_same_in_the_end() {
+/// Compares a scenario of tests/data/verify with Valkey, if there is one.
+fn compare_with_valkey(name: &str) -> Option<Value> {
     let Some(server) = std::env::var_os("REAL_VALKEY").map(PathBuf::from) else {
         eprintln!("SKIPPED: set REAL_VALKEY to a valkey-server");
-        return;
+        return None;
     };
     let client = servers().map(|folder| folder.join("redis-cli")).expect("a redis-cli");
     let (server, client) = (server.to_str().unwrap(), client.to_str().unwrap());
+    let scenario = format!("tests/data/verify/{name}.toml");
+    let output = sim(&[&scenario, "--server", server, "--cli", client, "--format", "json"]);
+    Some(serde_json::from_slice(&output.stdout).expect("an object"))
+}
+
+#[test]
+#[ignore = "needs real Valkey (REAL_VALKEY)"]
+fn a_fault_ends_on_time_while_a_step_waits_for_a_real_server() {
+    let Some(said) = compare_with_valkey("valkey/timers") else { return };
+    assert_eq!(said["done"]["verdict"], "same", "{said}");
+    assert_eq!(said["done"]["real"], 1, "{said}");
+}
+
+#[test]
+#[ignore = "needs real Valkey (REAL_VALKEY)"]
+fn a_cluster_of_valkey_comes_to_the_same_in_the_end() {
     for name in ["down", "manual"] {
-        let scenario = format!("tests/data/verify/{name}.toml");
-        let output = sim(&[&scenario, "--server", server, "--cli", client, "--format", "json"]);
-        let said: Value = serde_json::from_slice(&output.stdout).expect("an object");
+        let Some(said) = compare_with_valkey(name) else { return };
         assert_eq!(said["done"]["verdict"], "same", "{said}");
         let nodes = said["texts"].as_array().unwrap().iter().filter(|text| text["kind"] == "nodes");
         let same = nodes.filter(|text| text["differences"].as_array().unwrap().is_empty());

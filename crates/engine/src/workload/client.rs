@@ -14,7 +14,8 @@ use crate::workload::places::PlaceNo;
 use crate::workload::settings::{Library, Pace, Settings};
 use crate::workload::shared::Shared;
 use crate::workload::slot_map::ClientSlotMap;
-use crate::world::{ClientNo, ClientOwner, WorkloadClient, World};
+use crate::workload::transport::Transport;
+use crate::world::{ClientNo, WorkloadClient};
 use sim_store::rng::SmallStream;
 use sim_store::time::{EventId, Span, Time};
 
@@ -174,47 +175,47 @@ impl VirtualClient {
     }
 
     /// Does what is due.
-    pub(crate) fn advance(&mut self, world: &mut World, shared: &mut Shared) {
-        let now = world.now();
-        world.react_to(self.reason);
+    pub(crate) fn advance(&mut self, net: &mut impl Transport, shared: &mut Shared) {
+        let now = net.now();
+        net.react_to(self.reason);
         match self.refresh {
             Refresh::At(at) if at <= now && (shared.begins || !self.is_idle()) => {
-                self.ask_for_slots(world, shared);
+                self.ask_for_slots(net, shared);
             }
-            Refresh::Asked(to, until) if until <= now => self.give_up(world, shared, to),
+            Refresh::Asked(to, until) if until <= now => self.give_up(net, shared, to),
             _ => {}
         }
         for place in 0..self.commands.len() {
             match self.commands[place].map(|command| command.stage) {
-                Some(CommandStage::Fresh(_)) => self.send_first(world, shared, place),
+                Some(CommandStage::Fresh(_)) => self.send_first(net, shared, place),
                 Some(CommandStage::Resting(until)) if until <= now => match shared.settings.library
                 {
                     Library::Usual => {
-                        let to = self.somebody(world, shared);
-                        self.send(world, shared, place, to, false);
+                        let to = self.somebody(net, shared);
+                        self.send(net, shared, place, to, false);
                     }
-                    Library::RedisRbCluster => self.ask_next(world, shared, place),
+                    Library::RedisRbCluster => self.ask_next(net, shared, place),
                 },
                 Some(
                     CommandStage::Sent { until, to, .. } | CommandStage::Probing { until, to, .. },
                 ) if until <= now => {
-                    self.give_up(world, shared, to);
+                    self.give_up(net, shared, to);
                 }
                 None if shared.begins && self.due <= now && matches!(self.refresh, Refresh::No) => {
-                    self.begin(world, shared, place);
+                    self.begin(net, shared, place);
                 }
                 _ => {}
             }
         }
     }
 
-    fn begin(&mut self, world: &mut World, shared: &mut Shared, place: usize) {
-        let now = world.now();
+    fn begin(&mut self, net: &mut impl Transport, shared: &mut Shared, place: usize) {
+        let now = net.now();
         if let Pace::Every(span) = shared.settings.pace {
             let next = self.due + span;
             self.due = if next < now { now + span } else { next };
             // It is time, whatever was heard.
-            world.react_to(EventId::OUTSIDE);
+            net.react_to(EventId::OUTSIDE);
         }
         let keys = shared.settings.keys;
         let mut key = KeyNo(self.number * keys + self.draws.below(keys));
@@ -225,8 +226,8 @@ impl VirtualClient {
         let reads = shared.settings.reads_per_mille;
         let is_read = reads > 0 && self.draws.below(1_000) < u32::from(reads);
         self.put(now, shared, place, key, is_read || shared.settings.checks);
-        self.send_first(world, shared, place);
-        world.react_to(self.reason);
+        self.send_first(net, shared, place);
+        net.react_to(self.reason);
     }
 
     /// Puts a command into a place. It is not sent yet.
@@ -257,17 +258,17 @@ impl VirtualClient {
         }
     }
 
-    fn send_first(&mut self, world: &mut World, shared: &mut Shared, place: usize) {
+    fn send_first(&mut self, net: &mut impl Transport, shared: &mut Shared, place: usize) {
         let Some(ClientCommand { key, .. }) = self.commands[place] else { return };
         let to = self.map.get(shared.books.slot(key));
-        let to = to.unwrap_or_else(|| self.somebody(world, shared));
-        self.send(world, shared, place, to, false);
+        let to = to.unwrap_or_else(|| self.somebody(net, shared));
+        self.send(net, shared, place, to, false);
     }
 
     /// The connection to a place, which is opened if there is none.
     fn connection(
         &mut self,
-        world: &mut World,
+        net: &mut impl Transport,
         shared: &Shared,
         to: PlaceNo,
     ) -> &mut ClientConnection {
@@ -276,17 +277,17 @@ impl VirtualClient {
             self.connections.resize_with(at + 1, || None);
         }
         let (workload, client) = (shared.number, self.number);
-        let owner = ClientOwner::Workload(WorkloadClient { workload, client, place: to.0 });
+        let owner = WorkloadClient { workload, client, place: to.0 };
         self.connections[at].get_or_insert_with(|| {
             let (site, address) = (shared.settings.site, shared.places.address(to));
-            let client = world.client_connect_from(site, address, owner);
+            let client = net.connect_for(owner, site, address);
             ClientConnection { client, awaited: VecDeque::new() }
         })
     }
 
     fn send(
         &mut self,
-        world: &mut World,
+        net: &mut impl Transport,
         shared: &mut Shared,
         place: usize,
         to: PlaceNo,
@@ -294,10 +295,10 @@ impl VirtualClient {
     ) {
         self.sent += 1;
         let number = self.sent;
-        let until = world.now() + shared.settings.timeout;
+        let until = net.now() + shared.settings.timeout;
         let Some(command) = &mut self.commands[place] else { return };
         if !matches!(command.stage, CommandStage::Sent { .. }) {
-            command.sent = world.now();
+            command.sent = net.now();
         }
         command.stage = CommandStage::Sent { number, to, until, value: None };
         command.attempts += 1;
@@ -306,40 +307,40 @@ impl VirtualClient {
             true => shared.phrases.read(key, &shared.books),
             false => shared.phrases.write(key, write, &shared.books),
         };
-        let connection = self.connection(world, shared, to);
+        let connection = self.connection(net, shared, to);
         if asking {
             connection.awaited.push_back(ExpectedReply::Asking);
-            world.client_send(connection.client, Arc::clone(&shared.phrases.asking));
+            net.send(connection.client, Arc::clone(&shared.phrases.asking));
         }
         connection.awaited.push_back(ExpectedReply::Command(place, number));
-        world.client_send(connection.client, words);
+        net.send(connection.client, words);
         if let Some(wait) = shared.phrases.wait.as_ref().filter(|_| !is_read) {
             connection.awaited.push_back(ExpectedReply::Wait(place, number));
-            world.client_send(connection.client, Arc::clone(wait));
+            net.send(connection.client, Arc::clone(wait));
         }
     }
 
     /// A node has not answered in time: its connection is closed, and nothing more is read from it.
-    fn give_up(&mut self, world: &mut World, shared: &mut Shared, on: PlaceNo) {
+    fn give_up(&mut self, net: &mut impl Transport, shared: &mut Shared, on: PlaceNo) {
         if let Some(Some(connection)) = self.connections.get(on.index()) {
-            world.client_close(connection.client);
+            net.close(connection.client);
         }
-        self.disconnected(world, shared, on, FailedCommand::Lost);
+        self.disconnected(net, shared, on, FailedCommand::Lost);
     }
 
     /// The connection to a place is gone, and with it all answers that were to come.
     fn disconnected(
         &mut self,
-        world: &World,
+        net: &impl Transport,
         shared: &mut Shared,
         from: PlaceNo,
         why: FailedCommand,
     ) {
         let connection = self.connections.get_mut(from.index()).and_then(Option::take);
         let Some(connection) = connection else { return };
-        let now = world.now();
+        let now = net.now();
         if connection.awaited.iter().any(|awaited| matches!(awaited, ExpectedReply::Slots)) {
-            self.learned_nothing(world, shared);
+            self.learned_nothing(net, shared);
         }
         let looks_again = shared.settings.library == Library::Usual;
         if looks_again && !matches!(self.refresh, Refresh::At(_)) {
@@ -351,7 +352,7 @@ impl VirtualClient {
                     self.refresh = Refresh::At(now + shared.settings.back_off);
                 }
                 ExpectedReply::Slots => self.refresh = Refresh::At(now),
-                ExpectedReply::Pong(place, number) => self.not_found(world, place, number),
+                ExpectedReply::Pong(place, number) => self.not_found(net, place, number),
                 ExpectedReply::Command(place, number) | ExpectedReply::Wait(place, number) => {
                     self.unanswered(now, shared, place, number, why);
                 }
@@ -407,21 +408,21 @@ impl VirtualClient {
     }
 
     /// The client does not get on: whatever it has under way is given up, and it begins again a little later.
-    pub(crate) fn start_over(&mut self, world: &mut World, shared: &mut Shared) {
+    pub(crate) fn start_over(&mut self, net: &mut impl Transport, shared: &mut Shared) {
         for command in self.commands.iter_mut().filter_map(Option::take) {
             match command.is_read {
                 true => shared.tally.failed_reads += 1,
                 false => shared.tally.given_up += 1,
             }
         }
-        self.close(world);
-        self.refresh = Refresh::At(world.now() + Settings::BACK_OFF_MAX);
+        self.close(net);
+        self.refresh = Refresh::At(net.now() + Settings::BACK_OFF_MAX);
     }
 
     /// Closes all connections. Nothing is under way any more.
-    pub(crate) fn close(&mut self, world: &mut World) {
+    pub(crate) fn close(&mut self, net: &mut impl Transport) {
         for connection in self.connections.iter_mut().filter_map(Option::take) {
-            world.client_close(connection.client);
+            net.close(connection.client);
         }
         self.refresh = Refresh::At(Time::ZERO);
         self.due = Time::ZERO;

@@ -3,8 +3,9 @@
 use std::net::SocketAddr;
 
 use crate::network::NodeNo;
+use crate::workload::acks::AckLog;
 use crate::workload::alarms::Alarms;
-use crate::workload::books::WriteBooks;
+use crate::workload::books::{WriteAudit, WriteBooks};
 use crate::workload::checks::Checks;
 use crate::workload::chronicle::DataChange;
 use crate::workload::client::VirtualClient;
@@ -14,6 +15,7 @@ use crate::workload::places::{PlaceBook, PlaceNo};
 use crate::workload::settings::Settings;
 use crate::workload::shared::Shared;
 use crate::workload::summary::{ClientTally, Summary};
+use crate::workload::transport::Transport;
 use crate::world::{News, WorkloadClient, World};
 use sim_store::rng::{Purpose, Seed};
 use sim_store::time::Time;
@@ -45,6 +47,7 @@ impl Workload {
         let shared = Shared {
             number,
             books: WriteBooks::new(&settings),
+            acks: AckLog::default(),
             checks: Checks::default(),
             phrases: Phrases::new(&settings),
             settings,
@@ -74,12 +77,17 @@ impl Workload {
         self.shared.begins
     }
 
-    /// The clients begin.
+    /// Starts the clients.
     pub fn start(&mut self, world: &World) {
         self.shared.books.look_around(world);
+        self.start_at(world.now());
+    }
+
+    /// Starts the clients against real servers.
+    pub fn start_at(&mut self, now: Time) {
         self.shared.begins = true;
         for number in 0..self.clients.len() {
-            self.clients[number].start(world.now());
+            self.clients[number].start(now);
             self.set_alarm(number);
         }
     }
@@ -101,16 +109,21 @@ impl Workload {
 
     /// Closes all connections, once nothing is under way.
     pub fn close(&mut self, world: &mut World) {
+        self.close_on(world);
+    }
+
+    /// Like [`Workload::close`], on any transport.
+    pub fn close_on(&mut self, net: &mut impl Transport) {
         for client in &mut self.clients {
-            client.close(world);
+            client.close(net);
         }
-        self.shared.outages.end(world.now());
+        self.shared.outages.end(net.now());
         self.alarms.clear();
     }
 
     /// When it has to be advanced at the latest.
     #[inline]
-    pub(crate) fn alarm(&self) -> Option<Time> {
+    pub fn alarm(&self) -> Option<Time> {
         self.alarms.first().map(|(time, _)| time)
     }
 
@@ -120,32 +133,32 @@ impl Workload {
     }
 
     /// Tells a client what it has experienced.
-    pub(crate) fn hear(&mut self, world: &mut World, client: WorkloadClient, news: News) {
+    pub fn hear(&mut self, net: &mut impl Transport, client: WorkloadClient, news: News) {
         let number = client.client as usize;
         let connection = (PlaceNo(client.place), news.client);
-        world.react_to(news.during);
-        self.clients[number].hear(world, &mut self.shared, connection, news.event);
+        net.react_to(news.during);
+        self.clients[number].hear(net, &mut self.shared, connection, news.event);
         self.set_alarm(number);
     }
 
     /// Lets those clients go on whose time has come.
     #[inline]
-    pub(crate) fn advance(&mut self, world: &mut World) {
+    pub fn advance(&mut self, net: &mut impl Transport) {
         let mut woken = (u32::MAX, 0);
         while let Some((time, number)) = self.alarms.first()
-            && time <= world.now()
+            && time <= net.now()
         {
             woken = if woken.0 == number { (number, woken.1 + 1) } else { (number, 1) };
             if woken.1 > WAKES_AT_ONCE {
                 // Else no time would ever pass any more.
-                self.clients[number as usize].start_over(world, &mut self.shared);
+                self.clients[number as usize].start_over(net, &mut self.shared);
             }
-            self.wake(world, number as usize);
+            self.wake(net, number as usize);
         }
     }
 
-    fn wake(&mut self, world: &mut World, number: usize) {
-        self.clients[number].advance(world, &mut self.shared);
+    fn wake(&mut self, net: &mut impl Transport, number: usize) {
+        self.clients[number].advance(net, &mut self.shared);
         let alarm = self.clients[number].alarm(&self.shared);
         self.alarms.set(number, alarm);
     }
@@ -158,5 +171,11 @@ impl Workload {
     #[must_use]
     pub fn summary(&self, world: &World) -> Summary {
         Summary::new(&self.shared, self.shared.books.verdict(world), world.now())
+    }
+
+    /// Returns the counters of clients of real servers, and the log whose audit completes them.
+    #[must_use]
+    pub fn unaudited(&self, now: Time) -> (Summary, AckLog) {
+        (Summary::new(&self.shared, WriteAudit::default(), now), self.shared.acks.clone())
     }
 }

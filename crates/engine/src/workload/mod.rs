@@ -10,9 +10,12 @@
 //! branch, as when a replica is promoted, a process is back or keys are flushed, it is noted how far each had come.
 //! So each lost write is known by the event that took it ([`event`]).
 //!
+//! The clients use a [`Transport`], so they also run against real servers. Only replies are known of those ([`AckLog`]).
+//!
 //! *Architecture invariant:* a workload looks at nodes but touches them only through connections, as any client does;
 //! it knows nothing of scenarios. Its choices come from the stream [`Workload`](sim_store::rng::Purpose::Workload) alone.
 
+mod acks;
 mod alarms;
 pub mod books;
 mod checks;
@@ -28,13 +31,14 @@ pub mod settings;
 mod shared;
 mod slot_map;
 pub mod summary;
+mod transport;
 
+pub use acks::AckLog;
 pub use books::Loss;
 pub use clients::Workload;
 pub use crew::ClientGroups;
 pub use event::{Cause, Event};
 pub use outage::Outage;
-pub use outage::{WriteAttempt, WriteOutages};
-pub use places::PlaceNo;
 pub use settings::{Library, Pace, Quorum, Settings, Write};
 pub use summary::{Figure, Summary};
+pub use transport::Transport;

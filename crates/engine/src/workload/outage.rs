@@ -39,13 +39,11 @@ impl Outage {
 
 /// How a client has tried to write.
 #[derive(Debug, Clone, Copy)]
-pub struct WriteAttempt {
-    /// When the write was sent.
-    pub sent: Time,
-    /// The address it was sent to.
-    pub to: PlaceNo,
+pub(crate) struct WriteAttempt {
+    pub(crate) sent: Time,
+    pub(crate) to: PlaceNo,
     /// Whether it was told that the slot is there, and has not just asked any node.
-    pub was_told: bool,
+    pub(crate) was_told: bool,
 }
 
 /// Slots that fare alike.
@@ -65,7 +63,7 @@ struct SlotGroup {
 
 /// All slots, and the outages that are over.
 #[derive(Debug)]
-pub struct WriteOutages {
+pub(crate) struct WriteOutages {
     ranges: Vec<SlotGroup>,
     /// What each master has, as clients were told last.
     told: Vec<(u16, u16)>,
@@ -73,8 +71,7 @@ pub struct WriteOutages {
 }
 
 impl WriteOutages {
-    /// Starts with every slot writable.
-    pub fn new() -> WriteOutages {
+    pub(crate) fn new() -> WriteOutages {
         let all = SlotGroup {
             first: 0,
             last: SLOTS - 1,
@@ -87,7 +84,7 @@ impl WriteOutages {
     }
 
     /// Learns how slots are shared out. What is out keeps its own range until it is served again.
-    pub fn divide(&mut self, told: Vec<(u16, u16)>) {
+    pub(crate) fn divide(&mut self, told: Vec<(u16, u16)>) {
         if told == self.told && told.len() == self.ranges.len() {
             return;
         }
@@ -125,7 +122,7 @@ impl WriteOutages {
     }
 
     /// A write has failed.
-    pub fn failed(&mut self, slot: Slot, WriteAttempt { sent, to, was_told }: WriteAttempt) {
+    pub(crate) fn failed(&mut self, slot: Slot, WriteAttempt { sent, to, was_told }: WriteAttempt) {
         let range = self.range(slot);
         if sent >= range.served && was_told {
             range.has_failed |= range.by.is_none_or(|by| by == to);
@@ -135,7 +132,7 @@ impl WriteOutages {
 
     /// A write has succeeded.
     #[inline]
-    pub fn succeeded(&mut self, slot: Slot, by: PlaceNo, now: Time) {
+    pub(crate) fn succeeded(&mut self, slot: Slot, by: PlaceNo, now: Time) {
         let range = self.range(slot);
         range.served = now;
         let Some(from) = range.out.take() else {
@@ -159,7 +156,7 @@ impl WriteOutages {
     }
 
     /// The clients do not try any more.
-    pub fn end(&mut self, now: Time) {
+    pub(crate) fn end(&mut self, now: Time) {
         self.over = self.until(now);
         for range in &mut self.ranges {
             (range.served, range.out, range.has_failed) = (now, None, false);
@@ -167,7 +164,7 @@ impl WriteOutages {
     }
 
     /// All outages up to `now`, in the order in which they began.
-    pub fn until(&self, now: Time) -> Vec<Outage> {
+    pub(crate) fn until(&self, now: Time) -> Vec<Outage> {
         let open =
             self.ranges.iter().filter_map(|range| Some(range.outage(range.out?, now, false)));
         let mut all: Vec<Outage> = self.over.iter().copied().chain(open).collect();

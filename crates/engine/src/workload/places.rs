@@ -8,13 +8,14 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
 use crate::network::NodeNo;
+use crate::workload::transport::Transport;
 use crate::world::World;
 use sim_node::Node;
 use sim_store::resp::Reply;
 
 /// An address, by the number that it has among [`PlaceBook`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub struct PlaceNo(pub u32);
+pub(crate) struct PlaceNo(pub(crate) u32);
 
 impl PlaceNo {
     pub(crate) fn index(self) -> usize {
@@ -68,8 +69,8 @@ impl PlaceBook {
     }
 
     /// Where a node is to be found now.
-    pub(crate) fn of(&mut self, world: &World, node: NodeNo) -> PlaceNo {
-        self.at(world.address(node))
+    pub(crate) fn of(&mut self, net: &impl Transport, node: NodeNo) -> PlaceNo {
+        self.at(net.address(node))
     }
 
     /// The place that a host and a port name. Without a host, it is that of the server that names them.

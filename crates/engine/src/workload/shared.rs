@@ -1,6 +1,7 @@
 //! What the clients of a workload have in common.
 
 use crate::network::{NodeNo, Site};
+use crate::workload::acks::AckLog;
 use crate::workload::books::{AckedValue, KeyNo, WriteBooks};
 use crate::workload::checks::Checks;
 use crate::workload::outage::{WriteAttempt, WriteOutages};
@@ -8,7 +9,8 @@ use crate::workload::phrases::Phrases;
 use crate::workload::places::{PlaceBook, PlaceNo, knows_slots};
 use crate::workload::settings::Settings;
 use crate::workload::summary::ClientTally;
-use crate::world::{ProcessStatus, World};
+use crate::workload::transport::Transport;
+use crate::world::ProcessStatus;
 
 /// What all clients of a workload share.
 #[derive(Debug)]
@@ -18,6 +20,8 @@ pub(crate) struct Shared {
     pub(crate) settings: Settings,
     pub(crate) places: PlaceBook,
     pub(crate) books: WriteBooks,
+    /// Takes the place of `books` if the servers are real.
+    pub(crate) acks: AckLog,
     pub(crate) checks: Checks,
     pub(crate) phrases: Phrases,
     pub(crate) tally: ClientTally,
@@ -30,23 +34,29 @@ impl Shared {
     /// A write was acknowledged by the node at a place.
     pub(crate) fn acknowledged(
         &mut self,
-        world: &World,
+        net: &impl Transport,
         key: KeyNo,
         written: AckedValue,
         at: PlaceNo,
     ) {
         self.tally.acknowledged += 1;
-        self.outages.succeeded(self.books.slot(key), at, world.now());
-        if let Some(by) = self.places.node_at(world, at) {
-            self.books.acknowledged(world, key, written, by);
+        self.outages.succeeded(self.books.slot(key), at, net.now());
+        match net.world() {
+            Some(world) => {
+                if let Some(by) = self.places.node_at(world, at) {
+                    self.books.acknowledged(world, key, written, by);
+                }
+            }
+            None => self.acks.acknowledge(self.books.name(key), written.value),
         }
         if self.settings.checks {
             self.checks.told(key, written.value);
         }
     }
 
-    /// Whether clients can reach a node that could tell them where slots are.
-    pub(crate) fn can_reach_a_node(&self, world: &World) -> bool {
+    /// Whether clients can reach a node that could tell them where slots are. Assumed for real servers.
+    pub(crate) fn can_reach_a_node(&self, net: &impl Transport) -> bool {
+        let Some(world) = net.world() else { return true };
         let clients = self.settings.site.gate();
         let is_open = |node: NodeNo| {
             let (node, graph) = (Site::Node(node), world.graph());

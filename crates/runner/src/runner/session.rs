@@ -124,15 +124,15 @@ impl<'a> LiveSession<'a> {
         let mut silence = Silence;
         let mut runner = Runner::new(&plan, &options, &mut silence);
         let outcome = runner.go_through_script().and_then(|()| {
-            runner.horizon = Time::ZERO + LONGEST;
+            runner.script.horizon = Time::ZERO + LONGEST;
             match plan.recording.last() {
-                Some(last) => runner.advance(last.at.max(runner.stage.now())),
+                Some(last) => runner.pass_until(last.at.max(runner.stage.now())),
                 None => Ok(()),
             }
         });
         let rejected = match outcome {
             Err(Halt::Failed(_, why)) => Some(why),
-            Err(Halt::TimeUp) => Some(runner.limit_reached()),
+            Err(Halt::TimeUp) => Some(runner.script.limit_reached(&plan)),
             _ => None,
         };
         let run = Some(runner.suspend());
@@ -224,7 +224,7 @@ impl<'a> LiveSession<'a> {
     /// The stage, if nothing else has to be done when time passes: no step is under way beside it.
     fn stage_alone(&mut self) -> Option<&mut Stage> {
         let run = self.run.as_mut()?;
-        (run.background.is_none() && run.beside.is_empty()).then_some(&mut run.stage)
+        run.is_idle().then_some(&mut run.stage)
     }
 
     /// Lets time pass until `until`.
@@ -235,7 +235,7 @@ impl<'a> LiveSession<'a> {
             return;
         }
         // Nothing in it can end a run but its limit, which is far away.
-        let _ = self.with_runner(&mut Silence, |runner| runner.advance(until));
+        let _ = self.with_runner(&mut Silence, |runner| runner.pass_until(until));
     }
 
     /// Lets time pass until a client from outside has experienced something, but not beyond `until`.

@@ -15,6 +15,7 @@ mod entry;
 mod epoch;
 mod host;
 mod ids;
+mod line;
 mod lines;
 mod merge;
 mod mistake;
@@ -30,6 +31,7 @@ use std::ops::Range;
 
 pub use crate::listing::entry::ListedHealth;
 pub use crate::listing::host::is_made_up;
+pub use crate::listing::line::NodeLine;
 pub use crate::listing::merge::ClusterSurvey;
 pub use crate::listing::mistake::{Mistake, Problem};
 pub use crate::listing::origin::Origin;

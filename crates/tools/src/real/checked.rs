@@ -4,11 +4,13 @@
 //! types, which pass every byte through an [`Allowlist`] first. `tests/all/allowlist.rs` enforces that.
 
 use std::fs;
-use std::io;
-use std::net::SocketAddr;
+use std::io::{self, ErrorKind, Read as _, Write as _};
+use std::net::{SocketAddr, TcpStream};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
+
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
 use crate::real::RealError;
 use crate::real::allowlist::{Allowlist, CliInput, NotAllowed};
@@ -16,7 +18,11 @@ use crate::real::client::RespClient;
 use crate::real::group::ProcessGroup;
 use crate::real::server::Server;
 use crate::real::terminal::TerminalProgram;
+use sim_engine::codec::{Replies, write_command};
 use sim_store::resp::{Args, Reply};
+
+/// On loopback, connecting takes time only if the listen backlog of a paused server is full.
+const CONNECT_TIMEOUT: Duration = Duration::from_millis(100);
 
 /// The files that a server starts with.
 #[derive(Debug, Clone, Copy)]
@@ -100,13 +106,72 @@ impl CheckedClient {
         self.allowlist.command(command)?;
         Ok(self.client.call(command)?)
     }
+}
 
-    /// Waits for the next reply or pub/sub message.
-    ///
-    /// # Errors
-    /// If the connection is lost, or nothing arrives in time.
-    pub fn receive(&mut self) -> Result<Reply, CheckedError> {
-        Ok(self.client.hear()?)
+/// A non-blocking connection to a node of the run.
+#[derive(Debug)]
+pub(crate) struct CheckedConnection {
+    stream: TcpStream,
+    allowlist: Allowlist,
+    unsent: Vec<u8>,
+    replies: Replies,
+}
+
+impl CheckedConnection {
+    pub(crate) fn connect(
+        allowlist: &Allowlist,
+        address: SocketAddr,
+    ) -> Result<Self, CheckedError> {
+        allowlist.address(address)?;
+        let stream = TcpStream::connect_timeout(&address, CONNECT_TIMEOUT)?;
+        stream.set_nodelay(true)?;
+        stream.set_nonblocking(true)?;
+        let (allowlist, replies) = (allowlist.clone(), Replies::default());
+        Ok(CheckedConnection { stream, allowlist, unsent: Vec::new(), replies })
+    }
+
+    /// Sends as much of a command as the socket takes. [`CheckedConnection::exchange`] sends the rest, and reports errors.
+    pub(crate) fn send(&mut self, command: &Args) -> Result<(), NotAllowed> {
+        self.allowlist.command(command)?;
+        write_command(command, &mut self.unsent);
+        self.flush();
+        Ok(())
+    }
+
+    fn flush(&mut self) {
+        while !self.unsent.is_empty()
+            && let Ok(count @ 1..) = self.stream.write(&self.unsent)
+        {
+            self.unsent.drain(..count);
+        }
+    }
+
+    /// Sends pending bytes, and passes on the replies that have arrived. Fails if the connection is lost.
+    pub(crate) fn exchange(&mut self, mut receive: impl FnMut(Reply)) -> io::Result<()> {
+        self.flush();
+        let mut buffer = [0; 16 << 10];
+        match self.stream.read(&mut buffer) {
+            Ok(0) => return Err(ErrorKind::UnexpectedEof.into()),
+            Ok(count) => self.replies.push(&buffer[..count]),
+            Err(error)
+                if matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::Interrupted) => {}
+            Err(error) => return Err(error),
+        }
+        while let Some(reply) = self.replies.take().map_err(|_| ErrorKind::InvalidData)? {
+            receive(reply);
+        }
+        Ok(())
+    }
+
+    /// Sleeps until one of the connections is ready, or until the timeout.
+    pub(crate) fn wait_for_any<'c>(all: impl Iterator<Item = &'c Self>, timeout: Duration) {
+        let interest = |it: &'c Self| {
+            let writes = if it.unsent.is_empty() { PollFlags::empty() } else { PollFlags::OUT };
+            PollFd::new(&it.stream, PollFlags::IN | writes)
+        };
+        let timeout = Timespec::try_from(timeout).unwrap_or_default();
+        // After an interruption the caller polls again.
+        let _ = poll(&mut all.map(interest).collect::<Vec<_>>(), Some(&timeout));
     }
 }
 
@@ -190,7 +255,6 @@ impl CheckedCli {
 
 #[cfg(test)]
 mod tests {
-    use std::io::Read as _;
     use std::net::TcpListener;
 
     use super::*;

@@ -16,9 +16,9 @@ use crate::real::{GLANCE, RealError, last_lines};
 use sim_store::resp::args;
 
 /// How long a server may take to start, or to end in order.
-const PATIENCE: Duration = Duration::from_secs(40);
+pub(crate) const PATIENCE: Duration = Duration::from_secs(40);
 /// How long a server that has crashed may write its report. A signal in the middle of an allocation makes it hang for ever.
-const CRASH_REPORT: Duration = Duration::from_secs(3);
+pub(crate) const CRASH_REPORT: Duration = Duration::from_secs(3);
 /// How many of its last lines tell why it has ended.
 const LAST_LINES: usize = 6;
 /// The name of the log in a server's folder.
@@ -135,7 +135,7 @@ impl Server {
     }
 
     /// Whether it takes commands: it has loaded its data.
-    fn answers(&self) -> bool {
+    pub(crate) fn answers(&self) -> bool {
         let client = RespClient::connect_within(self.address(), Duration::from_secs(1));
         let reply = client.and_then(|mut client| client.call(&args(["PING"])));
         reply.is_ok_and(|reply| !reply.error().is_some_and(|error| error.starts_with("LOADING")))

@@ -6,34 +6,40 @@ use crate::real::ports::BUS_OFFSET;
 use sim_engine::network::NodeNo;
 use sim_scenario::roster::{HOME, Roster};
 use sim_scenario::step::{RedisCli, Renaming};
+use sim_store::resp::Reply;
 
 /// Where redis-cli goes if it is told no port.
 const USUAL_PORT: u16 = 6379;
 
 /// Where the nodes of a scenario are on this machine.
-#[derive(Debug)]
-pub(super) struct AddressBook<'a> {
-    scenario: &'a Roster,
-    real: Roster,
+#[derive(Debug, Clone)]
+pub(super) struct AddressBook {
+    pub(super) scenario: Roster,
+    pub(super) real: Roster,
 }
 
-impl<'a> AddressBook<'a> {
+impl AddressBook {
     /// Gives each node a port of its own on loopback.
-    pub(super) fn new(scenario: &'a Roster, ports: &[u16]) -> AddressBook<'a> {
+    pub(super) fn new(scenario: &Roster, ports: &[u16]) -> AddressBook {
         let mut real = Roster::default();
         for &port in ports {
             // All ports differ.
             let _ = real.add(SocketAddr::new(HOME, port));
         }
-        AddressBook { scenario, real }
+        AddressBook { scenario: scenario.clone(), real }
     }
 
     pub(super) fn port(&self, node: NodeNo) -> u16 {
         self.real.address(node).port()
     }
 
+    /// Translates the address of a node of the scenario.
+    pub(super) fn to_real(&self, address: SocketAddr) -> Option<SocketAddr> {
+        Some(self.real.address(self.scenario.at(address)?))
+    }
+
     fn renaming<'r>(&'r self, moved: &'r dyn Fn(NodeNo) -> Option<NodeNo>) -> Renaming<'r> {
-        Renaming { before: self.scenario, now: &self.real, moved }
+        Renaming { before: &self.scenario, now: &self.real, moved }
     }
 
     /// The same run of redis-cli, to the nodes as they are here.
@@ -128,8 +134,26 @@ impl<'a> AddressBook<'a> {
         said + rest
     }
 
+    /// Replaces the addresses in a reply with those of the scenario.
+    pub(super) fn reply(&self, reply: Reply) -> Reply {
+        match reply {
+            Reply::Error(error) => Reply::Error(self.text(&error)),
+            Reply::Bulk(bytes) => match String::from_utf8(bytes) {
+                Ok(plain) => Reply::Bulk(self.text(&plain).into_bytes()),
+                Err(error) => Reply::Bulk(error.into_bytes()),
+            },
+            Reply::Int(number) => {
+                Reply::Int(self.text(&number.to_string()).parse().unwrap_or(number))
+            }
+            Reply::Array(parts) => {
+                Reply::Array(parts.into_iter().map(|it| self.reply(it)).collect())
+            }
+            other => other,
+        }
+    }
+
     /// The address in the scenario of a port for clients, or of a bus port.
-    fn scenario_address(&self, port: u16) -> Option<(IpAddr, u16)> {
+    pub(super) fn scenario_address(&self, port: u16) -> Option<(IpAddr, u16)> {
         let node = |port| self.real.at(SocketAddr::new(HOME, port));
         let bus = || node(port.checked_sub(BUS_OFFSET)?).map(|node| (node, BUS_OFFSET));
         let (node, offset) = node(port).map(|node| (node, 0)).or_else(bus)?;

@@ -1,12 +1,12 @@
 //! The nodes of a scenario as real servers.
 
+mod faults;
+
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::thread;
 use std::time::{Duration, Instant};
-
-use rustix::process::Signal;
 
 use crate::real::allowlist::{Allowlist, is_set_by_the_run};
 use crate::real::checked::{CheckedCli, CheckedClient, ServerFiles, prepare_server};
@@ -15,19 +15,21 @@ use crate::real::network::ProxyNetwork;
 use crate::real::program::{Brand, ServerProgram};
 use crate::real::server::{LOG, Server};
 use crate::real::{GLANCE, RealError, ports};
+use crate::verify::Verification;
 use crate::verify::addresses::AddressBook;
-use crate::verify::impossible::is_slow;
-use crate::verify::nodes::{NodeLine, field};
+use crate::verify::impossible::{is_slow, needs_proxies};
+use crate::verify::view::NodeSnapshot;
 use sim_engine::network::graph::{Delay, Paths};
 use sim_engine::network::{NodeNo, Site};
-use sim_engine::world::schedule::Ground;
-use sim_engine::world::{Fault, Start, World};
+use sim_engine::world::{ProcessStatus, Start, World};
 use sim_node::config::Mode;
+use sim_node::wire::flags::Flags;
 use sim_runner::runner::setup;
-use sim_scenario::condition::Sight;
 use sim_scenario::files::DocumentFile;
+use sim_scenario::listing::NodeLine;
 use sim_scenario::plan::Plan;
 use sim_scenario::step::RedisCli;
+use sim_store::id::NodeId;
 use sim_store::resp::{Reply, args};
 use sim_store::time::Wall;
 
@@ -38,37 +40,30 @@ const PATIENCE: Duration = Duration::from_secs(60);
 /// How long a settled cluster has been well when the script begins.
 const CALM: Duration = Duration::from_secs(2);
 
-/// What a cluster is made of.
-#[derive(Debug, Clone, Copy)]
-pub(super) struct Materials<'a> {
-    pub(super) plan: &'a Plan,
-    pub(super) program: &'a ServerProgram,
-    pub(super) client: &'a Path,
-    /// Where its files are kept, if they are.
-    pub(super) keep: Option<&'a Path>,
-    /// Whether the script breaks the network.
-    pub(super) has_proxies: bool,
-}
-
 /// Real servers that stand for the nodes of a scenario.
 #[derive(Debug)]
 pub(super) struct RealCluster<'a> {
-    plan: &'a Plan,
+    pub(super) plan: &'a Plan,
     program: &'a ServerProgram,
     client: &'a Path,
-    pub(super) addresses: AddressBook<'a>,
+    pub(super) addresses: AddressBook,
     pub(super) allowlist: Allowlist,
     network: Option<ProxyNetwork>,
     texts: Vec<InitialTexts>,
     servers: Vec<Server>,
+    /// The state of each process at the last [`poll`](RealCluster::poll), and since when it has been so.
+    phases: Vec<(ProcessStatus, Instant)>,
+    /// A paused node cannot answer, and its state does not change. This is its state just before the pause.
+    paused: BTreeMap<NodeNo, NodeSnapshot>,
     // Behind the servers, which write into its folder.
     pub(super) group: ProcessGroup,
 }
 
 impl<'a> RealCluster<'a> {
-    /// Prepares the servers. None is started.
-    pub(super) fn new(materials: Materials<'a>) -> Result<RealCluster<'a>, RealError> {
-        let Materials { plan, program, client, keep, has_proxies } = materials;
+    /// Prepares the servers. None is started. Their files are kept in `keep`, if that is given.
+    pub(super) fn new(job: &Verification<'a>, keep: Option<&Path>) -> Result<Self, RealError> {
+        let Verification { plan, program, client, .. } = *job;
+        let has_proxies = needs_proxies(plan);
         let count = plan.nodes.len();
         let ports = ports::free(if has_proxies { 2 * count } else { count })?;
         let (announced, real) = (&ports[..count], &ports[ports.len() - count..]);
@@ -109,6 +104,8 @@ impl<'a> RealCluster<'a> {
             network,
             texts,
             servers,
+            phases: vec![(ProcessStatus::Down, Instant::now()); count],
+            paused: BTreeMap::new(),
             group,
         })
     }
@@ -120,10 +117,11 @@ impl<'a> RealCluster<'a> {
         let running: Vec<NodeNo> =
             self.plan.roster.all().take(formation.nodes() as usize).collect();
         running.iter().try_for_each(|&node| self.launch(node))?;
-        running.iter().try_for_each(|&node| self.wait_until_ready(node))?;
+        running.iter().try_for_each(|node| self.servers[node.index()].wait_until_ready())?;
+        self.poll()?;
         let absent = self.plan.absent();
         if absent.is_empty() {
-            self.wait("a cluster that serves", |cluster| cluster.is_well(&running))?;
+            self.wait("a cluster that serves", |cluster| cluster.is_healthy(&running))?;
         } else {
             // It finds out which nodes are missing, and replaces the masters that it can.
             self.wait("the failure of missing nodes", |cluster| {
@@ -160,55 +158,30 @@ impl<'a> RealCluster<'a> {
         Ok(())
     }
 
-    fn is_well(&mut self, nodes: &[NodeNo]) -> bool {
-        nodes.iter().all(|&node| {
-            !self.plan.roster.is_member(node)
-                || self.info(node).is_some_and(|info| field(&info, "cluster_state") == Some("ok"))
-                    && self.nodes(node).is_some_and(|lines| {
-                        lines.iter().all(|line| line.is_connected && line.looks(Sight::Ok))
-                    })
+    fn is_healthy(&self, nodes: &[NodeNo]) -> bool {
+        let bad = Flags::PFAIL | Flags::FAIL | Flags::HANDSHAKE | Flags::NOADDR;
+        let is_ok = |line: &NodeLine| line.is_connected && !line.flags.any(bad);
+        let mut members = nodes.iter().filter(|&&node| self.plan.roster.is_member(node));
+        members.all(|&node| {
+            self.snapshot(node).is_some_and(|it| it.state_ok() && it.lines.iter().all(is_ok))
         })
     }
 
-    fn all_miss(&mut self, nodes: &[NodeNo], absent: &[NodeNo]) -> bool {
-        let missing: Vec<String> =
-            absent.iter().map(|&node| format!("127.0.0.1:{}", self.addresses.port(node))).collect();
-        nodes.iter().all(|&node| {
-            self.nodes(node).is_some_and(|lines| {
-                lines.iter().all(|line| !missing.contains(&line.address) || line.has("fail"))
-            })
-        })
+    fn all_miss(&self, nodes: &[NodeNo], absent: &[NodeNo]) -> bool {
+        let is_absent = |port| absent.iter().any(|&node| self.addresses.port(node) == port);
+        let is_known = |line: &NodeLine| !is_absent(line.port) || line.flags.any(Flags::FAIL);
+        nodes
+            .iter()
+            .all(|&node| self.snapshot(node).is_some_and(|it| it.lines.iter().all(is_known)))
     }
 
     fn is_copied(&mut self, nodes: &[NodeNo]) -> bool {
         nodes.iter().all(|&node| {
-            let info = self.ask(node, "INFO replication");
+            let info =
+                self.connect(node).and_then(|mut it| it.call(&args(["INFO", "replication"])).ok());
             let info = info.as_ref().and_then(Reply::text).unwrap_or_default();
             info.contains("role:master") || info.contains("master_link_status:up")
         })
-    }
-
-    /// Starts a process and does not wait for it.
-    pub(super) fn launch(&mut self, node: NodeNo) -> Result<(), RealError> {
-        self.servers[node.index()].launch(&self.group)
-    }
-
-    pub(super) fn wait_until_ready(&mut self, node: NodeNo) -> Result<(), RealError> {
-        let ready = self.servers[node.index()].wait_until_ready();
-        if let Some(network) = self.network.as_mut().filter(|_| ready.is_ok()) {
-            network.open(node)?;
-        }
-        ready
-    }
-
-    /// Whether a node's process exists and does not stand still.
-    pub(super) fn is_up(&mut self, node: NodeNo) -> bool {
-        let server = &mut self.servers[node.index()];
-        server.is_running() && !server.is_paused()
-    }
-
-    pub(super) fn server(&mut self, node: NodeNo) -> &mut Server {
-        &mut self.servers[node.index()]
     }
 
     /// The port on which the server itself listens.
@@ -216,104 +189,34 @@ impl<'a> RealCluster<'a> {
         self.servers[node.index()].port()
     }
 
-    /// What is cut, for faults that end by themselves.
-    pub(super) fn ground(&self) -> Ground {
-        let paths = self.network.as_ref().map(ProxyNetwork::paths);
-        let cut = paths.iter().flat_map(Paths::impaired).filter(|(_, _, path)| path.cut);
-        let cut = cut.filter_map(|(from, to, _)| Some((from.node()?, to.node()?))).collect();
-        let nodes = u32::try_from(self.servers.len()).unwrap_or(u32::MAX);
-        Ground { begin: sim_store::time::Time::ZERO, nodes, cut }
+    /// Connects to a running server directly, not through its proxy.
+    pub(super) fn connect(&self, node: NodeNo) -> Option<CheckedClient> {
+        let runs = self.status(node) == ProcessStatus::Running;
+        let address = runs.then(|| self.servers[node.index()].address())?;
+        CheckedClient::connect(&self.allowlist, address, ANSWER).ok()
     }
 
-    /// Brings a fault about.
-    pub(super) fn apply(&mut self, fault: &Fault) -> Result<(), RealError> {
-        match *fault {
-            Fault::Start(node) => return self.launch(node),
-            Fault::Kill(node) => self.servers[node.index()].kill(),
-            Fault::Terminate(node) => self.servers[node.index()].signal(Signal::TERM),
-            Fault::Crash(node) => self.servers[node.index()].signal(Signal::SEGV),
-            Fault::Pause(node) => self.servers[node.index()].signal(Signal::STOP),
-            Fault::Resume(node) => self.servers[node.index()].signal(Signal::CONT),
-            Fault::LoseConfig(node) => self.remove(node, "nodes.conf"),
-            Fault::LoseDisk(node) => {
-                for file in ["nodes.conf", "dump.rdb", "appendonly.aof", "appendonlydir"] {
-                    self.remove(node, file);
-                }
-            }
-            _ => {
-                if let Some(network) = &self.network {
-                    network.change(|paths| change(paths, fault));
-                }
-            }
-        }
-        self.close_ports_of_the_dead();
-        Ok(())
-    }
-
-    fn remove(&self, node: NodeNo, file: &str) {
-        let path = self.servers[node.index()].file(file);
-        // It need not be there.
-        let _ = fs::remove_file(&path).or_else(|_| fs::remove_dir_all(&path));
-    }
-
-    /// Connections to servers that have ended are refused.
-    pub(super) fn close_ports_of_the_dead(&mut self) {
-        let Some(network) = &mut self.network else { return };
-        for (node, server) in (0..).map(NodeNo).zip(&mut self.servers) {
-            if !server.is_running() {
-                network.close(node);
-            }
+    /// Returns the cluster state of a node that runs or is paused.
+    pub(super) fn snapshot(&self, node: NodeNo) -> Option<NodeSnapshot> {
+        match self.status(node) {
+            ProcessStatus::Paused => self.paused.get(&node).cloned(),
+            _ => NodeSnapshot::take(&mut self.connect(node)?),
         }
     }
 
-    /// Sends a command to the server itself, written in words.
-    pub(super) fn ask(&self, node: NodeNo, command: &str) -> Option<Reply> {
-        let address = self.servers[node.index()].address();
-        let mut client = CheckedClient::connect(&self.allowlist, address, ANSWER).ok()?;
-        client.call(&args(command.split(' '))).ok()
+    /// Returns the ID in a node's nodes.conf.
+    pub(super) fn saved_id(&self, node: NodeNo) -> Option<NodeId> {
+        let text = fs::read_to_string(self.path(node, DocumentFile::Nodes)).ok()?;
+        text.lines().find(|line| line.contains("myself"))?.split(' ').next()?.parse().ok()
     }
 
-    /// What a node itself holds at a key.
-    pub(super) fn read_key(&self, node: NodeNo, key: &str) -> Option<Reply> {
-        let address = self.servers[node.index()].address();
-        let mut client = CheckedClient::connect(&self.allowlist, address, ANSWER).ok()?;
-        client.call(&args(["READONLY"])).ok()?;
-        client.call(&args(["GET", key])).ok()
+    pub(super) fn paths(&self) -> Paths {
+        let intact = || Paths::new(self.servers.len() as u32);
+        self.network.as_ref().map_or_else(intact, ProxyNetwork::paths)
     }
 
-    /// The lines of CLUSTER NODES, if the node answers.
-    pub(super) fn nodes(&self, node: NodeNo) -> Option<Vec<NodeLine>> {
-        Some(NodeLine::read(self.ask(node, "CLUSTER NODES")?.text()?))
-    }
-
-    /// CLUSTER INFO, if the node answers.
-    pub(super) fn info(&self, node: NodeNo) -> Option<String> {
-        Some(self.ask(node, "CLUSTER INFO")?.text()?.to_owned())
-    }
-
-    /// A node's id: what it says, or what its nodes.conf says.
-    pub(super) fn id(&mut self, node: NodeNo) -> Option<String> {
-        if self.is_up(node)
-            && let Some(reply) = self.ask(node, "CLUSTER MYID")
-        {
-            return reply.text().map(str::to_owned);
-        }
-        let text = fs::read_to_string(self.servers[node.index()].file("nodes.conf")).ok()?;
-        let myself = text.lines().find(|line| line.contains("myself"))?;
-        myself.split(' ').next().map(str::to_owned)
-    }
-
-    /// What each known id is called.
-    pub(super) fn names(&mut self) -> BTreeMap<String, String> {
-        let all = self.plan.roster.all();
-        let name = |node| Some((self.id(node)?, self.plan.name(node)));
-        all.collect::<Vec<_>>().into_iter().filter_map(name).collect()
-    }
-
-    /// What a node says of itself.
-    pub(super) fn myself(&mut self, node: NodeNo) -> Option<NodeLine> {
-        let lines = if self.is_up(node) { self.nodes(node)? } else { return None };
-        lines.into_iter().find(|line| line.has("myself"))
+    pub(super) fn last_log_line(&self, node: NodeNo) -> String {
+        self.servers[node.index()].last_words().pop().unwrap_or_default()
     }
 
     /// The lines of a node's log, with the addresses of the scenario.
@@ -405,22 +308,6 @@ fn slow_down(paths: &mut Paths, plan: &Plan, delay: Delay) {
     }
 }
 
-fn change(paths: &mut Paths, fault: &Fault) {
-    match fault {
-        Fault::Partition(groups) => paths.partition(groups),
-        Fault::Heal => paths.heal(),
-        Fault::Cut(ways) => {
-            ways.iter().for_each(|&(from, to)| paths.change(from, to, |path| path.cut = true));
-        }
-        Fault::Mend(ways) => {
-            ways.iter().for_each(|&(from, to)| paths.change(from, to, |path| path.cut = false));
-        }
-        Fault::Delay(from, to, delay) => paths.change(*from, *to, |path| path.delay = *delay),
-        // Nothing else is about paths, or it was refused.
-        _ => {}
-    }
-}
-
 /// The files with which the virtual nodes begin, which real ones understand as well.
 struct InitialFiles(World);
 
@@ -450,7 +337,7 @@ impl InitialFiles {
         lines.map(|line| format!("{line}\n")).collect()
     }
 
-    fn nodes_conf(&self, plan: &Plan, node: NodeNo, addresses: &AddressBook<'_>) -> Option<String> {
+    fn nodes_conf(&self, plan: &Plan, node: NodeNo, addresses: &AddressBook) -> Option<String> {
         let its = &plan.nodes[node.index()];
         if let Some(text) = &its.nodes_conf {
             return Some(addresses.nodes_conf(text));

@@ -5,9 +5,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 use std::ops::ControlFlow;
 
-use crate::verify::nodes::NodeLine;
 use sim_engine::workload::Summary;
+use sim_node::wire::flags::Flags;
+use sim_runner::runner::interpreter::{ClusterView, PeerEntry};
 use sim_runner::runner::record::{Ending, Job, Record, Sink, What};
+use sim_scenario::listing::NodeLine;
+use sim_scenario::plan::Plan;
+use sim_store::id::NodeId;
+use sim_store::slot::SlotSet;
 use sim_store::text::log::Role;
 use sim_store::time::Wall;
 
@@ -37,12 +42,42 @@ pub struct Evidence {
     pub outages: Vec<(String, u64)>,
 }
 
+/// The nodes at the end of a run.
+pub(super) struct FinalState {
+    /// The names of nodes by their IDs, and by their numbers.
+    ids: BTreeMap<String, String>,
+    names: Vec<String>,
+    /// The table of each running node.
+    tables: Vec<(String, Vec<NodeLine>)>,
+}
+
+impl FinalState {
+    pub(super) fn of(plan: &Plan, view: &dyn ClusterView) -> FinalState {
+        let table = |node| {
+            let ranges = view.slot_ranges(node);
+            let line = |PeerEntry { id, flags, master, config_epoch, is_connected, .. }| {
+                let mut slots = SlotSet::default();
+                let owned = ranges.iter().filter(|(.., owner)| *owner == id);
+                owned.for_each(|&(first, last, _)| slots.insert_run(first, last));
+                NodeLine { id, port: 0, flags, master, config_epoch, is_connected, slots }
+            };
+            let lines = (0..view.known_nodes(node)?).filter_map(|index| view.entry(node, index));
+            Some((plan.name(node), lines.map(line).collect()))
+        };
+        let tables = plan.roster.all().filter(|&node| view.is_up(node)).filter_map(table).collect();
+        let name = |node| Some((view.id(node)?.to_string(), plan.name(node)));
+        FinalState {
+            ids: plan.roster.all().filter_map(name).collect(),
+            names: plan.roster.names(),
+            tables,
+        }
+    }
+}
+
 /// Collects what is printed and logged.
 #[derive(Debug, Default)]
 pub(super) struct Collector {
     outputs: Vec<(String, String)>,
-    /// What a redis-cli has printed that was not waited for.
-    beside: String,
     /// The longest outage of each workload, in microseconds.
     pub(super) outages: Vec<(String, u64)>,
     /// What each node has logged, and when.
@@ -54,7 +89,6 @@ impl Sink for Collector {
         match &record.what {
             What::Command(line) => self.outputs.push((line.clone(), String::new())),
             What::Output(Job::Foreground, _, text) => self.add(text),
-            What::Output(_, _, text) => self.beside.push_str(text),
             What::Typed(text) => self.add(&format!("{text}\n")),
             What::Exited(Job::Foreground, code @ 1..) => self.add(&format!("\n[exit {code}]\n")),
             // Reports of crashes and the like have no date.
@@ -90,14 +124,9 @@ impl Collector {
         self.logs.values_mut().for_each(|lines| lines.retain(|(logged, _)| *logged > at));
     }
 
-    /// Masks everything. `ids` are the names of nodes by their ids; `names` all of them by their numbers; `nodes` what
-    /// each running node prints for CLUSTER NODES.
-    pub(super) fn said(
-        self,
-        ids: &BTreeMap<String, String>,
-        names: &[String],
-        nodes: &[(usize, String)],
-    ) -> BTreeMap<Topic, BTreeSet<String>> {
+    /// Masks everything.
+    pub(super) fn said(self, end: &FinalState) -> BTreeMap<Topic, BTreeSet<String>> {
+        let FinalState { ids, names, tables } = end;
         let mask = Mask { ids };
         let outputs = self.outputs.into_iter().enumerate().map(|(number, (line, text))| {
             (
@@ -106,10 +135,8 @@ impl Collector {
             )
         });
         let mut said: BTreeMap<Topic, BTreeSet<String>> = outputs.collect();
-        for (node, text) in nodes {
-            let lines = NodeLine::read(text);
-            let lines = lines.iter().map(|line| mask.node(line)).collect();
-            said.insert(Topic::Nodes(names[*node].clone()), lines);
+        for (name, lines) in tables {
+            said.insert(Topic::Nodes(name.clone()), lines.iter().map(|it| mask.node(it)).collect());
         }
         for (node, lines) in self.logs {
             let lines = lines.into_iter().map(|(_, line)| line);
@@ -189,7 +216,7 @@ impl Mask<'_> {
         if let Some(logged) = log_text(line) {
             return Some(self.log(logged));
         }
-        if let [of_node] = &NodeLine::read(line)[..] {
+        if let Some(of_node) = &NodeLine::parse(line) {
             let epoch = of_node.config_epoch;
             return Some(format!("{} epoch {epoch}", self.node(of_node)));
         }
@@ -200,19 +227,19 @@ impl Mask<'_> {
 
     /// What is said of a node: `7000 slave of 7003 connected 0-5460`.
     fn node(&self, line: &NodeLine) -> String {
-        let name = |id: &String| self.ids.get(id).cloned().unwrap_or_else(|| "<id>".to_owned());
-        let flags: Vec<&str> =
-            line.flags.iter().map(String::as_str).filter(|flag| *flag != "myself").collect();
-        let mut said = format!("{} {}", name(&line.id), flags.join(","));
-        if let Some(master) = &line.master {
+        let name = |id: NodeId| self.ids.get(&id.to_string()).map_or("<id>", String::as_str);
+        let mut said = format!("{} ", name(line.id));
+        // Writing to a string cannot fail.
+        let _ = line.flags.without(Flags::MYSELF).write_to(&mut said);
+        if let Some(master) = line.master {
             said += &format!(" of {}", name(master));
         }
         // Nodes try again and again to reach one that is dead.
-        if !line.is_connected && !line.has("fail") {
+        if !line.is_connected && !line.flags.any(Flags::FAIL) {
             said += " disconnected";
         }
-        if !line.slots.is_empty() {
-            said += &format!(" {}", line.slots.join(" "));
+        for (first, last) in line.slots.runs() {
+            said += &if first == last { format!(" {first}") } else { format!(" {first}-{last}") };
         }
         said
     }

@@ -4,27 +4,30 @@
 //! seeds, and compares what both leave behind: what commands have printed, what nodes say in the end and have logged,
 //! and how long things took.
 #![allow(clippy::disallowed_methods, clippy::disallowed_types)] // Real servers live in real time.
+#![allow(clippy::result_large_err)] // A `Halt` is returned once per run.
 
 mod addresses;
+mod backend;
 mod cluster;
 mod comparison;
-mod conditions;
 pub mod evidence;
 mod impossible;
-mod nodes;
 mod refusals;
-mod script;
 mod sightings;
 pub mod significance;
 mod signs;
+mod sockets;
+mod terminal;
+mod view;
 mod workload;
 
 use std::cell::RefCell;
+use std::io;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
+use rayon::ThreadPoolBuilder;
 use rayon::iter::Either;
 use rayon::prelude::*;
 
@@ -35,17 +38,17 @@ pub use crate::verify::signs::Sightings;
 
 use crate::real::RealError;
 use crate::real::program::ServerProgram;
-use crate::verify::cluster::{Materials, RealCluster};
-use crate::verify::evidence::{Collector, Evidence, log_text};
-use crate::verify::script::{Halt, RealRun};
+use crate::verify::backend::RealRun;
+use crate::verify::cluster::RealCluster;
+use crate::verify::evidence::{Collector, Evidence, FinalState, log_text};
 use crate::verify::sightings::Deed;
 use crate::verify::significance::SEEDS_MIN;
 use crate::verify::signs::Signs;
+use crate::verify::view::RealView;
 use sim_engine::invariants::Invariant;
 use sim_engine::network::NodeNo;
 use sim_engine::world::stats::Stats;
-use sim_runner::runner::record::Ending;
-use sim_runner::runner::{self, LiveLogs, Options};
+use sim_runner::runner::{self, LiveLogs, Options, WorldView};
 use sim_runner::sweep::{self, Event, Instruments, Measure, Quantity, WriteCounts};
 use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::plan::Plan;
@@ -147,63 +150,35 @@ impl Verification<'_> {
         measures: &[Measure],
         done: &(dyn Fn() + Sync),
     ) -> Result<(Vec<Evidence>, Duration), RealError> {
-        let begun = AtomicUsize::new(0);
-        let mut runs: Vec<(usize, RealOutcome)> = Vec::new();
-        std::thread::scope(|scope| {
-            let work = || {
-                let mut mine = Vec::new();
-                loop {
-                    let number = begun.fetch_add(1, Ordering::Relaxed);
-                    if number >= self.runs {
-                        return mine;
-                    }
-                    let run = self.real_run(measures, number);
-                    if run.is_err() {
-                        // The others would not get further.
-                        begun.store(self.runs, Ordering::Relaxed);
-                    }
-                    mine.push((number, run));
-                    done();
-                }
-            };
-            let threads: Vec<_> =
-                (0..self.at_once.clamp(1, self.runs)).map(|_| scope.spawn(work)).collect();
-            for thread in threads {
-                // A panic is our own bug, and is shown by the thread.
-                runs.extend(thread.join().unwrap_or_default());
-            }
-        });
-        runs.sort_by_key(|(number, _)| *number);
-        let runs: Result<Vec<_>, RealError> = runs.into_iter().map(|(_, run)| run).collect();
+        let pool = ThreadPoolBuilder::new().num_threads(self.at_once.min(self.runs).max(1)).build();
+        let pool = pool.map_err(io::Error::other).map_err(RealError::refused("start threads"))?;
+        // The first error ends all runs: the others would not get further.
+        let numbers = (0..self.runs).into_par_iter().with_max_len(1);
+        let runs = numbers.map(|number| self.real_run(measures, number)).inspect(|_| done());
+        let runs: Result<Vec<_>, RealError> = pool.install(|| runs.collect());
         let (evidence, took): (Vec<Evidence>, Vec<Duration>) = runs?.into_iter().unzip();
         Ok((evidence, took.into_iter().max().unwrap_or_default()))
     }
 
     fn real_run(&self, measures: &[Measure], number: usize) -> RealOutcome {
-        let Verification { plan, program, client, .. } = *self;
+        let plan = self.plan;
         let keep = self.keep.map(|keep| run_directory(keep, number));
-        let has_proxies = impossible::needs_proxies(plan);
-        let materials = Materials { plan, program, client, keep: keep.as_deref(), has_proxies };
-        let mut cluster = RealCluster::new(materials)?;
+        let mut cluster = RealCluster::new(self, keep.as_deref())?;
         cluster.settle()?;
         let nodes: Vec<NodeNo> = plan.roster.all().collect();
         // How they started is not what the script is about.
         let logged: Vec<usize> = nodes.iter().map(|&node| cluster.log(node).len()).collect();
         let mut collector = Collector::default();
         let seed = Seed(plan.header.seed.0.wrapping_add(number as u64));
-        let mut run = RealRun::new(plan, cluster, seed, &mut collector);
+        let mut run = RealRun::new(cluster, seed, &mut collector);
         let begun = cluster::wall();
-        let (ending, failure) = match run.run() {
-            Ok(()) => (Ending::Done, None),
-            Err(Halt::Failed(ending, mistake)) => (ending, Some(told(plan, &mistake))),
-            Err(Halt::Broken(error)) => return Err(error),
-        };
+        let (ending, failure) = run.run()?;
+        let failure = failure.map(|mistake| told(plan, &mistake));
         let took = run.begun.elapsed();
-        let RealRun { mut cluster, watch, .. } = run;
-        // First of all, as they go on.
-        let last_words = last_words(&mut cluster, &nodes);
+        let RealRun { cluster, watch, .. } = run;
+        // First of all, because the servers keep running.
+        let end = FinalState::of(plan, &RealView::new(&cluster));
         let ended = cluster::wall();
-        let ids = cluster.names();
         for &node in &nodes {
             let mut lines = cluster.log(node).split_off(logged[node.index()]);
             lines.retain(|line| logged_at(line).is_none_or(|at| at <= ended));
@@ -221,19 +196,9 @@ impl Verification<'_> {
         watch.tell(&mut instruments);
         let times = instruments.read(measures, &WriteCounts::default(), &Stats::default());
         let outages = std::mem::take(&mut collector.outages);
-        let said = collector.said(&ids, &plan.roster.names(), &last_words);
+        let said = collector.said(&end);
         Ok((Evidence { ending, failure, said, times, outages }, took))
     }
-}
-
-/// What CLUSTER NODES prints on each node that runs.
-fn last_words(cluster: &mut RealCluster<'_>, nodes: &[NodeNo]) -> Vec<(usize, String)> {
-    let text = |&node: &NodeNo| {
-        let reply =
-            if cluster.is_up(node) { cluster.ask(node, "CLUSTER NODES")? } else { return None };
-        Some((node.index(), reply.text()?.to_owned()))
-    };
-    nodes.iter().filter_map(text).collect()
 }
 
 /// Runs a scenario in the simulator with one seed. Says whether it breaks the invariant, if one is given.
@@ -260,26 +225,14 @@ fn simulated(
     let finished = runner::run_watched(plan, &options, &mut collector, Some(observer));
     let mut found = finished.report.iter().flat_map(|report| report.breaches());
     let is_broken = found.any(|breach| Some(breach.invariant) == breaks);
-    let (world, summary) = (&finished.world, &finished.summary);
-    let mut ids = std::collections::BTreeMap::new();
-    let mut last_words = Vec::new();
-    for node in plan.roster.all() {
-        if let Some(id) = runner::id_of(world, node) {
-            ids.insert(id.to_string(), plan.name(node));
-        }
-        if runner::is_up(world, node)
-            && let Some(bus) = world.node(node).and_then(sim_node::Node::cluster)
-        {
-            last_words.push((node.index(), bus.nodes_text(world.ids())));
-        }
-    }
+    let summary = &finished.summary;
     collector.began(plan.header.start + Span(finished.began.0));
     let times = instruments.borrow_mut().read(measures, &WriteCounts::default(), &summary.stats);
     let evidence = Evidence {
         outages: std::mem::take(&mut collector.outages),
         ending: summary.ending,
         failure: summary.failure.as_ref().map(|mistake| told(plan, mistake)),
-        said: collector.said(&ids, &plan.roster.names(), &last_words),
+        said: collector.said(&FinalState::of(plan, &WorldView(&finished.world))),
         times,
     };
     (evidence, is_broken)

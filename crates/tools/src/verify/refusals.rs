@@ -2,18 +2,20 @@
 //!
 //! The check is a dry run: it translates addresses as a real run does, with placeholder ports.
 
+use std::collections::BTreeMap;
+
 use crate::real::allowlist::{Allowlist, CliInput, NotAllowed, is_set_by_the_run};
 use crate::verify::addresses::AddressBook;
 use sim_engine::network::NodeNo;
 use sim_node::config::rewrite;
-use sim_runner::runner::names;
+use sim_runner::runner::interpreter::resolve;
 use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::file::Directive;
 use sim_scenario::inquiry::Inquiry;
 use sim_scenario::plan::{Plan, PlannedStep};
 use sim_scenario::source::Bytes;
 use sim_scenario::step::{Command, Manner, Nameable, RedisCli, Step};
-use sim_scenario::template::{self, Meaning, Named};
+use sim_scenario::template::Named;
 use sim_store::id::Endpoint;
 
 /// The first placeholder port. A scenario that names one by accident is still refused at run time.
@@ -26,7 +28,7 @@ pub(super) fn not_allowed(plan: &Plan) -> Vec<Diagnostic> {
         plan,
         addresses: AddressBook::new(&plan.roster, &ports),
         allowlist: Allowlist::loopback(ports),
-        names: Vec::new(),
+        names: BTreeMap::new(),
         found: Vec::new(),
     };
     run.config();
@@ -69,14 +71,14 @@ pub fn refusal_at(refusal: NotAllowed, span: Bytes) -> Diagnostic {
 
 struct DryRun<'a> {
     plan: &'a Plan,
-    addresses: AddressBook<'a>,
+    addresses: AddressBook,
     allowlist: Allowlist,
     /// The names that `let` has bound so far, with example values.
-    names: Vec<(&'a str, Named)>,
+    names: BTreeMap<String, Named>,
     found: Vec<Diagnostic>,
 }
 
-impl<'a> DryRun<'a> {
+impl DryRun<'_> {
     fn report(&mut self, verdict: Result<(), NotAllowed>, span: &Bytes) {
         self.found.extend(verdict.err().map(|refusal| refusal_at(refusal, span.clone())));
     }
@@ -104,7 +106,7 @@ impl<'a> DryRun<'a> {
         }
     }
 
-    fn step(&mut self, planned: &'a PlannedStep) {
+    fn step(&mut self, planned: &PlannedStep) {
         let resolved = planned.has_names.then(|| self.with_examples(planned)).flatten();
         match &resolved.as_ref().unwrap_or(planned).step {
             Step::Command(Command::RedisCli(cli)) => self.redis_cli(cli, &planned.span),
@@ -120,26 +122,14 @@ impl<'a> DryRun<'a> {
                 Nameable::Number(..) => Named::Number(1),
                 Nameable::Id(id) => Named::Id(*id),
             };
-            self.names.retain(|(bound, _)| bound != name);
-            self.names.push((name, example));
+            self.names.insert(name.clone(), example);
         }
     }
 
     /// Replaces `{name}` with an example, in typed lines too. The actual value is checked when it is sent.
     fn with_examples(&self, planned: &PlannedStep) -> Option<PlannedStep> {
-        let roster = &self.plan.roster;
-        let named = |name: &str| Some(self.names.iter().find(|(bound, _)| *bound == name)?.1);
-        let value = |braces: &str| {
-            Some(match template::meaning(braces, roster, named)? {
-                Meaning::Name(node) => roster.name(node),
-                Meaning::Id(_) => "0".repeat(40),
-                Meaning::Port(node) => roster.address(node).port().to_string(),
-                Meaning::Number(number) => number.to_string(),
-                Meaning::SavedId(id) => id.to_string(),
-                Meaning::Round => planned.round?.to_string(),
-            })
-        };
-        names::resolve(self.plan, planned, value).ok()
+        let example = |node| ("0".repeat(40).parse().ok(), self.plan.roster.address(node).port());
+        resolve(self.plan, planned, &self.names, &example).ok()
     }
 
     fn redis_cli(&mut self, cli: &RedisCli, span: &Bytes) {

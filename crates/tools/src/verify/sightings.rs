@@ -10,14 +10,15 @@ use std::time::{Duration, Instant};
 
 use crate::real::allowlist::Allowlist;
 use crate::real::checked::CheckedClient;
-use crate::verify::nodes::{NodeLine, field};
+use crate::verify::view::NodeSnapshot;
 use sim_engine::network::NodeNo;
 use sim_engine::world::observe::{Fault, Observer, Record, What};
 use sim_node::config::Mode;
 use sim_node::effect::notice::{Coverage, FailEvidence, Mandate, Notice, Suspicion};
+use sim_node::wire::flags::Flags;
 use sim_node::wire::packet::Epoch;
+use sim_scenario::listing::NodeLine;
 use sim_store::id::{Ids, NodeId};
-use sim_store::resp::args;
 use sim_store::time::{EventId, Millis, Time, Wall};
 
 /// How often each node of a small cluster is looked at.
@@ -39,10 +40,6 @@ struct Seen {
 #[derive(Debug, Clone)]
 pub(super) enum Deed {
     Fault(Fault),
-    /// A process was started.
-    Started(NodeNo),
-    /// A process got a SIGSEGV.
-    Crashed(NodeNo),
     /// A replica has asked for votes, as its log says.
     Election(NodeNo, u64),
 }
@@ -138,23 +135,18 @@ fn look(client: &mut Option<CheckedClient>, port: u16) -> Option<Seen> {
         let address = SocketAddr::from((Ipv4Addr::LOCALHOST, port));
         *client = CheckedClient::connect(&Allowlist::new([address]), address, PATIENCE).ok();
     }
-    let mut ask = |command: &str| {
-        let reply = client.as_mut()?.call(&args(["CLUSTER", command]));
-        if reply.is_err() {
-            *client = None;
-        }
-        reply.ok()?.text().map(str::to_owned)
+    let Some(snapshot) = NodeSnapshot::take(client.as_mut()?) else {
+        *client = None;
+        return None;
     };
-    let (info, nodes) = (ask("INFO")?, ask("NODES")?);
-    let mut seen =
-        Seen { state_ok: field(&info, "cluster_state") == Some("ok"), ..Seen::default() };
-    for line in NodeLine::read(&nodes) {
-        let Ok(id) = line.id.parse::<NodeId>() else { continue };
-        if line.has("myself") {
+    let mut seen = Seen { state_ok: snapshot.state_ok(), ..Seen::default() };
+    for NodeLine { id, flags, .. } in snapshot.lines {
+        if flags.any(Flags::MYSELF) {
             seen.myself = Some(id);
-            seen.is_master = line.is_master();
+            seen.is_master = flags.is_master();
         } else {
-            let states = (line.has("fail?"), line.has("fail"), line.has("handshake"));
+            let states =
+                (flags.any(Flags::PFAIL), flags.any(Flags::FAIL), flags.any(Flags::HANDSHAKE));
             seen.others.insert(id, states);
         }
     }
@@ -186,20 +178,20 @@ impl Teller<'_> {
 
     fn tell_deed(&mut self, at: Time, deed: Deed) {
         match deed {
-            Deed::Fault(ref fault) => self.record(at, What::Fault(fault)),
-            Deed::Crashed(node) => self.record(at, What::Crashed { node }),
-            Deed::Started(node) => {
+            Deed::Fault(Fault::Crash(node)) => self.record(at, What::Crashed { node }),
+            Deed::Fault(Fault::Start(node)) => {
                 self.before.remove(&node);
                 let what = What::Started { node, mode: Mode::Cluster, pid: 0, incarnation: 0 };
                 self.record(at, what);
             }
+            Deed::Fault(ref fault) => self.record(at, What::Fault(fault)),
             Deed::Election(node, epoch) => {
                 let (epoch, delay) = (Epoch(epoch), Millis(0));
                 let notice = Notice::Election { epoch, rank: 0, delay, offset: 0 };
                 self.record(at, What::Notice { node, notice });
             }
         }
-        if let Deed::Fault(Fault::Kill(node)) | Deed::Crashed(node) = deed {
+        if let Deed::Fault(Fault::Kill(node) | Fault::Crash(node)) = deed {
             self.record(at, What::Ended { node, pid: 0, exit: None });
         }
     }

@@ -9,7 +9,8 @@ use crate::workload::places::PlaceNo;
 use crate::workload::settings::Library;
 use crate::workload::shared::Shared;
 use crate::workload::slot_map::{Redirection, redirection};
-use crate::world::{ClientEvent, ClientNo, World};
+use crate::workload::transport::Transport;
+use crate::world::{ClientEvent, ClientNo};
 use sim_store::resp::Reply;
 use sim_store::slot::Slot;
 use sim_store::time::Time;
@@ -24,32 +25,32 @@ impl VirtualClient {
     /// connection up.
     pub(crate) fn hear(
         &mut self,
-        world: &mut World,
+        net: &mut impl Transport,
         shared: &mut Shared,
         (from, client): (PlaceNo, ClientNo),
         event: ClientEvent,
     ) {
-        self.reason = world.reason();
+        self.reason = net.reason();
         let connection = self.connections.get_mut(from.index()).and_then(Option::as_mut);
         let Some(connection) = connection.filter(|its| its.client == client) else { return };
         match event {
             ClientEvent::Connected => {}
             ClientEvent::Refused => {
-                self.disconnected(world, shared, from, FailedCommand::Unreachable)
+                self.disconnected(net, shared, from, FailedCommand::Unreachable)
             }
-            ClientEvent::Closed => self.disconnected(world, shared, from, FailedCommand::Lost),
+            ClientEvent::Closed => self.disconnected(net, shared, from, FailedCommand::Lost),
             ClientEvent::Reply(reply) => {
                 if let Some(awaited) = connection.awaited.pop_front() {
-                    self.read(world, shared, from, awaited, &reply);
+                    self.read(net, shared, from, awaited, &reply);
                 }
             }
         }
-        self.advance(world, shared);
+        self.advance(net, shared);
     }
 
     fn read(
         &mut self,
-        world: &mut World,
+        net: &mut impl Transport,
         shared: &mut Shared,
         from: PlaceNo,
         awaited: ExpectedReply,
@@ -57,15 +58,15 @@ impl VirtualClient {
     ) {
         match awaited {
             ExpectedReply::Asking => {}
-            ExpectedReply::Slots => self.learn_slots(world, shared, from, reply),
+            ExpectedReply::Slots => self.learn_slots(net, shared, from, reply),
             ExpectedReply::Command(place, number) => {
-                self.answered(world, shared, place, number, reply)
+                self.answered(net, shared, place, number, reply)
             }
-            ExpectedReply::Wait(place, number) => self.waited(world, shared, place, number, reply),
+            ExpectedReply::Wait(place, number) => self.waited(net, shared, place, number, reply),
             ExpectedReply::Pong(place, number) if reply.error().is_some() => {
-                self.not_found(world, place, number);
+                self.not_found(net, place, number);
             }
-            ExpectedReply::Pong(place, number) => self.found(world, shared, place, number),
+            ExpectedReply::Pong(place, number) => self.found(net, shared, place, number),
         }
     }
 
@@ -84,16 +85,16 @@ impl VirtualClient {
 
     fn answered(
         &mut self,
-        world: &mut World,
+        net: &mut impl Transport,
         shared: &mut Shared,
         place: usize,
         number: u64,
         reply: &Reply,
     ) {
-        let now = world.now();
+        let now = net.now();
         let Some((command, from)) = self.current(place, number) else { return };
         if let Some(error) = reply.error() {
-            return self.refused(world, shared, place, from, error);
+            return self.refused(net, shared, place, from, error);
         }
         let ClientCommand { key, is_read, number: write, floor, sent, .. } = *command;
         if is_read {
@@ -115,13 +116,13 @@ impl VirtualClient {
             return;
         }
         self.commands[place] = None;
-        shared.acknowledged(world, key, AckedValue { value, number: write, sent }, from);
+        shared.acknowledged(net, key, AckedValue { value, number: write, sent }, from);
     }
 
     /// WAIT has been answered.
     fn waited(
         &mut self,
-        world: &World,
+        net: &impl Transport,
         shared: &mut Shared,
         place: usize,
         number: u64,
@@ -136,7 +137,7 @@ impl VirtualClient {
         let count = if let Reply::Int(count) = reply { *count } else { 0 };
         if count >= i64::from(quorum.replicas) {
             let written = AckedValue { value, number: write, sent };
-            shared.acknowledged(world, key, written, from);
+            shared.acknowledged(net, key, written, from);
         } else {
             shared.tally.too_few_replicas += 1;
         }
@@ -145,13 +146,13 @@ impl VirtualClient {
     /// The answer to a command is an error.
     fn refused(
         &mut self,
-        world: &mut World,
+        net: &mut impl Transport,
         shared: &mut Shared,
         place: usize,
         from: PlaceNo,
         error: &str,
     ) {
-        let now = world.now();
+        let now = net.now();
         let Some(command) = &mut self.commands[place] else { return };
         let sent_on = redirection(error, &mut shared.places, from);
         let goes_on = match shared.settings.library {
@@ -175,9 +176,9 @@ impl VirtualClient {
         match sent_on {
             Some(Redirection::Moved(slot, to)) => {
                 self.moved(now, slot, to);
-                self.send(world, shared, place, to, false);
+                self.send(net, shared, place, to, false);
             }
-            Some(Redirection::Ask(to)) => self.send(world, shared, place, to, true),
+            Some(Redirection::Ask(to)) => self.send(net, shared, place, to, true),
             _ => {
                 self.map.set(shared.books.slot(command.key), from);
                 command.stage = CommandStage::Resting(now + shared.settings.back_off);

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use crate::workload::client::{CommandStage, ExpectedReply, VirtualClient};
 use crate::workload::places::PlaceNo;
 use crate::workload::shared::Shared;
-use crate::world::World;
+use crate::workload::transport::Transport;
 
 impl VirtualClient {
     /// From now on any node may be asked on behalf of the command in a place.
@@ -16,19 +16,19 @@ impl VirtualClient {
     }
 
     /// Asks the next node, or gives up if there is none.
-    pub(super) fn ask_next(&mut self, world: &mut World, shared: &mut Shared, place: usize) {
+    pub(super) fn ask_next(&mut self, net: &mut impl Transport, shared: &mut Shared, place: usize) {
         let untried = self.untried.get_mut(place).filter(|untried| !untried.is_empty());
-        let Some(untried) = untried else { return self.fail(world.now(), shared, place) };
+        let Some(untried) = untried else { return self.fail(net.now(), shared, place) };
         let at = self.draws.below(untried.len() as u32);
-        let to = shared.places.of(world, untried.swap_remove(at as usize));
+        let to = shared.places.of(net, untried.swap_remove(at as usize));
         self.sent += 1;
         let number = self.sent;
-        let until = world.now() + shared.settings.timeout;
+        let until = net.now() + shared.settings.timeout;
         let Some(command) = &mut self.commands[place] else { return };
         command.stage = CommandStage::Probing { number, to, until };
-        let connection = self.connection(world, shared, to);
+        let connection = self.connection(net, shared, to);
         connection.awaited.push_back(ExpectedReply::Pong(place, number));
-        world.client_send(connection.client, Arc::clone(&shared.phrases.ping));
+        net.send(connection.client, Arc::clone(&shared.phrases.ping));
     }
 
     /// Where a node was asked for, on behalf of the command in a place, if it is that one.
@@ -42,22 +42,22 @@ impl VirtualClient {
     /// A node has answered: the command goes there.
     pub(super) fn found(
         &mut self,
-        world: &mut World,
+        net: &mut impl Transport,
         shared: &mut Shared,
         place: usize,
         number: u64,
     ) {
         if let Some(to) = self.asked(place, number) {
-            self.send(world, shared, place, to, false);
+            self.send(net, shared, place, to, false);
         }
     }
 
     /// A node has not answered: the next one is asked at once.
-    pub(super) fn not_found(&mut self, world: &World, place: usize, number: u64) {
+    pub(super) fn not_found(&mut self, net: &impl Transport, place: usize, number: u64) {
         if self.asked(place, number).is_some()
             && let Some(command) = &mut self.commands[place]
         {
-            command.stage = CommandStage::Resting(world.now());
+            command.stage = CommandStage::Resting(net.now());
         }
     }
 }

@@ -17,6 +17,7 @@ pub use random::{RandomCuts, RandomPartitions};
 pub use swizzle::swizzle;
 pub use turns::Turns;
 
+use crate::network::graph::Paths;
 use crate::network::{NodeNo, Site};
 use crate::world::{Fault, Program, World};
 use sim_store::time::Time;
@@ -134,9 +135,15 @@ impl Ground {
     /// A world as it is now.
     #[must_use]
     pub fn of<P: Program>(world: &World<P>) -> Ground {
-        let cut = world.graph().impaired().filter(|(_, _, path)| path.cut);
+        Ground::on(world.graph(), world.node_count(), world.now())
+    }
+
+    /// A network of so many nodes, at the time `begin`.
+    #[must_use]
+    pub fn on(paths: &Paths, nodes: usize, begin: Time) -> Ground {
+        let cut = paths.impaired().filter(|(_, _, path)| path.cut);
         let cut = cut.filter_map(|(from, to, _)| Some((from.node()?, to.node()?))).collect();
-        Ground { begin: world.now(), nodes: world.node_count() as u32, cut }
+        Ground { begin, nodes: nodes as u32, cut }
     }
 
     fn all(&self) -> impl Iterator<Item = NodeNo> + use<> {

@@ -71,8 +71,8 @@ impl RunningStep {
                 let options = Options { without_logs: true, ..Options::default() };
                 let mut runner = run.resume(&plan, &options, &mut printed);
                 runner.pacer = Some(pacer);
-                runner.span = step.span.clone();
-                let outcome = runner.step(number, &step);
+                runner.script.span = step.span.clone();
+                let outcome = runner.interpreter().step(number, &step);
                 (Some(Box::new(runner.suspend())), outcome)
             }
             StepWork::OnCopy(copy) => {
@@ -120,7 +120,8 @@ impl LiveSession<'_> {
         self.take_turns(Actor::Step);
         self.plan = plan.clone();
         if step.has_names {
-            let resolved = self.with_runner(&mut Silence, |runner| runner.resolved(&step));
+            let resolved =
+                self.with_runner(&mut Silence, |runner| runner.interpreter().resolved(&step));
             step = resolved.map_err(StepError::from_halt)?;
         }
         let begin = self.now();

@@ -1,0 +1,75 @@
+//! Finds lost writes from replies alone, for servers whose data cannot be inspected.
+//!
+//! A write is lost if a later reply repeats its value, or if its key is found below that value. The event that lost it
+//! is unknown.
+
+use std::collections::BTreeMap;
+
+use crate::network::NodeNo;
+use crate::workload::books::Loss;
+use crate::workload::event::{Cause, Event};
+use crate::workload::summary::Summary;
+use sim_store::time::Time;
+
+/// The acknowledged writes of a workload.
+#[derive(Debug, Clone, Default)]
+pub struct AckLog {
+    /// For each key, the ascending values of the writes that are not known to be lost.
+    acknowledged: BTreeMap<String, Vec<u32>>,
+    losses: Vec<Loss>,
+}
+
+impl AckLog {
+    pub(crate) fn acknowledge(&mut self, key: &[u8], value: u32) {
+        let key = String::from_utf8_lossy(key);
+        let values = self.acknowledged.entry(key.to_string()).or_default();
+        lose_from(&key, values, value, &mut self.losses);
+        values.push(value);
+    }
+
+    /// Completes a summary with the fate of the writes. `read` returns the value of a key, if a node serves it.
+    pub fn audit(
+        mut self,
+        summary: &mut Summary,
+        at: Time,
+        mut read: impl FnMut(&str) -> Option<u32>,
+    ) {
+        for (key, mut values) in self.acknowledged {
+            let Some(value) = read(&key) else {
+                summary.unknown += values.len() as u64;
+                continue;
+            };
+            lose_from(&key, &mut values, value.saturating_add(1), &mut self.losses);
+            summary.kept += values.len() as u64;
+            summary.applied += u64::from(value).saturating_sub(values.len() as u64);
+        }
+        let lost = self.losses.len() as u64;
+        summary.events = vec![Event { at, cause: Cause::Unseen(NodeNo(0)), lost }];
+        summary.losses = self.losses;
+    }
+}
+
+/// Moves the values from `first` on to the losses.
+fn lose_from(key: &str, values: &mut Vec<u32>, first: u32, losses: &mut Vec<Loss>) {
+    let lost = values.drain(values.partition_point(|&value| value < first)..);
+    let loss = |value| Loss { key: key.to_owned(), value, acknowledged: None, event: 0 };
+    losses.extend(lost.map(loss));
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_write_is_lost_if_its_key_is_counted_from_before_it() {
+        let (mut log, mut summary) = (AckLog::default(), Summary::default());
+        for value in [1, 2, 3, 2, 3, 4] {
+            log.acknowledge(b"key", value);
+        }
+        assert_eq!(log.losses.len(), 2);
+        log.acknowledge(b"unserved", 1);
+        log.audit(&mut summary, Time::ZERO, |key| (key == "key").then_some(3));
+        let Summary { kept, applied, unknown, .. } = summary;
+        assert_eq!((kept, summary.losses.len(), applied, unknown), (3, 3, 0, 1));
+    }
+}

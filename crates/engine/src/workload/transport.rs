@@ -1,0 +1,88 @@
+//! The interface between clients and servers, so that the same client code runs against simulated and real ones.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use crate::network::{ClientNo, NodeNo, Site};
+use crate::world::{ClientEvent, ClientOwner, WorkloadClient, World};
+use sim_store::resp::Args;
+use sim_store::time::{EventId, Time};
+
+/// A clock and non-blocking client connections.
+pub trait Transport {
+    /// Returns the current time.
+    fn now(&self) -> Time;
+
+    /// Returns the address at which clients reach a node.
+    fn address(&self, node: NodeNo) -> SocketAddr;
+
+    /// Opens a connection whose events are queued for [`Transport::take`].
+    fn connect(&mut self, to: SocketAddr) -> ClientNo;
+
+    /// Opens a connection whose events are delivered to the client of a workload.
+    fn connect_for(&mut self, owner: WorkloadClient, from: Site, to: SocketAddr) -> ClientNo;
+
+    /// Sends a command. The connection need not be established yet.
+    fn send(&mut self, client: ClientNo, command: Arc<Args>);
+
+    /// Returns the next queued event of a connection.
+    fn take(&mut self, client: ClientNo) -> Option<ClientEvent>;
+
+    /// Closes a connection.
+    fn close(&mut self, client: ClientNo);
+
+    /// Returns the simulated event that causes the next action of a client. See [`World::reason`].
+    fn reason(&self) -> EventId {
+        EventId::OUTSIDE
+    }
+
+    /// Sets that event.
+    fn react_to(&mut self, _event: EventId) {}
+
+    /// Returns the simulated servers, whose data the write history can inspect directly.
+    fn world(&self) -> Option<&World> {
+        None
+    }
+}
+
+impl Transport for World {
+    fn now(&self) -> Time {
+        World::now(self)
+    }
+
+    fn address(&self, node: NodeNo) -> SocketAddr {
+        World::address(self, node)
+    }
+
+    fn connect(&mut self, to: SocketAddr) -> ClientNo {
+        self.client_connect(to.ip(), to.port())
+    }
+
+    fn connect_for(&mut self, owner: WorkloadClient, from: Site, to: SocketAddr) -> ClientNo {
+        self.client_connect_from(from, to, ClientOwner::Workload(owner))
+    }
+
+    fn send(&mut self, client: ClientNo, command: Arc<Args>) {
+        self.client_send(client, command);
+    }
+
+    fn take(&mut self, client: ClientNo) -> Option<ClientEvent> {
+        self.client_take(client)
+    }
+
+    fn close(&mut self, client: ClientNo) {
+        self.client_close(client);
+    }
+
+    fn reason(&self) -> EventId {
+        World::reason(self)
+    }
+
+    fn react_to(&mut self, event: EventId) {
+        World::react_to(self, event);
+    }
+
+    fn world(&self) -> Option<&World> {
+        Some(self)
+    }
+}

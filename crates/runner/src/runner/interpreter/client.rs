@@ -1,0 +1,224 @@
+//! A client of a cluster, as applications use one: it remembers the owner of each slot, and goes where redirections
+//! point.
+//!
+//! It works for steps that wait for its replies. Clients that work while the script goes on, and keep books, are
+//! [workloads](sim_engine::workload).
+
+use std::collections::BTreeMap;
+use std::net::{IpAddr, SocketAddr};
+
+use sim_engine::workload::Transport;
+use sim_engine::world::{ClientEvent, ClientNo};
+use sim_store::resp::{Args, Reply, args};
+use sim_store::slot::Slot;
+use sim_store::time::{EventId, Span, Time};
+
+/// How long it waits before it tries once more.
+const PATIENCE: Span = Span::millis(100);
+/// How often it goes elsewhere, or tries once more, for one command.
+const TRIES: u32 = 100;
+
+/// A client and its connections.
+#[derive(Debug)]
+pub(crate) struct TypingClient {
+    /// The address that it was given.
+    home: SocketAddr,
+    /// Whether it follows redirections.
+    follows: bool,
+    connections: BTreeMap<SocketAddr, ClientNo>,
+    owners: BTreeMap<Slot, SocketAddr>,
+    call: Option<PendingCommand>,
+}
+
+/// A command under way.
+#[derive(Debug)]
+struct PendingCommand {
+    command: Args,
+    to: SocketAddr,
+    asking: bool,
+    tries: u32,
+    stage: TypingStage,
+    /// The event during which it heard what makes it go on.
+    reason: EventId,
+}
+
+#[derive(Debug, Clone, Copy)]
+enum TypingStage {
+    Connecting(ClientNo),
+    /// ASKING was sent, and the command behind it.
+    Asking(ClientNo),
+    Waiting(ClientNo),
+    /// It tries once more at this time.
+    Resting(Time),
+}
+
+/// Why there is no reply.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum NoReply {
+    /// No process listens: the command was certainly not executed.
+    Refused,
+    /// The connection was lost: the command was executed, or not.
+    Lost,
+}
+
+impl TypingClient {
+    pub(crate) fn new(home: SocketAddr, follows: bool) -> TypingClient {
+        TypingClient {
+            home,
+            follows,
+            connections: BTreeMap::new(),
+            owners: BTreeMap::new(),
+            call: None,
+        }
+    }
+
+    /// Begins a command. Its second word is taken for its key; a wrong guess costs a redirection.
+    pub(crate) fn begin(&mut self, net: &mut dyn Transport, command: Args) {
+        let slot = command.get(1).map(|key| Slot::of_key(key));
+        let known = slot.filter(|_| self.follows).and_then(|slot| self.owners.get(&slot));
+        let to = known.copied().unwrap_or(self.home);
+        let stage = TypingStage::Resting(net.now());
+        let reason = net.reason();
+        self.call = Some(PendingCommand { command, to, asking: false, tries: 0, stage, reason });
+        self.go(net);
+    }
+
+    /// When it has to be advanced again, whatever else happens.
+    pub(crate) fn wakes_at(&self) -> Option<Time> {
+        match self.call.as_ref()?.stage {
+            TypingStage::Resting(until) => Some(until),
+            _ => None,
+        }
+    }
+
+    /// Goes on if what it waits for is there. Gives the reply when that has come.
+    pub(crate) fn advance(&mut self, net: &mut dyn Transport) -> Option<Result<Reply, NoReply>> {
+        loop {
+            let stage = self.call.as_ref()?.stage;
+            match stage {
+                TypingStage::Resting(until) if net.now() < until => return None,
+                TypingStage::Resting(_) => {
+                    net.react_to(self.call.as_ref()?.reason);
+                    self.go(net);
+                }
+                TypingStage::Connecting(client) => match net.take(client)? {
+                    ClientEvent::Connected => {
+                        let call = self.call.as_ref()?;
+                        self.connections.insert(call.to, client);
+                        self.go(net);
+                    }
+                    _ => {
+                        if let Some(end) = self.refused(net) {
+                            return self.end(Err(end));
+                        }
+                    }
+                },
+                TypingStage::Asking(client) => match net.take(client)? {
+                    ClientEvent::Reply(_) => {
+                        self.call.as_mut()?.stage = TypingStage::Waiting(client)
+                    }
+                    _ => return self.lost(),
+                },
+                TypingStage::Waiting(client) => match net.take(client)? {
+                    ClientEvent::Reply(reply) => {
+                        if !self.redirected(net, &reply) {
+                            return self.end(Ok(reply));
+                        }
+                    }
+                    _ => return self.lost(),
+                },
+            }
+        }
+    }
+
+    /// Closes all connections.
+    pub(crate) fn close(&mut self, net: &mut dyn Transport) {
+        for client in std::mem::take(&mut self.connections).into_values() {
+            net.close(client);
+        }
+        if let Some(PendingCommand { stage: TypingStage::Connecting(client), .. }) =
+            self.call.take()
+        {
+            net.close(client);
+        }
+    }
+
+    fn end(&mut self, result: Result<Reply, NoReply>) -> Option<Result<Reply, NoReply>> {
+        self.call = None;
+        Some(result)
+    }
+
+    /// Sends the command, or connects first.
+    fn go(&mut self, net: &mut dyn Transport) {
+        let Some(call) = &mut self.call else { return };
+        call.stage = match self.connections.get(&call.to) {
+            None => TypingStage::Connecting(net.connect(call.to)),
+            Some(&client) => {
+                let asking = std::mem::take(&mut call.asking);
+                if asking {
+                    net.send(client, args(["ASKING"]).into());
+                }
+                net.send(client, call.command.clone().into());
+                if asking { TypingStage::Asking(client) } else { TypingStage::Waiting(client) }
+            }
+        };
+    }
+
+    /// No process listens there: perhaps the node that the client was told first knows which one has taken over.
+    fn refused(&mut self, net: &dyn Transport) -> Option<NoReply> {
+        let call = self.call.as_mut()?;
+        let gone = call.to;
+        self.owners.retain(|_, owner| *owner != gone);
+        call.tries += 1;
+        if !self.follows || gone == self.home || call.tries > TRIES {
+            return Some(NoReply::Refused);
+        }
+        call.reason = net.reason();
+        call.to = self.home;
+        call.asking = false;
+        call.stage = TypingStage::Resting(net.now() + PATIENCE);
+        None
+    }
+
+    fn lost(&mut self) -> Option<Result<Reply, NoReply>> {
+        let gone = self.call.as_ref()?.to;
+        self.connections.remove(&gone);
+        self.owners.retain(|_, owner| *owner != gone);
+        self.end(Err(NoReply::Lost))
+    }
+
+    /// Whether a reply sends it elsewhere, or asks it to come back later. If so, it is on its way.
+    fn redirected(&mut self, net: &mut dyn Transport, reply: &Reply) -> bool {
+        let (Some(text), Some(call)) = (reply.error(), &mut self.call) else { return false };
+        if !self.follows || call.tries >= TRIES {
+            return false;
+        }
+        let mut words = text.split(' ');
+        let (code, slot, address) = (words.next(), words.next(), words.next());
+        let place = || {
+            let slot = slot.and_then(|slot| slot.parse().ok()).and_then(Slot::new)?;
+            let (ip, port) = address?.rsplit_once(':')?;
+            Some((slot, SocketAddr::new(ip.parse::<IpAddr>().ok()?, port.parse().ok()?)))
+        };
+        match (code, place()) {
+            (Some("MOVED"), Some((slot, owner))) => {
+                self.owners.insert(slot, owner);
+                call.to = owner;
+            }
+            (Some("ASK"), Some((_, target))) => {
+                call.to = target;
+                call.asking = true;
+            }
+            (Some("TRYAGAIN"), _) => {
+                call.tries += 1;
+                call.reason = net.reason();
+                call.stage = TypingStage::Resting(net.now() + PATIENCE);
+                return true;
+            }
+            _ => return false,
+        }
+        call.tries += 1;
+        self.go(net);
+        true
+    }
+}

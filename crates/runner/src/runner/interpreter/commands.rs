@@ -1,0 +1,77 @@
+//! Steps that run a program at the terminal.
+
+use crate::runner::RunResult;
+use crate::runner::interpreter::{Backend, ScriptEvent};
+use crate::runner::record::{Channel, Job, What};
+use sim_engine::admin::ExitCode;
+use sim_engine::network::NodeNo;
+use sim_engine::world::ProcessStatus;
+use sim_scenario::shell::{Ended, Filter};
+use sim_scenario::step::{Command, Document, Manner, ProcessAction, RedisCli};
+
+impl dyn Backend<'_> + '_ {
+    pub(super) fn command(&mut self, command: &Command, text: &str) -> RunResult {
+        if let Command::RedisCli(cli) = command
+            && let Some(connected) = self.connect_direct(cli)
+        {
+            return self.command(&Command::RedisCli(connected), text);
+        }
+        if let Command::RedisCli(cli) = command {
+            self.notify(ScriptEvent::RedisCli(cli))?;
+        }
+        self.script_mut().output.clear();
+        let line = match command {
+            Command::RedisCli(cli) => match cli.manner {
+                Manner::Beside(node) => {
+                    format!("{} # beside {}", cli.shown(), self.plan().name(node))
+                }
+                _ => cli.shown(),
+            },
+            _ => text.to_owned(),
+        };
+        self.emit(What::Command(line))?;
+        match command {
+            Command::RedisCli(cli) => self.run_redis_cli(cli),
+            Command::Version => self.print(Channel::Stdout, &self.server_version()),
+            Command::Server(node) => {
+                self.launch(ProcessAction::Start, *node)?;
+                self.wait_for_ports(*node)
+            }
+            Command::Show(document) => self.show_file(document),
+            Command::Nothing => Ok(()),
+        }
+    }
+
+    /// Fills in the address for a Redis command that is written as a step.
+    pub(super) fn connect_direct(&self, cli: &RedisCli) -> Option<RedisCli> {
+        let Manner::Direct(node) = cli.manner else { return None };
+        let runs = |node: &NodeNo| self.status(*node) == ProcessStatus::Running;
+        let roster = &self.plan().roster;
+        let node = node.or_else(|| roster.members().chain(roster.all()).find(runs));
+        Some(cli.connected_to(self.view().address(node.unwrap_or(NodeNo(0)))))
+    }
+
+    fn print(&mut self, channel: Channel, text: &str) -> RunResult {
+        if text.is_empty() {
+            return Ok(());
+        }
+        self.script_mut().output.push_str(text);
+        self.emit(What::Output(Job::Foreground, channel, text.to_owned()))
+    }
+
+    fn show_file(&mut self, document: &Document) -> RunResult {
+        let text = self.file(document.node, document.file);
+        if text.is_none() {
+            let message = format!("cat: {}: No such file or directory\n", document.path);
+            self.print(Channel::Stderr, &message)?;
+        }
+        let first = Ended { output: text.unwrap_or_default().into_bytes(), code: ExitCode(0) };
+        let ended = put_through(&document.filters, first);
+        self.print(Channel::Stdout, &String::from_utf8_lossy(&ended.output))
+    }
+}
+
+/// Passes a program's output through a pipe. The last program's exit code counts.
+pub fn put_through(filters: &[Filter], first: Ended) -> Ended {
+    filters.iter().fold(first, |input, filter| filter.run(&input.output))
+}

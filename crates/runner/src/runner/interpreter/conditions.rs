@@ -1,0 +1,260 @@
+//! Evaluates conditions on a [`ClusterView`].
+//!
+//! Evaluation is generic because the simulator repeats it after every event. Descriptions and hints are not.
+
+mod found;
+
+use crate::runner::interpreter::reasons::{self, DownReason, Observed};
+use crate::runner::interpreter::view::{ClusterView, KeyValue, PeerEntry, info_field, peers};
+use sim_engine::network::NodeNo;
+use sim_engine::world::ProcessStatus;
+use sim_node::wire::flags::Flags;
+use sim_scenario::condition::{Condition, Field, Operand, Sight, State};
+use sim_scenario::plan::Plan;
+
+/// A condition that is asked again and again.
+pub(crate) struct WatchedCondition<'a> {
+    plan: &'a Plan,
+    condition: &'a Condition,
+    /// The last command's output.
+    output: &'a str,
+    /// The node that said no last time: it is asked first the next time, which in a large cluster
+    /// mostly spares asking all others.
+    suspect: NodeNo,
+}
+
+impl<'a> WatchedCondition<'a> {
+    pub(crate) fn new(
+        plan: &'a Plan,
+        condition: &'a Condition,
+        output: &'a str,
+    ) -> WatchedCondition<'a> {
+        WatchedCondition { plan, condition, output, suspect: NodeNo(0) }
+    }
+
+    /// Returns true if the condition holds.
+    pub(crate) fn holds<V: ClusterView + ?Sized>(&mut self, view: &V) -> bool {
+        self.evaluate(view, self.condition)
+    }
+
+    fn evaluate<V: ClusterView + ?Sized>(&mut self, view: &V, condition: &Condition) -> bool {
+        match condition {
+            Condition::Not(inner) => !self.evaluate(view, inner),
+            Condition::Every(each) => {
+                let mut running = each.iter().filter(|(node, _)| view.is_up(*node)).peekable();
+                running.peek().is_some() && running.all(|(_, inner)| self.evaluate(view, inner))
+            }
+            Condition::Each(each) => each.iter().all(|(_, inner)| self.evaluate(view, inner)),
+            Condition::All(parts) => parts.iter().all(|part| self.evaluate(view, part)),
+            Condition::RangeOwner(first, last, owner) => {
+                let mut owns = |slot| self.evaluate(view, &Condition::SlotOwner(slot, *owner));
+                // A reshard moves slots in ascending order, so the last one usually decides.
+                owns(*last) && first.up_to(*last).all(owns)
+            }
+            Condition::EpochsDiffer => self.holds_on_all(view, |node, _| epochs_differ(view, node)),
+            Condition::Cluster(state) => {
+                self.holds_on_all(view, |_, is_ok| is_ok == (*state == State::Ok))
+            }
+            Condition::NodesAgree => {
+                let first = self.plan.roster.members().find(|&node| view.is_up(node));
+                first.filter(|&first| view.state_ok(first).is_some()).is_some_and(|first| {
+                    let ranges = view.slot_ranges(first);
+                    self.holds_on_all(view, |node, _| view.slot_ranges(node) == ranges)
+                })
+            }
+            Condition::SlotOwner(slot, owner) => {
+                let id = owner.map(|owner| view.id(owner));
+                self.holds_on_all(view, |node, _| match id {
+                    None => view.owner(node, *slot).is_none(),
+                    Some(id) => id.is_some() && view.owner(node, *slot) == id,
+                })
+            }
+            Condition::Running(node, running) => view.is_up(*node) == *running,
+            Condition::State(node, state) => view.state_ok(*node) == Some(*state == State::Ok),
+            Condition::Knows(node, count) => {
+                view.known_nodes(*node).is_some_and(|known| known as u64 == *count)
+            }
+            Condition::Sees(node, subject, sight) => sees(view, *node, *subject, *sight),
+            Condition::Field(node, field, comparison, value) => {
+                view.info(*node).is_some_and(|info| {
+                    let right = match value {
+                        Operand::Number(value) => *value,
+                        Operand::Field(other) => number(&info, other),
+                    };
+                    comparison.holds(number(&info, field), right)
+                })
+            }
+            Condition::Key(node, key, value) => {
+                matches!(view.key(*node, key), Some(KeyValue::String(it)) if it == value.as_bytes())
+            }
+            Condition::Output(text) => self.output.contains(text.as_str()),
+        }
+    }
+
+    /// Returns true if a member of the cluster runs, and `holds` accepts all that do. It also gets the node's state.
+    fn holds_on_all<V: ClusterView + ?Sized>(
+        &mut self,
+        view: &V,
+        holds: impl Fn(NodeNo, bool) -> bool,
+    ) -> bool {
+        let fails = |node: NodeNo| {
+            view.is_up(node)
+                && view.state_ok(node).map_or_else(|| view.is_silent(node), |ok| !holds(node, ok))
+        };
+        if fails(self.suspect) {
+            return false;
+        }
+        match self.plan.roster.members().find(|&node| fails(node)) {
+            Some(node) => {
+                self.suspect = node;
+                false
+            }
+            None => self.plan.roster.members().any(|node| view.is_up(node)),
+        }
+    }
+
+    /// Describes the actual state, with a hint.
+    pub(crate) fn found(&self, view: &dyn ClusterView) -> Observed {
+        let hint = self.advice(view, self.condition);
+        Observed { hint, ..Observed::found(&self.describe(view, self.condition)) }
+    }
+
+    /// Explains a wait that took no time. Warns if the cluster only looks healthy.
+    pub(crate) fn already(&self, view: &dyn ClusterView) -> String {
+        let is_about_health = match self.condition {
+            Condition::Cluster(State::Ok) | Condition::State(_, State::Ok) => true,
+            Condition::Every(each) => {
+                each.iter().any(|(_, inner)| matches!(inner, Condition::State(_, State::Ok)))
+            }
+            _ => false,
+        };
+        let undetected = is_about_health.then(|| reasons::undetected(self.plan, view)).flatten();
+        undetected.map_or("already so".to_owned(), |why| format!("already so: {why}"))
+    }
+
+    /// What would help, if the condition is not met.
+    fn advice(&self, view: &dyn ClusterView, condition: &Condition) -> Option<String> {
+        let reason = |node| DownReason::of(self.plan, view, node);
+        let says_fail = |node: &NodeNo| view.is_up(*node) && view.state_ok(*node) == Some(false);
+        let is_alone = |node| view.known_nodes(node) == Some(1);
+        match condition {
+            Condition::Cluster(State::Ok) => {
+                let node = self.plan.roster.members().find(says_fail)?;
+                reason(node)?.hint(self.plan, view)
+            }
+            Condition::Knows(node, _) | Condition::Sees(node, ..) if is_alone(*node) => {
+                DownReason::Alone.hint(self.plan, view)
+            }
+            Condition::State(node, State::Ok) if says_fail(node) => {
+                reason(*node)?.hint(self.plan, view)
+            }
+            Condition::Sees(node, subject, Sight::Pfail | Sight::Fail) if node == subject => {
+                let name = self.plan.name(*node);
+                Some(format!(
+                    "a node never flags itself; `{name} is fail` asks only the other nodes"
+                ))
+            }
+            Condition::Sees(node, subject, Sight::Master)
+                if node == subject && view.is_up(*node) =>
+            {
+                let name = self.plan.name(*node);
+                Some(format!(
+                    "a replica logs why it does not fail over: replace this step by a `wait` and `log {name}`"
+                ))
+            }
+            Condition::State(node, State::Fail)
+            | Condition::Sees(node, _, Sight::Pfail | Sight::Fail) => {
+                reasons::detection_takes(view, *node)
+            }
+            Condition::Every(_) | Condition::Each(_) | Condition::All(_) => {
+                self.unmet(view, condition).and_then(|inner| self.advice(view, inner))
+            }
+            _ => None,
+        }
+    }
+
+    /// Returns the first part of a condition on several nodes that is false.
+    fn unmet<'c>(&self, view: &dyn ClusterView, condition: &'c Condition) -> Option<&'c Condition> {
+        parts(view, condition)
+            .find(|part| !WatchedCondition::new(self.plan, part, self.output).holds(view))
+    }
+}
+
+/// Returns the parts of a condition on several nodes that count now.
+fn parts<'c>(
+    view: &dyn ClusterView,
+    condition: &'c Condition,
+) -> impl Iterator<Item = &'c Condition> {
+    let (of_nodes, only_running, others) = match condition {
+        Condition::Every(parts) => (parts.as_slice(), true, &[][..]),
+        Condition::Each(parts) => (parts.as_slice(), false, &[][..]),
+        Condition::All(parts) => (&[][..], false, parts.as_slice()),
+        _ => (&[][..], false, &[][..]),
+    };
+    let of_nodes = of_nodes.iter().filter(move |(node, _)| !only_running || view.is_up(*node));
+    of_nodes.map(|(_, part)| part).chain(others)
+}
+
+fn sees<V: ClusterView + ?Sized>(view: &V, node: NodeNo, subject: NodeNo, sight: Sight) -> bool {
+    if view.state_ok(node).is_none() {
+        return false;
+    }
+    let mut entries = entries_for(view, node, subject);
+    match sight {
+        Sight::Unknown => entries.next().is_none(),
+        Sight::ReplicaOf(master) => view.id(master).is_some_and(|id| {
+            entries.any(|peer| peer.flags.is_replica() && peer.master == Some(id))
+        }),
+        _ => entries.any(|peer| looks(&peer, sight)),
+    }
+}
+
+/// Returns the entries of a node's table for another node: by its ID, or else by its address, because it has a
+/// temporary ID during the handshake.
+fn entries_for<V: ClusterView + ?Sized>(
+    view: &V,
+    node: NodeNo,
+    subject: NodeNo,
+) -> impl Iterator<Item = PeerEntry> {
+    let by_id = view.id(subject).and_then(|id| view.find(node, id));
+    let others = peers(view, node).take(if by_id.is_some() { 0 } else { usize::MAX });
+    by_id.into_iter().chain(others.filter(move |peer| peer.address == Some(view.address(subject))))
+}
+
+/// Returns true if no two masters in a node's table have the same config epoch.
+fn epochs_differ<V: ClusterView + ?Sized>(view: &V, node: NodeNo) -> bool {
+    let masters = peers(view, node).filter(|peer| peer.flags.is_master());
+    let mut epochs: Vec<u64> = masters.map(|peer| peer.config_epoch).collect();
+    epochs.sort_unstable();
+    epochs.windows(2).all(|pair| pair[0] != pair[1])
+}
+
+/// Returns a number of CLUSTER INFO. Counters of messages that were never sent are left out there (§10.1).
+pub(super) fn number(info: &str, field: &Field) -> u64 {
+    info_field(info, &field.0).and_then(|value| value.parse().ok()).unwrap_or(0)
+}
+
+fn looks(&PeerEntry { flags, is_connected, .. }: &PeerEntry, sight: Sight) -> bool {
+    match sight {
+        Sight::Fail => flags.any(Flags::FAIL),
+        Sight::Pfail => flags.any(Flags::PFAIL),
+        Sight::Handshake => flags.any(Flags::HANDSHAKE),
+        Sight::Master => flags.is_master(),
+        Sight::Replica | Sight::ReplicaOf(_) => flags.is_replica(),
+        Sight::Connected => is_connected,
+        Sight::Disconnected => !is_connected,
+        Sight::Ok => !flags.is_failing() && !flags.any(Flags::HANDSHAKE | Flags::NOADDR),
+        Sight::Unknown => false,
+    }
+}
+
+pub(crate) fn status_word(status: ProcessStatus) -> &'static str {
+    match status {
+        ProcessStatus::Down => "stopped",
+        ProcessStatus::Starting => "starting",
+        ProcessStatus::Running => "running",
+        ProcessStatus::Paused => "paused",
+        ProcessStatus::Blocked => "busy",
+        ProcessStatus::Crashing => "crashing",
+    }
+}

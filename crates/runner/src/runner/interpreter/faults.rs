@@ -1,0 +1,88 @@
+//! Steps that inject faults. One that would change nothing is an error of the scenario, and fails at its step.
+
+use crate::runner::RunResult;
+use crate::runner::interpreter::Backend;
+use crate::runner::record::Ending;
+use sim_engine::network::{NodeNo, Site};
+use sim_engine::world::Fault;
+use sim_engine::world::schedule::{Flap, Turns, swizzle};
+use sim_scenario::step::Pattern;
+use sim_store::rng::Purpose;
+use sim_store::time::Time;
+
+/// The message and the label of a diagnostic.
+type NoEffect = (&'static str, &'static str);
+
+const CUTS_NOTHING: NoEffect = ("this cuts nothing", "all these paths are cut already");
+
+impl dyn Backend<'_> + '_ {
+    /// Applies a fault, or fails the current step.
+    pub(crate) fn must_apply(&mut self, fault: &Fault) -> RunResult {
+        let result = self.apply(fault);
+        self.script().accept(self.plan(), fault.nodes().first().copied(), result)
+    }
+
+    /// Injects the faults of a step, which are all of one kind.
+    pub(super) fn disturb(&mut self, faults: &[Fault]) -> RunResult {
+        match self.no_effect(faults) {
+            Some((message, label)) => self.script().fail(Ending::Impossible, message, label),
+            None => self.inject(faults),
+        }
+    }
+
+    /// Explains why faults of the network would leave it as it is.
+    fn no_effect(&self, faults: &[Fault]) -> Option<NoEffect> {
+        let view = self.view();
+        let paths = view.paths();
+        let is_cut = |&(from, to): &(Site, Site)| paths.between(from, to).cut;
+        let changes = |fault: &Fault| match *fault {
+            Fault::Delay(from, to, delay) => paths.between(from, to).delay != delay,
+            Fault::Loss(from, to, share) => paths.between(from, to).loss_per_mille != share,
+            _ => true,
+        };
+        Some(match faults {
+            [Fault::Partition(groups)] if self.ground().between(groups).is_empty() => CUTS_NOTHING,
+            [Fault::Cut(ways)] if ways.iter().all(is_cut) => CUTS_NOTHING,
+            [Fault::Heal] if !paths.impaired().any(|(.., path)| path.cut) => {
+                ("this mends nothing", "nothing is cut")
+            }
+            [Fault::Mend(ways)] if !ways.iter().any(is_cut) => {
+                ("this mends nothing", "none of these paths is cut")
+            }
+            [Fault::Delay(..) | Fault::Loss(..), ..] if !faults.iter().any(changes) => {
+                ("this changes nothing", "these paths are already like this")
+            }
+            _ => return None,
+        })
+    }
+
+    /// Schedules the partitions of the step with this number. Returns the time at which the pattern ends.
+    pub(super) fn start_pattern(&mut self, step: u64, pattern: &Pattern) -> RunResult<Time> {
+        let (ground, seed) = (self.ground(), self.script().seed);
+        let (group_of, turns, end) = match pattern {
+            Pattern::Flap { groups, every, lasts } => {
+                let flap = Flap::new(&ground, groups, *every, *lasts);
+                (ground.group_of(groups), flap.ok().map(Turns::from), ground.begin + *lasts)
+            }
+            Pattern::Swizzle { nodes, every } => {
+                let one_by_one: Vec<_> = nodes.iter().map(|&node| vec![node]).collect();
+                let schedule = swizzle(&ground, nodes, *every, &mut self.script_mut().choices);
+                let last = schedule.iter().next_back().map_or(ground.begin, |(at, _)| *at);
+                (ground.group_of(&one_by_one), Some(schedule.into()), last)
+            }
+            Pattern::Random(partitions) => {
+                let subject = |node: NodeNo| step << 32 | u64::from(node.0);
+                let draws = |node| seed.small_stream(Purpose::Schedule, subject(node), 0);
+                let each_apart = (0..self.plan().nodes.len()).collect();
+                let storm = partitions.storm(&ground, draws);
+                (each_apart, storm.ok().map(Turns::from), partitions.until)
+            }
+        };
+        match turns.filter(|turns| turns.due().is_some()) {
+            Some(turns) => self.follow(turns, group_of),
+            None if matches!(pattern, Pattern::Random(_)) => {}
+            None => return self.script().fail(Ending::Impossible, CUTS_NOTHING.0, CUTS_NOTHING.1),
+        }
+        Ok(end)
+    }
+}

@@ -1,0 +1,73 @@
+//! Clients that keep their connections and collect what arrives: subscribers, and clients of blocking commands.
+
+use crate::runner::RunResult;
+use crate::runner::interpreter::{Already, Backend, answers};
+use crate::runner::record::{Ending, What};
+use sim_engine::network::NodeNo;
+use sim_engine::world::{ClientEvent, ClientNo};
+use sim_scenario::inquiry::Inquiry;
+use sim_store::resp::args;
+use sim_store::time::Span;
+
+#[derive(Debug)]
+pub(super) struct Subscriber {
+    node: NodeNo,
+    client: ClientNo,
+    received: Vec<String>,
+}
+
+impl dyn Backend<'_> + '_ {
+    /// `listen on 7000 7001 subscribe news`. Earlier listeners disconnect.
+    pub(super) fn listen(&mut self, inquiry: &Inquiry) {
+        for listener in std::mem::take(&mut self.script_mut().listeners) {
+            self.transport().close(listener.client);
+        }
+        for node in self.asked(&inquiry.asked) {
+            let net = self.transport();
+            let client = net.connect(net.address(node));
+            net.send(client, args(inquiry.command_at(0)).into());
+            self.script_mut().listeners.push(Subscriber { node, client, received: Vec::new() });
+        }
+    }
+
+    /// `wait until listeners heard TEXT within 5s`
+    pub(super) fn wait_heard(&mut self, text: &str, within: Option<Span>) -> RunResult<Already> {
+        let (begin, deadline) = self.begin_wait(within);
+        let mut missing = None;
+        let outcome = self.advance_until(deadline, &mut |run| {
+            missing = run.first_listener_without(text);
+            missing.is_none()
+        });
+        self.end_wait(begin, outcome, &|_| missing.clone().unwrap_or_default().into())?;
+        Ok((self.now() == begin).then(|| "already so".to_owned()))
+    }
+
+    /// `expect listeners heard TEXT`
+    pub(super) fn expect_heard(&mut self, heard: &str, text: &str) -> RunResult {
+        match self.first_listener_without(heard) {
+            None => self.emit(What::Met(text.to_owned())),
+            Some(found) => {
+                self.script().fail(Ending::Unexpected, "this expectation is not met", found)
+            }
+        }
+    }
+
+    /// Names the first listener that has not received a text, with its last message.
+    fn first_listener_without(&mut self, text: &str) -> Option<String> {
+        let mut listeners = std::mem::take(&mut self.script_mut().listeners);
+        for listener in &mut listeners {
+            while let Some(event) = self.transport().take(listener.client) {
+                if let ClientEvent::Reply(reply) = event {
+                    listener.received.push(answers::text(&reply).replace('\n', " "));
+                }
+            }
+        }
+        let lacks = |it: &&Subscriber| !it.received.iter().any(|message| message.contains(text));
+        let found = listeners.iter().find(lacks).map(|listener| {
+            let last = listener.received.last().map_or("nothing", String::as_str);
+            format!("{}: {last}", self.plan().name(listener.node))
+        });
+        self.script_mut().listeners = listeners;
+        found
+    }
+}

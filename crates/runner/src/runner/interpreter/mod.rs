@@ -1,0 +1,263 @@
+//! The scenario interpreter: it sequences steps, runs timers, resolves names and evaluates conditions.
+//!
+//! *Architecture invariant:* the meaning of a step is defined here and nowhere else. The interpreter reaches nodes only
+//! through a [`Backend`], so the simulator and real servers cannot disagree about what a scenario asks for.
+
+mod answers;
+mod backend;
+mod client;
+mod commands;
+mod conditions;
+mod faults;
+mod inquiries;
+mod listeners;
+mod names;
+mod processes;
+pub(crate) mod reasons;
+mod timers;
+mod view;
+mod waits;
+mod workloads;
+
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeMap;
+
+pub use backend::{Backend, ScriptEvent};
+pub use commands::put_through;
+pub(crate) use conditions::{WatchedCondition, status_word};
+pub use inquiries::InquiryResult;
+pub use names::resolve;
+pub use reasons::Observed;
+pub use view::{ClusterView, KeyValue, PeerEntry, info_field};
+pub use waits::WaitGoal;
+
+use crate::runner::record::{Ending, Took, What};
+use crate::runner::{Halt, RunResult};
+use listeners::Subscriber;
+use sim_engine::network::NodeNo;
+use sim_engine::world::FaultError;
+use sim_scenario::diagnostic::Diagnostic;
+use sim_scenario::plan::{Plan, PlannedStep};
+use sim_scenario::source::Bytes;
+use sim_scenario::step::{ProcessAction, Step};
+use sim_scenario::template::Named;
+use sim_scenario::units::human;
+use sim_store::rng::{Purpose, Seed, SmallStream};
+use sim_store::time::{Span, Time};
+use timers::Timers;
+
+/// The explanation for a wait that took no time.
+type Already = Option<String>;
+
+/// The state of the interpreter. A backend stores it.
+pub struct ScriptState {
+    /// The seed of the run.
+    pub seed: Seed,
+    /// The position of the current step in the file.
+    pub span: Bytes,
+    /// The output of the last command.
+    pub output: String,
+    /// The time at which the run ends at the latest.
+    pub horizon: Time,
+    /// The time at which the user has asked the run to stop.
+    until: Option<Time>,
+    /// A foreground command has the terminal, so the output of other programs is held back.
+    pub(crate) terminal_is_taken: bool,
+    pub(crate) timers: Timers,
+    names: BTreeMap<String, Named>,
+    /// The source of random choices among nodes.
+    choices: SmallStream,
+    listeners: Vec<Subscriber>,
+}
+
+impl ScriptState {
+    /// Returns the state before the first step. The run stops at `until`, if that is before its limit.
+    #[must_use]
+    pub fn new(plan: &Plan, seed: Seed, until: Option<Time>) -> ScriptState {
+        let limit = Time::ZERO + plan.header.limit;
+        ScriptState {
+            seed,
+            span: 0..0,
+            output: String::new(),
+            horizon: until.map_or(limit, |until| until.min(limit)),
+            until,
+            terminal_is_taken: false,
+            timers: Timers::default(),
+            names: BTreeMap::new(),
+            choices: seed.small_stream(Purpose::Workload, 0, 0),
+            listeners: Vec::new(),
+        }
+    }
+
+    /// Ends the run with a diagnostic for the current step.
+    pub fn fail<T>(
+        &self,
+        ending: Ending,
+        message: impl Into<String>,
+        label: impl Into<String>,
+    ) -> RunResult<T> {
+        Err(Halt::Failed(ending, Diagnostic::new(message, self.span.clone(), label)))
+    }
+
+    /// Fails the current step if a fault was rejected. Only faults of a node can be.
+    pub(crate) fn accept(
+        &self,
+        plan: &Plan,
+        node: Option<NodeNo>,
+        result: Result<(), FaultError>,
+    ) -> RunResult {
+        let (Some(node), Err(error)) = (node, result) else { return Ok(()) };
+        let message = format!("this cannot be done to node {}", plan.name(node));
+        self.fail(Ending::Impossible, message, error.to_string())
+    }
+
+    /// Returns true if reaching the horizon is a requested stop rather than a failure.
+    pub(crate) fn stops_on_request(&self) -> bool {
+        self.until == Some(self.horizon)
+    }
+
+    /// Converts the result of a run to its ending and its failure.
+    #[must_use]
+    pub fn ending(&self, plan: &Plan, result: RunResult) -> (Ending, Option<Diagnostic>) {
+        match result {
+            Ok(()) => (Ending::Done, None),
+            Err(Halt::Failed(ending, diagnostic)) => (ending, Some(diagnostic)),
+            Err(Halt::Unheard) => (Ending::Unheard, None),
+            Err(Halt::TimeUp) if self.stops_on_request() => (Ending::Stopped, None),
+            Err(Halt::TimeUp) => (Ending::Limit, Some(self.limit_reached(plan))),
+        }
+    }
+
+    pub(crate) fn limit_reached(&self, plan: &Plan) -> Diagnostic {
+        let message = format!("the run has reached its limit of {}", human(plan.header.limit));
+        let (span, label) = match (self.span.is_empty(), plan.steps.first()) {
+            (true, Some(first)) => {
+                (first.span.clone(), "before this step: the cluster is still starting")
+            }
+            _ => (self.span.clone(), "during this step"),
+        };
+        Diagnostic::new(message, span, label).hint("raise `limit` at the top of the file")
+    }
+}
+
+impl dyn Backend<'_> + '_ {
+    /// Executes all steps of the plan.
+    pub fn run_script(&mut self) -> RunResult {
+        let plan = self.plan();
+        for workload in plan.workloads.iter().filter(|workload| workload.started) {
+            self.start_workload(&workload.settings.name);
+        }
+        // A step's number seeds its random choices. Questions have none, so adding one does not change the run.
+        let mut number = 0;
+        for (index, step) in plan.steps.iter().enumerate() {
+            self.script_mut().span = step.span.clone();
+            self.notify(ScriptEvent::Reached(index))?;
+            if let Some(at) = step.at {
+                self.wait_for_date(at)?;
+            }
+            let outcome = match step.has_names {
+                true => self.resolved(step).and_then(|step| self.step(number, &step)),
+                false => self.step(number, step),
+            };
+            self.notify(ScriptEvent::Left)?;
+            self.skip_if_impossible(outcome, &step.text)?;
+            number += u64::from(!step.step.is_question());
+        }
+        Ok(())
+    }
+
+    /// Stops the workloads, and fails if a step with `after` is still pending.
+    pub fn end_script(&mut self) -> RunResult {
+        self.end_workloads()?;
+        self.check_no_step_is_pending()
+    }
+
+    /// Skips an impossible step, unless the script is strict.
+    fn skip_if_impossible(&mut self, outcome: RunResult, text: &str) -> RunResult {
+        match outcome {
+            Err(Halt::Failed(Ending::Impossible, why)) if !self.plan().strict => {
+                let already = Some(format!("passed over: {}", why.label));
+                self.emit(What::Step(text.to_owned(), Took { time: Span::ZERO, already }))
+            }
+            other => other,
+        }
+    }
+
+    fn wait_for_date(&mut self, at: Time) -> RunResult {
+        if at < self.now() && self.has_virtual_time() {
+            let label = format!("it is +{} already", human(Span(self.now().0)));
+            return self.script().fail(
+                Ending::Impossible,
+                "the time of this step has passed",
+                label,
+            );
+        }
+        self.advance(at)
+    }
+
+    /// Executes one step whose names are resolved.
+    pub(crate) fn step(&mut self, number: u64, step: &PlannedStep) -> RunResult {
+        let text = step.text.as_str();
+        self.notify(ScriptEvent::Starting)?;
+        if let Some(after) = step.after {
+            self.schedule_step(after, number, step);
+            return Ok(());
+        }
+        let undo = self.undo_of(step);
+        let begin = self.now();
+        let mut already = None;
+        match &step.step {
+            Step::Command(command) => {
+                self.script_mut().terminal_is_taken = true;
+                let outcome = self.command(command, text);
+                self.script_mut().terminal_is_taken = false;
+                return outcome;
+            }
+            Step::Note(text) => return self.emit(What::Note(text.clone())),
+            Step::Ask => {
+                let Some(lesson) = &self.plan().lesson else { return Ok(()) };
+                return lesson.predict.lines().try_for_each(|line| self.emit(What::Note(line)));
+            }
+            Step::Expect(condition) => return self.expect(condition, text),
+            Step::ExpectReply(inquiry) => return self.expect_reply(inquiry, text),
+            Step::ExpectHeard(heard) => return self.expect_heard(heard, text),
+            Step::ExpectWorkload(name, question) => {
+                return self.expect_workload(name, *question, text);
+            }
+            Step::ExpectInvariants(which) => return self.expect_invariants(which, text),
+            Step::Let(name, what) => return self.bind(name, what, text),
+            Step::StartWorkload(name) => self.start_workload(name),
+            Step::StopWorkload(name) => return self.stop_and_report_workload(name, text),
+            Step::Listen(inquiry) => self.listen(inquiry),
+            Step::Send(inquiry) => self.send(inquiry)?,
+            Step::Pattern(pattern) => {
+                let end = self.start_pattern(number, pattern)?;
+                self.advance(end)?;
+            }
+            Step::Process(ProcessAction::Reboot, _) | Step::RestartAt(..) | Step::Upgrade(..) => {
+                self.change_machine_and_wait(&step.step, step.lasts.is_some())?;
+            }
+            Step::Process(action, nodes) => self.process(*action, nodes)?,
+            Step::Disturb(faults) => self.disturb(faults)?,
+            Step::Wait(range) => {
+                let mut stream = self.script().seed.stream(Purpose::Script, number, 0);
+                self.advance(begin + stream.span(range.low, range.high))?;
+            }
+            Step::WaitUntil(condition, within) => already = self.wait_until(condition, *within)?,
+            Step::WaitReply(inquiry, within) => already = self.wait_reply(inquiry, *within)?,
+            Step::WaitHeard(heard, within) => already = self.wait_heard(heard, *within)?,
+            Step::WaitForTool(within) => already = self.wait_for_background(*within)?,
+            Step::Log(_) => {}
+        }
+        self.schedule_undo(step, undo);
+        self.notify(ScriptEvent::Completed(step))?;
+        let took = Took { time: self.now().since(begin), already };
+        self.emit(What::Step(step.text.clone(), took))?;
+        match &step.step {
+            Step::Log(nodes) => self.show_logs(nodes),
+            _ => Ok(()),
+        }
+    }
+}

@@ -1,0 +1,144 @@
+//! Variables: `let`, and the names in braces that refer to them.
+
+use std::collections::BTreeMap;
+
+use crate::runner::RunResult;
+use crate::runner::interpreter::conditions::number;
+use crate::runner::interpreter::{Backend, ClusterView};
+use crate::runner::record::{Ending, Took, What};
+use sim_engine::network::NodeNo;
+use sim_engine::world::ProcessStatus;
+use sim_scenario::diagnostic::Diagnostic;
+use sim_scenario::plan::{Plan, PlannedStep};
+use sim_scenario::step::{self, Command, Context, Entry, Nameable, Selector, Step};
+use sim_scenario::template::{self, Meaning, Named, TemplatePiece};
+use sim_scenario::words::Line;
+use sim_store::id::NodeId;
+
+impl dyn Backend<'_> + '_ {
+    /// `let victim = any master`, `let epoch = cluster_my_epoch of 7000`
+    pub(super) fn bind(&mut self, name: &str, what: &Nameable, text: &str) -> RunResult {
+        let (named, shown) = match what {
+            Nameable::Node(selector) => {
+                let node = self.one_of(*selector)?;
+                (Named::Node(node), self.plan().name(node))
+            }
+            Nameable::Id(id) => (Named::Id(*id), id.to_string()),
+            Nameable::Number(node, field) => {
+                let Some(info) = self.view().info(*node) else {
+                    let label = format!("{} does not run", self.plan().name(*node));
+                    return self.script().fail(
+                        Ending::Impossible,
+                        "this number cannot be read now",
+                        label,
+                    );
+                };
+                let number = number(&info, field);
+                (Named::Number(number), number.to_string())
+            }
+        };
+        self.script_mut().names.insert(name.to_owned(), named);
+        self.emit(What::Step(format!("{text}: {shown}"), Took::default()))
+    }
+
+    fn one_of(&mut self, selector: Selector) -> RunResult<NodeNo> {
+        let found = select(self.plan(), &*self.view(), selector);
+        if found.is_empty() {
+            return self.script().fail(
+                Ending::Impossible,
+                "there is no such node now",
+                "no running node matches",
+            );
+        }
+        let index = self.script_mut().choices.below(u32::try_from(found.len()).unwrap_or(u32::MAX));
+        Ok(found[index as usize])
+    }
+
+    /// A step with its names replaced by what they stand for now.
+    pub(crate) fn resolved(&self, planned: &PlannedStep) -> RunResult<PlannedStep> {
+        let view = self.view();
+        let resolved = resolve(self.plan(), planned, &self.script().names, &|node| {
+            (view.id(node), view.address(node).port())
+        });
+        resolved.or_else(|Diagnostic { message, label, .. }| {
+            self.script().fail(Ending::Impossible, message, label)
+        })
+    }
+}
+
+/// Returns the nodes that match a selector, each according to its own table.
+fn select(plan: &Plan, view: &dyn ClusterView, selector: Selector) -> Vec<NodeNo> {
+    let master_of = |node| view.myself(node)?.master;
+    let follows =
+        |replica, master| master_of(replica).is_some_and(|id| Some(id) == view.id(master));
+    let as_master = |node| view.myself(node).filter(|myself| myself.flags.is_master());
+    let matches = |&node: &NodeNo| match selector {
+        // The master need not run itself.
+        Selector::MasterOf(replica) => follows(replica, node),
+        _ if view.status(node) != ProcessStatus::Running => false,
+        Selector::AnyNode => true,
+        Selector::AnyMaster => as_master(node).is_some_and(|myself| myself.slot_count > 0),
+        Selector::AnyReplica => master_of(node).is_some(),
+        Selector::OwnerOf(slot) => {
+            as_master(node).is_some_and(|myself| view.owner(node, slot) == Some(myself.id))
+        }
+        Selector::ReplicaOf(master) => follows(node, master),
+    };
+    plan.roster.members().filter(matches).collect()
+}
+
+/// Replaces the names in braces, and parses the step again. `locate` returns the current ID and port of a node.
+///
+/// # Errors
+/// If the step means nothing then.
+pub fn resolve(
+    plan: &Plan,
+    planned: &PlannedStep,
+    names: &BTreeMap<String, Named>,
+    locate: &dyn Fn(NodeNo) -> (Option<NodeId>, u16),
+) -> Result<PlannedStep, Diagnostic> {
+    let value = |braces: &str| {
+        Some(match template::meaning(braces, &plan.roster, |name| names.get(name).copied())? {
+            Meaning::Name(node) => plan.name(node),
+            Meaning::Id(node) => locate(node).0?.to_string(),
+            Meaning::Port(node) => locate(node).1.to_string(),
+            Meaning::Number(number) => number.to_string(),
+            Meaning::SavedId(id) => id.to_string(),
+            Meaning::Round => planned.round?.to_string(),
+        })
+    };
+    // Left as literal text, the ID would make a test for its absence pass.
+    let lines = planned.lines();
+    for piece in lines.iter().flat_map(|line| template::pieces(line)) {
+        if let TemplatePiece::Pair(_, braces) = piece
+            && let Some(node) = braces.strip_suffix(".id")
+            && value(&format!("{node}.port")).is_some()
+            && value(braces).is_none()
+        {
+            let label = format!(
+                "the node has no ID now; keep an earlier one with `let old = {{{braces}}}`"
+            );
+            return Err(Diagnostic::new(
+                format!("`{{{braces}}}` has no value"),
+                planned.span.clone(),
+                label,
+            ));
+        }
+    }
+    let expand = |text: &str| template::expand(text, &value);
+    let expanded = expand(&planned.text);
+    let text = expanded.text.clone();
+    let line = Line::expanded(expanded, planned.span.clone(), &plan.source);
+    let context = Context { roster: &plan.roster, start: plan.header.start };
+    let mut step = match step::parse(&line, context)? {
+        Entry::Step { step, .. } => step,
+        Entry::Typed(_) => planned.step.clone(),
+    };
+    if let (Step::Command(Command::RedisCli(now)), Step::Command(Command::RedisCli(then))) =
+        (&mut step, &planned.step)
+    {
+        now.typed.clone_from(&then.typed);
+        now.typed.iter_mut().for_each(|typed| typed.text = expand(&typed.text).text);
+    }
+    Ok(PlannedStep { text, step, ..planned.clone() })
+}

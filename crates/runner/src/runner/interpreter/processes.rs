@@ -1,0 +1,102 @@
+//! Steps that start, stop and signal processes.
+
+use crate::runner::RunResult;
+use crate::runner::interpreter::Backend;
+use crate::runner::record::Ending;
+use sim_engine::network::NodeNo;
+use sim_engine::stage::NEVER;
+use sim_engine::world::{Fault, ProcessStatus};
+use sim_scenario::step::{ProcessAction, Step};
+
+impl dyn Backend<'_> + '_ {
+    /// Executes a step of the script. It waits for processes that start or stop.
+    pub(super) fn process(&mut self, action: ProcessAction, nodes: &[NodeNo]) -> RunResult {
+        match action {
+            ProcessAction::Start | ProcessAction::Restart => {
+                nodes.iter().try_for_each(|&node| self.launch(action, node))?;
+                nodes.iter().try_for_each(|&node| self.must_start(node))
+            }
+            ProcessAction::Stop => {
+                nodes.iter().try_for_each(|&node| self.must_apply(&Fault::Terminate(node)))?;
+                for &node in nodes {
+                    // A paused process handles the signal only when it is resumed.
+                    if self.status(node) != ProcessStatus::Paused {
+                        self.wait_for_exit(node)?;
+                    }
+                }
+                Ok(())
+            }
+            _ => {
+                let faults = nodes.iter().filter_map(|&node| action.fault(node));
+                self.inject(&faults.collect::<Vec<Fault>>())
+            }
+        }
+    }
+
+    /// Executes the same step for a timer, which must not wait.
+    pub(super) fn signal(&mut self, action: ProcessAction, node: NodeNo) -> RunResult {
+        let status = self.status(node);
+        match (action, status) {
+            (ProcessAction::Restart, _) | (ProcessAction::Start, ProcessStatus::Crashing) => {
+                if !matches!(status, ProcessStatus::Down | ProcessStatus::Crashing) {
+                    self.must_apply(&Fault::Terminate(node))?;
+                }
+                self.start_when_down(node);
+                Ok(())
+            }
+            (ProcessAction::Start, _) => self.must_apply(&Fault::Start(node)),
+            _ => action.fault(node).map_or(Ok(()), |fault| self.must_apply(&fault)),
+        }
+    }
+
+    /// `reboot` ends when the machines are off. `restart … at` ends when the node accepts clients at its new address,
+    /// or when it has exited if it `stays_down` for some time.
+    pub(super) fn change_machine_and_wait(&mut self, step: &Step, stays_down: bool) -> RunResult {
+        self.change_machine(step, stays_down)?;
+        let nodes = match step {
+            Step::Process(_, nodes) => nodes.as_slice(),
+            Step::RestartAt(node, _) => std::slice::from_ref(node),
+            _ => &[],
+        };
+        self.advance_until(NEVER, &mut |run| !nodes.iter().any(|&it| run.is_shutting_down(it)))?;
+        match step {
+            Step::RestartAt(node, _) if !stays_down => self.must_start(*node),
+            _ => Ok(()),
+        }
+    }
+
+    /// Starts a process. Waits for one that is crashing, and stops a running one first for a restart.
+    pub(super) fn launch(&mut self, action: ProcessAction, node: NodeNo) -> RunResult {
+        match self.status(node) {
+            ProcessStatus::Crashing => self.wait_for_exit(node)?,
+            ProcessStatus::Down => {}
+            status if action == ProcessAction::Restart => {
+                self.must_apply(&Fault::Terminate(node))?;
+                if status == ProcessStatus::Paused {
+                    self.must_apply(&Fault::Resume(node))?;
+                }
+                self.wait_for_exit(node)?;
+            }
+            _ => {}
+        }
+        self.must_apply(&Fault::Start(node))
+    }
+
+    fn must_start(&mut self, node: NodeNo) -> RunResult {
+        self.wait_for_ports(node)?;
+        if self.status(node) == ProcessStatus::Down {
+            let message = format!("node {} did not start", self.plan().name(node));
+            return self.script().fail(Ending::Impossible, message, self.last_log_line(node));
+        }
+        Ok(())
+    }
+
+    /// Waits until a process that was started accepts clients, or has exited.
+    pub(super) fn wait_for_ports(&mut self, node: NodeNo) -> RunResult {
+        self.advance_until(NEVER, &mut |run| run.status(node) != ProcessStatus::Starting).map(drop)
+    }
+
+    fn wait_for_exit(&mut self, node: NodeNo) -> RunResult {
+        self.advance_until(NEVER, &mut |run| run.status(node) == ProcessStatus::Down).map(drop)
+    }
+}

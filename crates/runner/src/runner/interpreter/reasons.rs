@@ -1,0 +1,191 @@
+//! What stands in the way of a condition: why nodes say that their cluster fails, which failures no
+//! node has detected yet, which bus ports cannot be reached.
+
+use crate::runner::interpreter::view::{ClusterView, PeerEntry, peers};
+use sim_engine::network::{NodeNo, Site};
+use sim_node::wire::flags::Flags;
+use sim_scenario::diagnostic::FOUND;
+use sim_scenario::plan::Plan;
+use sim_scenario::units;
+use sim_scenario::units::human;
+use sim_store::id::NodeId;
+use sim_store::rules::majority;
+use sim_store::slot::SLOTS;
+
+/// More nodes than this are counted, not named.
+const NAMED_MAX: usize = 8;
+
+/// The state that a failed wait or expectation has found.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Observed {
+    /// In a few words.
+    pub(crate) found: String,
+    /// What would help.
+    pub(crate) hint: Option<String>,
+}
+
+impl Observed {
+    /// Labels the state that a condition found.
+    pub(crate) fn found(state: &str) -> Observed {
+        format!("{FOUND}{state}").into()
+    }
+}
+
+impl<T: Into<String>> From<T> for Observed {
+    fn from(found: T) -> Observed {
+        Observed { found: found.into(), hint: None }
+    }
+}
+
+/// Why a node says `cluster_state:fail` (§6.6).
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum DownReason {
+    /// It knows no other node.
+    Alone,
+    /// It knows of no slot that has an owner.
+    NoSlots,
+    /// It reaches so many of so many masters with slots.
+    Minority(usize, usize),
+    /// Masters with so many slots have failed, and no replica has taken over.
+    Failed(Vec<String>, u32),
+    /// So many slots have no owner.
+    Unassigned(u16),
+    /// Nothing any more: a master waits before it serves again.
+    Soon,
+}
+
+impl DownReason {
+    /// Returns the reason if this node reports `cluster_state:fail`.
+    pub(crate) fn of(plan: &Plan, view: &dyn ClusterView, node: NodeNo) -> Option<DownReason> {
+        view.state_ok(node).filter(|is_ok| !is_ok)?;
+        let owners: Vec<PeerEntry> = peers(view, node).filter(|peer| peer.slot_count > 0).collect();
+        let masters = owners.iter().filter(|peer| peer.flags.is_master());
+        let reachable = masters.clone().filter(|peer| !peer.flags.is_failing()).count();
+        let masters = masters.count();
+        let failed: Vec<&PeerEntry> =
+            owners.iter().filter(|peer| peer.flags.any(Flags::FAIL)).collect();
+        let ranges = view.slot_ranges(node).into_iter();
+        Some(match ranges.map(|(first, last, _)| last.number() - first.number() + 1).sum() {
+            0 if view.known_nodes(node) == Some(1) => DownReason::Alone,
+            0 => DownReason::NoSlots,
+            _ if reachable < majority(masters) => DownReason::Minority(reachable, masters),
+            _ if !failed.is_empty() => {
+                let slots = failed.iter().map(|peer| u32::from(peer.slot_count)).sum();
+                let names = failed.iter().map(|peer| name_of(plan, view, peer.id));
+                DownReason::Failed(names.collect(), slots)
+            }
+            SLOTS => DownReason::Soon,
+            assigned => DownReason::Unassigned(SLOTS - assigned),
+        })
+    }
+
+    /// In words, for one node that says so or for several.
+    pub(crate) fn words(&self, several: bool) -> String {
+        match self {
+            DownReason::Alone if several => "they do not know each other".to_owned(),
+            DownReason::Alone => "it knows no other node".to_owned(),
+            DownReason::NoSlots => "no slot is assigned to any node".to_owned(),
+            DownReason::Minority(reachable, masters) => {
+                format!(
+                    "only {reachable} of {masters} masters can be reached, which is no majority"
+                )
+            }
+            DownReason::Failed(names, slots) => {
+                let have = if names.len() == 1 { "has" } else { "have" };
+                format!(
+                    "{} {have} failed, and no other master has taken over {}",
+                    names.join(", "),
+                    units::several(*slots as usize, "slot")
+                )
+            }
+            DownReason::Unassigned(1) => "1 slot is assigned to no node".to_owned(),
+            DownReason::Unassigned(slots) => format!("{slots} slots are assigned to no node"),
+            DownReason::Soon => "a master waits a moment before it serves again".to_owned(),
+        }
+    }
+
+    /// What would help.
+    pub(crate) fn hint(&self, plan: &Plan, view: &dyn ClusterView) -> Option<String> {
+        let down = || plan.roster.members().filter(|&node| !view.is_up(node));
+        match self {
+            DownReason::Alone => Some(
+                "join them with `redis-cli --cluster create`, or set `formed = true` in `[cluster]`"
+                    .to_owned(),
+            ),
+            DownReason::NoSlots | DownReason::Unassigned(_) => {
+                Some("`redis-cli --cluster fix` assigns slots that have no owner".to_owned())
+            }
+            DownReason::Minority(..) | DownReason::Failed(..) => {
+                let down: Vec<String> = down().map(|node| plan.name(node)).collect();
+                let is_cut = view.paths().impaired().any(|(.., path)| path.is_closed());
+                match down.is_empty() {
+                    false => Some(format!("not running: {}", listed(&down))),
+                    true => is_cut.then(|| "the network is cut; `heal` mends it".to_owned()),
+                }
+            }
+            DownReason::Soon => None,
+        }
+    }
+}
+
+/// Returns the name that the node with this ID has in the scenario, or else the ID.
+pub(super) fn name_of(plan: &Plan, view: &dyn ClusterView, id: NodeId) -> String {
+    let node = plan.roster.all().find(|&node| view.id(node) == Some(id));
+    node.map_or_else(|| id.to_string(), |node| plan.name(node))
+}
+
+/// Names, or how many there are.
+pub(crate) fn listed(names: &[String]) -> String {
+    if names.len() <= NAMED_MAX { names.join(", ") } else { format!("{} nodes", names.len()) }
+}
+
+/// How long a node takes to detect a failure.
+pub(crate) fn detection_takes(view: &dyn ClusterView, node: NodeNo) -> Option<String> {
+    let timeout = human(view.node_timeout(node)?);
+    Some(format!("a node suspects another after cluster-node-timeout, which is {timeout}"))
+}
+
+/// A failure or a partition that no node has detected, if there is one: a node that believes that nothing is wrong
+/// with the cluster is mistaken then.
+pub(crate) fn undetected(plan: &Plan, view: &dyn ClusterView) -> Option<String> {
+    let up: Vec<NodeNo> = plan.roster.members().filter(|&node| view.is_up(node)).collect();
+    let is_unmarked = |node: &NodeNo| {
+        let Some(id) = view.id(*node) else { return false };
+        let mut flags = up.iter().filter_map(|&it| Some(view.find(it, id)?.flags)).peekable();
+        flags.peek().is_some() && !flags.any(|flags| flags.any(Flags::FAIL))
+    };
+    let down = plan.roster.members().filter(|&node| !view.is_up(node)).filter(is_unmarked);
+    let down: Vec<String> = down.map(|node| plan.name(node)).collect();
+    if !down.is_empty() {
+        return Some(format!("no node has marked {} as failed yet", listed(&down)));
+    }
+    let is_unseen = |from: NodeNo, to: NodeNo| {
+        view.id(to).and_then(|id| view.find(from, id)).is_some_and(|peer| !peer.flags.is_failing())
+    };
+    let mut cut = view.paths().impaired().filter(|(.., path)| path.is_closed());
+    let is_undetected = cut.any(|(from, to, _)| match (from, to) {
+        (Site::Node(from), Site::Node(to)) => {
+            view.is_up(from) && view.is_up(to) && is_unseen(from, to) && is_unseen(to, from)
+        }
+        _ => false,
+    });
+    is_undetected.then(|| "no node has detected the partition yet".to_owned())
+}
+
+/// Why nodes that were told to meet do not find each other.
+pub(crate) fn apart(plan: &Plan, view: &dyn ClusterView, nodes: &[NodeNo]) -> Option<String> {
+    if let Some(node) = nodes.iter().find(|&&node| !view.is_up(node)) {
+        return Some(format!("{} does not run", plan.name(*node)));
+    }
+    let closed =
+        |from: NodeNo, to: NodeNo| view.paths().between(from.into(), to.into()).is_closed();
+    nodes.iter().find_map(|&from| {
+        let beyond =
+            nodes.iter().filter(|&&to| to != from && (closed(from, to) || closed(to, from)));
+        let beyond: Vec<String> = beyond.map(|&to| plan.name(to)).collect();
+        let ports = if beyond.len() == 1 { "port" } else { "ports" };
+        (!beyond.is_empty()).then(|| {
+            format!("{} cannot reach the bus {ports} of {}", plan.name(from), listed(&beyond))
+        })
+    })
+}

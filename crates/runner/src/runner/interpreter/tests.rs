@@ -1,0 +1,245 @@
+//! The semantics of timers, on a backend that has only processes and a clock.
+
+use std::collections::BTreeSet;
+
+use super::*;
+use sim_engine::workload::{Summary, Transport};
+use sim_engine::world::schedule::{Ground, Turns};
+use sim_engine::world::{Fault, ProcessStatus};
+use sim_scenario::files::DocumentFile;
+use sim_scenario::inquiry::Inquiry;
+use sim_scenario::step::RedisCli;
+
+/// How long a process takes to exit after SIGTERM.
+const SHUTDOWN: Span = Span::secs(10);
+
+struct Fake<'p> {
+    plan: &'p Plan,
+    script: ScriptState,
+    now: Time,
+    statuses: Vec<ProcessStatus>,
+    exits: BTreeSet<(Time, NodeNo)>,
+    /// The faults that were applied, as `MILLISECONDS VERB NODE`.
+    applied: Vec<String>,
+}
+
+impl<'p> Backend<'p> for Fake<'p> {
+    fn plan(&self) -> &'p Plan {
+        self.plan
+    }
+    fn script(&self) -> &ScriptState {
+        &self.script
+    }
+    fn script_mut(&mut self) -> &mut ScriptState {
+        &mut self.script
+    }
+    fn emit(&mut self, _: What) -> RunResult {
+        Ok(())
+    }
+    fn now(&self) -> Time {
+        self.now
+    }
+    fn has_virtual_time(&self) -> bool {
+        true
+    }
+    fn status(&self, node: NodeNo) -> ProcessStatus {
+        self.statuses[node.index()]
+    }
+
+    fn tick(&mut self, end: Time) -> RunResult<bool> {
+        let exits = self.exits.iter().map(|(at, _)| *at);
+        let next = exits.fold(self.script.next_timer(), Time::min);
+        self.now = next.min(end);
+        if let Some((_, node)) = self.exits.first().copied().filter(|(at, _)| *at <= self.now) {
+            self.exits.pop_first();
+            self.statuses[node.index()] = ProcessStatus::Down;
+        }
+        (self as &mut dyn Backend<'p>).run_due_timers()?;
+        Ok(next <= end)
+    }
+
+    fn advance(&mut self, time: Time) -> RunResult {
+        (self as &mut dyn Backend<'p>).advance_until(time, &mut |_| false).map(drop)
+    }
+
+    fn ground(&self) -> Ground {
+        Ground { begin: self.now, nodes: 3, cut: BTreeSet::new() }
+    }
+
+    fn apply(&mut self, fault: &Fault) -> Result<(), FaultError> {
+        use ProcessStatus::{Down, Paused, Running};
+        let node = fault.nodes()[0];
+        let (verb, status) = match (fault, self.status(node)) {
+            (Fault::Start(_), Down) => ("start", Running),
+            (Fault::Start(_), _) => return Err(FaultError::AlreadyRunning),
+            (_, Down) => return Err(FaultError::NotRunning),
+            (Fault::Kill(_), _) => ("kill", Down),
+            (Fault::Pause(_), _) => ("pause", Paused),
+            (Fault::Resume(_), _) => ("resume", Running),
+            (_, status) => {
+                self.exits.insert((self.now + SHUTDOWN, node));
+                ("stop", status)
+            }
+        };
+        self.statuses[node.index()] = status;
+        self.applied.push(format!("{} {verb} {}", self.now.0 / 1_000, self.plan.name(node)));
+        Ok(())
+    }
+
+    fn wait_for(&mut self, _: &mut WaitGoal<'_>, _: Time) -> RunResult<bool> {
+        unreachable!()
+    }
+    fn view(&self) -> Box<dyn ClusterView + '_> {
+        unreachable!()
+    }
+    fn file(&self, _: NodeNo, _: DocumentFile) -> Option<String> {
+        unreachable!()
+    }
+    fn last_log_line(&self, _: NodeNo) -> String {
+        unreachable!()
+    }
+    fn follow(&mut self, _: Turns, _: Vec<usize>) {
+        unreachable!()
+    }
+    fn start_when_down(&mut self, _: NodeNo) {
+        unreachable!()
+    }
+    fn transport(&mut self) -> &mut dyn Transport {
+        unreachable!()
+    }
+    fn query(&mut self, _: &Inquiry) -> RunResult<InquiryResult> {
+        unreachable!()
+    }
+    fn server_version(&self) -> String {
+        unreachable!()
+    }
+    fn run_redis_cli(&mut self, _: &RedisCli) -> RunResult {
+        unreachable!()
+    }
+    fn spawn_redis_cli(&mut self, _: &RedisCli) -> RunResult {
+        unreachable!()
+    }
+    fn background_is_running(&self) -> Option<bool> {
+        unreachable!()
+    }
+    fn end_background(&mut self) -> RunResult {
+        unreachable!()
+    }
+    fn start_workload(&mut self, _: &str) {
+        unreachable!()
+    }
+    fn workload_is_running(&mut self, _: &str) -> bool {
+        unreachable!()
+    }
+    fn stop_workload(&mut self, _: &str) -> RunResult {
+        unreachable!()
+    }
+    fn workload_summary(&mut self, _: &str) -> RunResult<Option<Summary>> {
+        unreachable!()
+    }
+}
+
+/// Returns the faults that the steps apply, the end of the run in milliseconds, and the step that has failed.
+fn run(strict: bool, steps: &[&str]) -> (Vec<String>, u64, Option<(Ending, String)>) {
+    let steps = toml::Value::from(steps.to_vec());
+    let text = format!(
+        "[cluster]\nmasters = 3\nformed = true\n[script]\nstrict = {strict}\nsteps = {steps}"
+    );
+    let plan = &sim_scenario::load("test.toml", text.as_bytes(), &[])
+        .unwrap_or_else(|bad| panic!("{}", bad.render()));
+    let mut fake = Fake {
+        plan,
+        script: ScriptState::new(plan, Seed(1), None),
+        now: Time::ZERO,
+        statuses: vec![ProcessStatus::Running; 3],
+        exits: BTreeSet::new(),
+        applied: Vec::new(),
+    };
+    let interpreter: &mut dyn Backend<'_> = &mut fake;
+    let result = interpreter.run_script().and_then(|()| interpreter.end_script());
+    let (ending, failure) = fake.script.ending(plan, result);
+    let failed =
+        failure.and_then(|failure| plan.steps.iter().position(|it| it.span == failure.span));
+    (fake.applied, fake.now.0 / 1_000, failed.map(|index| (ending, format!("step {index}"))))
+}
+
+#[track_caller]
+fn assert_applies(steps: &[&str], faults: &[&str], end: u64) {
+    let (applied, ended, failure) = run(true, steps);
+    assert_eq!(applied, faults);
+    assert_eq!((ended, failure), (end, None));
+}
+
+#[test]
+fn timers_fire_while_a_step_waits_for_a_process() {
+    assert_applies(
+        &["pause 7001 for 1s", "after 2s kill 7002", "stop 7000"],
+        &["0 pause 7001", "0 stop 7000", "1000 resume 7001", "2000 kill 7002"],
+        10_000,
+    );
+}
+
+#[test]
+fn a_timer_does_not_wait_for_its_step() {
+    assert_applies(
+        &["after 1s stop 7000", "wait 2s", "kill 7001"],
+        &["1000 stop 7000", "2000 kill 7001"],
+        2_000,
+    );
+}
+
+#[test]
+fn simultaneous_timers_fire_in_the_order_in_which_they_were_set_and_before_the_next_step() {
+    assert_applies(
+        &[
+            "after 2s kill 7002",
+            "wait 1s",
+            "pause 7001 for 1s",
+            "after 1s start 7002",
+            "wait 1s",
+            "kill 7000",
+        ],
+        &[
+            "1000 pause 7001",
+            "2000 kill 7002",
+            "2000 resume 7001",
+            "2000 start 7002",
+            "2000 kill 7000",
+        ],
+        2_000,
+    );
+}
+
+#[test]
+fn for_counts_from_the_end_of_its_step() {
+    assert_applies(
+        &["after 1s kill 7001 for 2s", "stop 7000 for 1s", "wait 2s"],
+        &["0 stop 7000", "1000 kill 7001", "3000 start 7001", "11000 start 7000"],
+        12_000,
+    );
+}
+
+#[test]
+fn the_script_may_end_a_fault_early_or_end_before_it() {
+    assert_applies(
+        &["kill 7000 for 1s", "start 7000", "pause 7001 for 1m", "wait 2s"],
+        &["0 kill 7000", "0 start 7000", "0 pause 7001"],
+        2_000,
+    );
+}
+
+#[test]
+fn a_step_that_is_still_pending_at_the_end_fails() {
+    let (applied, end, failure) = run(true, &["after 1m kill 7001", "stop 7000"]);
+    assert_eq!((applied.len(), end), (1, 10_000));
+    assert_eq!(failure, Some((Ending::Unexpected, "step 0".to_owned())));
+}
+
+#[test]
+fn an_impossible_timer_fails_at_its_own_step_unless_the_script_is_lenient() {
+    let steps = ["after 1s pause 7000", "kill 7000", "wait 5s"];
+    let (_, end, failure) = run(true, &steps);
+    assert_eq!((end, failure), (1_000, Some((Ending::Impossible, "step 0".to_owned()))));
+    let (_, end, failure) = run(false, &steps);
+    assert_eq!((end, failure), (5_000, None));
+}

@@ -1,0 +1,104 @@
+//! The state of the nodes, as conditions and selectors see it.
+
+use std::net::SocketAddr;
+
+use sim_engine::network::NodeNo;
+use sim_engine::network::graph::Paths;
+use sim_engine::world::ProcessStatus;
+use sim_node::wire::flags::Flags;
+use sim_store::id::NodeId;
+use sim_store::slot::Slot;
+use sim_store::time::Span;
+
+/// An entry of a node's table: a line of its CLUSTER NODES.
+#[derive(Debug, Clone, Copy)]
+pub struct PeerEntry {
+    /// The peer's ID.
+    pub id: NodeId,
+    /// Its client address in the scenario.
+    pub address: Option<SocketAddr>,
+    /// Its flags.
+    pub flags: Flags,
+    /// Its master.
+    pub master: Option<NodeId>,
+    /// Its configEpoch.
+    pub config_epoch: u64,
+    /// Whether the bus link to it exists.
+    pub is_connected: bool,
+    /// The number of its slots.
+    pub slot_count: u16,
+}
+
+/// The value of a key on one node.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum KeyValue {
+    /// The key does not exist.
+    Missing,
+    /// It is a string.
+    String(Vec<u8>),
+    /// It has another type.
+    Other,
+}
+
+/// Read-only access to all nodes at one moment.
+///
+/// The methods about a node's cluster state return nothing if it has no process, is not in cluster mode, or
+/// [is silent](ClusterView::is_silent).
+pub trait ClusterView {
+    /// Returns the state of a node's process.
+    fn status(&self, node: NodeNo) -> ProcessStatus;
+    /// Returns a node's current address in the scenario.
+    fn address(&self, node: NodeNo) -> SocketAddr;
+    /// Returns a node's ID, from its nodes.conf if it is down.
+    fn id(&self, node: NodeNo) -> Option<NodeId>;
+    /// Returns a node's `cluster-node-timeout`, if it has a process.
+    fn node_timeout(&self, node: NodeNo) -> Option<Span>;
+    /// Returns the value of a key on a node, if that has a process.
+    fn key(&self, node: NodeNo, key: &str) -> Option<KeyValue>;
+    /// Returns the state of the network.
+    fn paths(&self) -> &Paths;
+
+    /// Returns true if a node reports `cluster_state:ok`, and false for `fail`.
+    fn state_ok(&self, node: NodeNo) -> Option<bool>;
+    /// Returns the text of a node's CLUSTER INFO.
+    fn info(&self, node: NodeNo) -> Option<String>;
+    /// Returns the number of entries in a node's table.
+    fn known_nodes(&self, node: NodeNo) -> Option<usize>;
+    /// Returns the entry at an index of a node's table.
+    fn entry(&self, node: NodeNo, index: usize) -> Option<PeerEntry>;
+    /// Returns the entry with an ID.
+    fn find(&self, node: NodeNo, id: NodeId) -> Option<PeerEntry> {
+        peers(self, node).find(|peer| peer.id == id)
+    }
+    /// Returns a node's entry for itself.
+    fn myself(&self, node: NodeNo) -> Option<PeerEntry> {
+        peers(self, node).find(|peer| peer.flags.any(Flags::MYSELF))
+    }
+    /// Returns the owner of a slot in a node's table.
+    fn owner(&self, node: NodeNo, slot: Slot) -> Option<NodeId>;
+    /// Returns the maximal ranges of slots with one owner, in ascending order.
+    fn slot_ranges(&self, node: NodeNo) -> Vec<(Slot, Slot, NodeId)>;
+
+    /// Returns true if a node's state is unknown because it does not reply.
+    fn is_silent(&self, _node: NodeNo) -> bool {
+        false
+    }
+    /// Returns true if a node's process runs and takes part in the cluster.
+    fn is_up(&self, node: NodeNo) -> bool {
+        matches!(self.status(node), ProcessStatus::Running | ProcessStatus::Blocked)
+    }
+}
+
+/// Returns all entries of a node's table.
+pub(crate) fn peers<V: ClusterView + ?Sized>(
+    view: &V,
+    node: NodeNo,
+) -> impl Iterator<Item = PeerEntry> {
+    (0..).map_while(move |index| view.entry(node, index))
+}
+
+/// Returns the value of a line such as `cluster_state:ok`.
+#[must_use]
+pub fn info_field<'t>(info: &'t str, name: &str) -> Option<&'t str> {
+    info.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(':'))
+}

@@ -1,0 +1,125 @@
+//! The steps `wait until`, `wait for redis-cli` and `expect`.
+
+use crate::runner::interpreter::{Already, Backend, ClusterView, Observed, WatchedCondition};
+use crate::runner::record::{Ending, What};
+use crate::runner::{Halt, RunResult};
+use sim_engine::stage::NEVER;
+use sim_scenario::condition::Condition;
+use sim_scenario::diagnostic::Diagnostic;
+use sim_scenario::units::human;
+use sim_store::time::{Span, Time};
+
+/// The end of a `wait until`.
+pub struct WaitGoal<'a> {
+    condition: WatchedCondition<'a>,
+    /// Also ends a wait for PFAIL: a node can be marked as FAIL without ever being flagged.
+    failed: Option<WatchedCondition<'a>>,
+}
+
+impl WaitGoal<'_> {
+    /// Returns true if the wait is over.
+    pub fn is_reached<V: ClusterView + ?Sized>(&mut self, view: &V) -> bool {
+        self.condition.holds(view) || self.failed.as_mut().is_some_and(|it| it.holds(view))
+    }
+}
+
+impl dyn Backend<'_> + '_ {
+    /// Lets time pass until `is_done` returns true, or returns false at the deadline.
+    pub fn advance_until(
+        &mut self,
+        deadline: Time,
+        is_done: &mut dyn FnMut(&mut Self) -> bool,
+    ) -> RunResult<bool> {
+        let horizon = self.script().horizon;
+        while !is_done(self) {
+            if !self.tick(deadline.min(horizon))? {
+                return if deadline > horizon { Err(Halt::TimeUp) } else { Ok(false) };
+            }
+        }
+        Ok(true)
+    }
+
+    /// Returns the current time, and the deadline of a wait that starts now.
+    pub(super) fn begin_wait(&self, within: Option<Span>) -> (Time, Time) {
+        let begin = self.now();
+        (begin, within.map_or(NEVER, |within| begin + within))
+    }
+
+    /// Converts the outcome of a wait to that of its step. `describe` explains a timeout.
+    pub(super) fn end_wait(
+        &mut self,
+        begin: Time,
+        outcome: RunResult<bool>,
+        describe: &dyn Fn(&mut Self) -> Observed,
+    ) -> RunResult {
+        let at_limit = match outcome {
+            Ok(true) => return Ok(()),
+            Ok(false) => false,
+            Err(Halt::TimeUp) if !self.script().stops_on_request() => true,
+            Err(halt) => return Err(halt),
+        };
+        let found = describe(self);
+        Err(self.timed_out(begin, at_limit, found))
+    }
+
+    /// `wait until CONDITION`
+    pub(super) fn wait_until(
+        &mut self,
+        condition: &Condition,
+        within: Option<Span>,
+    ) -> RunResult<Already> {
+        let (plan, (begin, deadline)) = (self.plan(), self.begin_wait(within));
+        let watch = |condition| WatchedCondition::new(plan, condition, "");
+        let failed = condition.past_suspicion();
+        let failed = failed.as_ref().filter(|failed| !watch(failed).holds(&*self.view()));
+        let mut goal = WaitGoal { condition: watch(condition), failed: failed.map(watch) };
+        let outcome = self.wait_for(&mut goal, deadline);
+        self.end_wait(begin, outcome, &|run| goal.condition.found(&*run.view()))?;
+        Ok((self.now() == begin).then(|| goal.condition.already(&*self.view())))
+    }
+
+    /// `wait for redis-cli`
+    pub(super) fn wait_for_background(&mut self, within: Option<Span>) -> RunResult<Already> {
+        let (begin, deadline) = self.begin_wait(within);
+        if self.background_is_running().is_none() {
+            return Ok(None);
+        }
+        let outcome =
+            self.advance_until(deadline, &mut |run| run.background_is_running() != Some(true));
+        self.end_wait(begin, outcome, &|run| run.describe_background())?;
+        self.end_background()?;
+        Ok((self.now() == begin).then(|| "it had ended already".to_owned()))
+    }
+
+    /// Returns the failure of a wait that has reached its own deadline, or the limit of the run.
+    pub(super) fn timed_out(&self, begin: Time, at_limit: bool, found: Observed) -> Halt {
+        let (waited, span) = (human(self.now().since(begin)), self.script().span.clone());
+        let Observed { found, hint } = found;
+        if !at_limit {
+            let failure = Diagnostic::new(format!("timed out after {waited}"), span, found);
+            return Halt::Failed(Ending::InVain, failure.maybe_hint(hint));
+        }
+        let limit = human(self.plan().header.limit);
+        let message = format!("timed out after {waited}: the run has reached its limit of {limit}");
+        let hint = hint.unwrap_or_else(|| "`limit` at the top of the file sets it".to_owned());
+        Halt::Failed(Ending::Limit, Diagnostic::new(message, span, found).hint(hint))
+    }
+
+    /// `expect CONDITION`
+    pub(super) fn expect(&mut self, condition: &Condition, text: &str) -> RunResult {
+        let mut watched = WatchedCondition::new(self.plan(), condition, &self.script().output);
+        let view = self.view();
+        if !watched.holds(&*view) {
+            return Err(self.unmet(watched.found(&*view)));
+        }
+        drop(view);
+        self.emit(What::Met(text.to_owned()))
+    }
+
+    /// Returns the failure of an expectation.
+    pub(super) fn unmet(&self, Observed { found, hint }: Observed) -> Halt {
+        let span = self.script().span.clone();
+        let failure = Diagnostic::new("this expectation is not met", span, found);
+        Halt::Failed(Ending::Unexpected, failure.maybe_hint(self.explain_unmet().or(hint)))
+    }
+}

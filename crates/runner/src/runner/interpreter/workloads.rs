@@ -1,0 +1,62 @@
+//! Steps that stop workloads and check their results.
+
+use crate::runner::RunResult;
+use crate::runner::interpreter::Backend;
+use crate::runner::record::{self, Ending, What};
+use sim_scenario::step::{WorkloadOperand, WorkloadQuestion};
+
+impl dyn Backend<'_> + '_ {
+    /// `stop workload NAME`
+    pub(super) fn stop_and_report_workload(&mut self, name: &str, text: &str) -> RunResult {
+        let begin = self.now();
+        self.stop_workload(name)?;
+        let summary = if self.has_reader() { self.workload_summary(name)? } else { None };
+        self.emit(What::Step(text.to_owned(), self.now().since(begin).into()))?;
+        let Some(summary) = summary else { return Ok(()) };
+        for loss in &summary.losses {
+            let cause = summary.events[loss.event].cause;
+            self.emit(What::Lost(Box::new((summary.name.clone(), loss.clone(), cause))))?;
+        }
+        let plan = self.plan();
+        let nodes = plan.roster.all().map(|node| plan.name(node)).collect();
+        self.emit(What::Workload(Box::new(record::Outcome { summary, nodes })))
+    }
+
+    /// Stops the workloads that the script has left running.
+    pub(super) fn end_workloads(&mut self) -> RunResult {
+        for workload in &self.plan().workloads {
+            let name = &workload.settings.name;
+            if self.workload_is_running(name) {
+                self.stop_and_report_workload(name, &format!("stop workload {name}"))?;
+            }
+        }
+        Ok(())
+    }
+
+    /// `expect workload NAME FIGURE COMPARISON OPERAND`
+    pub(super) fn expect_workload(
+        &mut self,
+        name: &str,
+        WorkloadQuestion { figure, comparison, operand }: WorkloadQuestion,
+        text: &str,
+    ) -> RunResult {
+        if !self.can_count(figure)
+            || matches!(operand, WorkloadOperand::Figure(other) if !self.can_count(other))
+        {
+            return Ok(());
+        }
+        let Some(summary) = self.workload_summary(name)? else { return Ok(()) };
+        let found = summary.figure(figure);
+        let (other, label) = match operand {
+            WorkloadOperand::Number(number) => (number, format!("it is {found}")),
+            WorkloadOperand::Figure(asked) => {
+                let other = summary.figure(asked);
+                (other, format!("`{}` is {found}, `{}` is {other}", figure.name(), asked.name()))
+            }
+        };
+        if comparison.holds(found, other) {
+            return self.emit(What::Met(text.to_owned()));
+        }
+        self.script().fail(Ending::Unexpected, "this expectation is not met", label)
+    }
+}

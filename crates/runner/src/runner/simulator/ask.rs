@@ -1,0 +1,57 @@
+//! Sends read-only inquiries to a copy of the world, so that they do not change the run.
+
+use crate::runner::interpreter::{InquiryResult, ScriptState};
+use crate::runner::record::Silence;
+use crate::runner::simulator::Runner;
+use crate::runner::{Halt, Options, Pacer};
+use sim_engine::stage::{NEVER, Stage};
+use sim_engine::world::World;
+use sim_node::effect::memory::MemoryExceeded;
+use sim_scenario::inquiry::Inquiry;
+use sim_scenario::plan::Plan;
+use sim_store::rng::Seed;
+use sim_store::time::Time;
+
+/// Sends an inquiry in a world that is then dropped. Returns `None` if the pacer cancels it.
+pub(crate) fn in_copy(
+    plan: &Plan,
+    seed: Seed,
+    inquiry: &Inquiry,
+    world: World,
+    deadline: Option<Time>,
+    pacer: Option<Pacer<'_>>,
+) -> Option<InquiryResult> {
+    try_in_copy(plan, seed, inquiry, world, deadline, pacer)
+        .unwrap_or_else(|cause| Some(Err(cause.to_string())))
+}
+
+/// Like [`in_copy`], but reports an exceeded memory budget separately from an unmet expectation.
+pub(super) fn try_in_copy(
+    plan: &Plan,
+    seed: Seed,
+    inquiry: &Inquiry,
+    world: World,
+    deadline: Option<Time>,
+    pacer: Option<Pacer<'_>>,
+) -> Result<Option<InquiryResult>, MemoryExceeded> {
+    let (options, mut silence) = (Options::default(), Silence);
+    let mut runner = Runner::on(
+        Stage::alone(world, seed),
+        ScriptState::new(plan, seed, None),
+        plan,
+        &options,
+        &mut silence,
+    );
+    if let Some(pacer) = pacer {
+        runner.pacer = Some(pacer);
+    }
+    let outcome = runner.interpreter().inquire(inquiry, deadline.unwrap_or(NEVER));
+    if let Some(cause) = runner.stage.world.memory_overrun() {
+        return Err(cause);
+    }
+    Ok(match outcome {
+        Ok(verdict) => Some(verdict),
+        Err(Halt::Unheard) => None,
+        Err(_) => Some(Err(runner.interpreter().silence(&inquiry.asked))),
+    })
+}

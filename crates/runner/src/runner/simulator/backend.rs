@@ -1,0 +1,234 @@
+//! Connects the interpreter to the simulated world.
+
+use crate::runner::interpreter::{
+    Backend, ClusterView, InquiryResult, Observed, ScriptEvent, ScriptState, WaitGoal,
+};
+use crate::runner::record::What;
+use crate::runner::simulator::faults::Affected;
+use crate::runner::simulator::view::WorldView;
+use crate::runner::simulator::{Runner, ask};
+use crate::runner::{Halt, RunResult};
+use sim_engine::admin::tools::Status;
+use sim_engine::invariants::Invariant;
+use sim_engine::network::NodeNo;
+use sim_engine::workload::{Summary, Transport};
+use sim_engine::world::schedule::Turns;
+use sim_engine::world::{Fault, FaultError, ProcessStatus};
+use sim_scenario::files::DocumentFile;
+use sim_scenario::inquiry::Inquiry;
+use sim_scenario::plan::Plan;
+use sim_scenario::step::{RedisCli, Step};
+use sim_store::time::Time;
+
+impl<'a> Backend<'a> for Runner<'a> {
+    fn plan(&self) -> &'a Plan {
+        self.plan
+    }
+
+    fn script(&self) -> &ScriptState {
+        &self.script
+    }
+
+    fn script_mut(&mut self) -> &mut ScriptState {
+        &mut self.script
+    }
+
+    fn emit(&mut self, what: What) -> RunResult {
+        self.record(what)
+    }
+
+    fn emit_from_timer(&mut self, what: What) -> RunResult {
+        self.record_between_lines(what)
+    }
+
+    fn notify(&mut self, event: ScriptEvent<'_>) -> RunResult {
+        match event {
+            ScriptEvent::Reached(index) => {
+                let ends_early = self.options.ends_at_rest || self.options.ends_despite_clients;
+                self.rest.is_allowed = ends_early && index >= self.rest.quiet_from;
+                self.logs.borrow_mut().reach(index);
+            }
+            ScriptEvent::Starting => self.show_background()?,
+            ScriptEvent::RedisCli(cli) => self.note_before(cli)?,
+            ScriptEvent::Completed(step) => self.track(step),
+            ScriptEvent::Left => self.check_memory_budget()?,
+            ScriptEvent::Undone(held) => self.stop_holding(held)?,
+        }
+        Ok(())
+    }
+
+    fn now(&self) -> Time {
+        self.stage.now()
+    }
+
+    fn has_virtual_time(&self) -> bool {
+        true
+    }
+
+    fn tick(&mut self, end: Time) -> RunResult<bool> {
+        self.next_event(end)
+    }
+
+    fn advance(&mut self, time: Time) -> RunResult {
+        self.pass_until(time)
+    }
+
+    fn wait_for(&mut self, goal: &mut WaitGoal<'_>, deadline: Time) -> RunResult<bool> {
+        self.advance_until(deadline, |stage| goal.is_reached(&WorldView(&stage.world)))
+    }
+
+    fn status(&self, node: NodeNo) -> ProcessStatus {
+        self.stage.world.status(node)
+    }
+
+    fn view(&self) -> Box<dyn ClusterView + '_> {
+        Box::new(WorldView(&self.stage.world))
+    }
+
+    fn file(&self, node: NodeNo, file: DocumentFile) -> Option<String> {
+        match file {
+            DocumentFile::Config => {
+                let lines = self.stage.world.config_lines(node);
+                Some(lines.iter().map(|line| format!("{line}\n")).collect())
+            }
+            DocumentFile::Nodes => self.stage.world.nodes_conf(node),
+            DocumentFile::Log => {
+                let logs = self.logs.borrow();
+                let text: String = logs.all_of(node).map(|line| format!("{line}\n")).collect();
+                (!text.is_empty()).then_some(text)
+            }
+        }
+    }
+
+    fn last_log_line(&self, node: NodeNo) -> String {
+        self.logs.borrow().last_of(node).to_owned()
+    }
+
+    fn show_logs(&mut self, nodes: &[NodeNo]) -> RunResult {
+        self.show_new_lines(nodes)
+    }
+
+    fn explain_unmet(&self) -> Option<String> {
+        self.undetected_fault()
+    }
+
+    fn expect_invariants(&mut self, which: &[Invariant], text: &str) -> RunResult {
+        self.check_invariants(which, text)
+    }
+
+    fn apply(&mut self, fault: &Fault) -> Result<(), FaultError> {
+        self.stage.world.apply(fault)
+    }
+
+    fn inject(&mut self, faults: &[Fault]) -> RunResult {
+        self.inject_tracked(faults)
+    }
+
+    fn follow(&mut self, turns: Turns, group_of: Vec<usize>) {
+        self.put_in_force(Affected::Between(group_of), false);
+        self.stage.follow(turns);
+    }
+
+    fn start_when_down(&mut self, node: NodeNo) {
+        self.stage.start_when_down(node);
+    }
+
+    fn change_machine(&mut self, step: &Step, stays_down: bool) -> RunResult {
+        match step {
+            Step::Process(_, nodes) => self.shut_down(nodes)?,
+            Step::RestartAt(node, to) => self.begin_restart_at(*node, *to, stays_down)?,
+            Step::Upgrade(nodes, version) => {
+                for &node in nodes {
+                    // The nodes of a plan exist.
+                    let _ = self.stage.world.upgrade(node, *version);
+                }
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+
+    fn is_shutting_down(&self, node: NodeNo) -> bool {
+        self.stage.is_ending(node)
+    }
+
+    fn is_armed(&self, node: NodeNo) -> bool {
+        self.stage.world.armed(node).is_some()
+    }
+
+    fn transport(&mut self) -> &mut dyn Transport {
+        &mut self.stage.world
+    }
+
+    fn query(&mut self, inquiry: &Inquiry) -> RunResult<InquiryResult> {
+        ask::try_in_copy(self.plan, self.script.seed, inquiry, self.stage.world.clone(), None, None)
+            .map_err(|cause| self.out_of_memory(cause))?
+            .ok_or(Halt::Unheard)
+    }
+
+    fn server_version(&self) -> String {
+        let version = self.plan.version();
+        let product = version.product();
+        format!(
+            "{product} server v={version} sha=00000000:0 malloc=jemalloc-5.1.0 bits=64 \
+             build=a0976c4a01bcd8ee\n"
+        )
+    }
+
+    fn run_redis_cli(&mut self, cli: &RedisCli) -> RunResult {
+        self.redis_cli(cli)
+    }
+
+    fn spawn_redis_cli(&mut self, cli: &RedisCli) -> RunResult {
+        self.start_detached(cli);
+        Ok(())
+    }
+
+    fn background_is_running(&self) -> Option<bool> {
+        Some(self.stage.tools.status(self.terminals.background.as_ref()?.tool()) == Status::Running)
+    }
+
+    fn describe_background(&self) -> Observed {
+        self.terminals
+            .background
+            .as_ref()
+            .map_or_else(|| "there is none".into(), |it| self.awaited_by(it))
+    }
+
+    fn end_background(&mut self) -> RunResult {
+        self.conclude_background()
+    }
+
+    fn start_workload(&mut self, name: &str) {
+        if let Some(workload) = self.stage.crew.named(name) {
+            workload.start(&self.stage.world);
+        }
+    }
+
+    fn workload_is_running(&mut self, name: &str) -> bool {
+        self.stage.crew.named(name).is_some_and(|workload| workload.is_running())
+    }
+
+    fn stop_workload(&mut self, name: &str) -> RunResult {
+        if let Some(workload) = self.stage.crew.named(name) {
+            workload.stop();
+        }
+        while self.stage.crew.named(name).is_some_and(|workload| !workload.is_idle()) {
+            if !self.next_event(self.script.horizon)? {
+                return Err(Halt::TimeUp);
+            }
+        }
+        if let Some(workload) = self.stage.crew.named(name) {
+            workload.close(&mut self.stage.world);
+        }
+        Ok(())
+    }
+
+    fn workload_summary(&mut self, name: &str) -> RunResult<Option<Summary>> {
+        Ok(self.stage.crew.named(name).map(|workload| workload.summary(&self.stage.world)))
+    }
+
+    fn has_reader(&self) -> bool {
+        self.sink.reads()
+    }
+}

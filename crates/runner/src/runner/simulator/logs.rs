@@ -1,0 +1,159 @@
+//! The logs of all nodes, as an observer of the world collects them. Lines are kept only as long as something
+//! is still to read them.
+
+use std::cell::RefCell;
+use std::rc::Rc;
+
+use crate::runner::record::LogLine;
+use sim_engine::network::NodeNo;
+use sim_engine::world::{Observer, Record, Wants, What};
+use sim_scenario::files::DocumentFile;
+use sim_scenario::plan::PlannedStep;
+use sim_scenario::step::{Command, Step};
+use sim_store::id::Ids;
+use sim_store::text::log::Level;
+
+/// The lines that are still to be read.
+#[derive(Debug, Default)]
+pub(crate) struct LogBook {
+    /// The log of each node.
+    logs: Vec<KeptLog>,
+    /// The lines that came in since they were last looked at, if they are shown as they come.
+    fresh: Option<Vec<LogLine>>,
+    /// The place of the step that is being done.
+    place: usize,
+}
+
+/// What is kept of a node's log.
+#[derive(Debug, Default)]
+struct KeptLog {
+    lines: Vec<LogLine>,
+    /// The last line of all, kept in any case.
+    last: String,
+    /// How many lines a `log` step has shown.
+    shown: usize,
+    /// The place behind the last step that shows new lines.
+    news_until: usize,
+    /// The place behind the last step that shows the whole file.
+    file_until: usize,
+}
+
+/// The log book, which the world writes into.
+pub(crate) type SharedLogBook = Rc<RefCell<LogBook>>;
+
+impl Observer for LogBook {
+    fn wants(&self) -> Wants {
+        // Each process writes only what its own `loglevel` lets through.
+        Wants { log: Some(Level::Debug), ..Wants::default() }
+    }
+
+    fn record(&mut self, record: &Record<'_>, _: &Ids) {
+        let What::Log { node, pid, wall, level, role, text } = record.what else { return };
+        let line = || LogLine { node, pid, role, wall, level, text: text.to_owned() };
+        if let Some(fresh) = &mut self.fresh {
+            fresh.push(line());
+        }
+        let log = &mut self.logs[node.index()];
+        text.clone_into(&mut log.last);
+        if self.place < log.news_until.max(log.file_until) {
+            log.lines.push(line());
+        } else {
+            (log.lines, log.shown) = (Vec::new(), 0);
+        }
+    }
+}
+
+impl LogBook {
+    /// A book for the steps of a script. Lines are shown as they come if they are `live`.
+    pub(crate) fn new(nodes: usize, steps: &[PlannedStep], live: bool) -> LogBook {
+        let mut logs: Vec<KeptLog> = std::iter::repeat_with(KeptLog::default).take(nodes).collect();
+        for (place, step) in steps.iter().enumerate() {
+            let (named, is_file) = match &step.step {
+                Step::Log(nodes) => (nodes.as_slice(), false),
+                Step::Command(Command::Show(document)) if document.file == DocumentFile::Log => {
+                    (std::slice::from_ref(&document.node), true)
+                }
+                _ => continue,
+            };
+            let keep = |log: &mut KeptLog| match is_file {
+                true => log.file_until = place + 1,
+                false => log.news_until = place + 1,
+            };
+            match step.has_names {
+                // Which node a name stands for is known only when the step is done.
+                true => logs.iter_mut().for_each(keep),
+                false => named.iter().for_each(|node| keep(&mut logs[node.index()])),
+            }
+        }
+        LogBook { logs, fresh: live.then(Vec::new), place: 0 }
+    }
+
+    /// The step at this place of the script is done next.
+    pub(crate) fn reach(&mut self, place: usize) {
+        self.place = place;
+    }
+
+    /// Whether lines came in that were not shown yet, although they are to be as they come.
+    pub(crate) fn has_fresh(&self) -> bool {
+        self.fresh.as_ref().is_some_and(|fresh| !fresh.is_empty())
+    }
+
+    /// The lines that came in since the last call.
+    pub(crate) fn take_fresh(&mut self) -> Vec<LogLine> {
+        self.fresh.as_mut().map(std::mem::take).unwrap_or_default()
+    }
+
+    /// A node's lines since its log was last shown.
+    pub(crate) fn take_new(&mut self, node: NodeNo) -> Vec<LogLine> {
+        let log = &mut self.logs[node.index()];
+        let new = log.lines[log.shown..].to_vec();
+        log.pass_over(self.place);
+        new
+    }
+
+    /// Takes everything that was written so far for shown.
+    pub(crate) fn pass_over_all(&mut self) {
+        self.logs.iter_mut().for_each(|log| log.pass_over(self.place));
+    }
+
+    /// The last line that a node wrote.
+    pub(crate) fn last_of(&self, node: NodeNo) -> &str {
+        &self.logs[node.index()].last
+    }
+
+    /// Everything that a node ever wrote, if a step shows the whole file.
+    pub(crate) fn all_of(&self, node: NodeNo) -> impl Iterator<Item = &LogLine> {
+        self.logs[node.index()].lines.iter()
+    }
+}
+
+impl KeptLog {
+    /// Takes all lines for shown, and keeps them only for a step that shows the whole file.
+    fn pass_over(&mut self, place: usize) {
+        if place >= self.file_until {
+            self.lines.clear();
+        }
+        self.shown = self.lines.len();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use sim_store::text::log::Role;
+    use sim_store::time::{EventId, Time, Wall};
+
+    /// With `loglevel debug`, a cluster of five masters writes 22 MB in a minute.
+    #[test]
+    fn lines_that_no_step_shows_are_not_kept() {
+        let mut book = LogBook::new(1, &[], false);
+        let (node, wall, ids) = (NodeNo(0), Wall::default(), Ids::new());
+        for text in ["first", "second", "third"] {
+            let (pid, level, role) = (1, Level::Debug, Role::Master);
+            let what = What::Log { node, pid, wall, level, role, text };
+            let (event, cause) = (EventId::OUTSIDE, EventId::OUTSIDE);
+            book.record(&Record { at: Time::ZERO, wall, event, cause, what }, &ids);
+        }
+        assert_eq!((book.logs[0].lines.len(), book.last_of(node)), (0, "third"));
+    }
+}

@@ -1,0 +1,44 @@
+//! Steps that control a node's machine.
+
+use std::net::SocketAddr;
+
+use crate::runner::RunResult;
+use crate::runner::simulator::Runner;
+use sim_engine::network::NodeNo;
+use sim_engine::world::Fault;
+use sim_store::time::Span;
+
+impl Runner<'_> {
+    /// Stops a process, and moves the node to another address when it has exited.
+    pub(crate) fn begin_restart_at(
+        &mut self,
+        node: NodeNo,
+        to: SocketAddr,
+        stays_away: bool,
+    ) -> RunResult {
+        if self.stage.world.address(node) == to {
+            return self.no_effect("this changes no address", "the node already has this one");
+        }
+        let is_free = self.stage.world.check_address(node, to);
+        self.script.accept(self.plan, Some(node), is_free)?;
+        let mut then = vec![(Span::ZERO, Fault::Move(node, to))];
+        if !stays_away {
+            then.push((Span::ZERO, Fault::Start(node)));
+        }
+        let ends = self.stage.end(node, then);
+        self.script.accept(self.plan, Some(node), ends)
+    }
+
+    /// Begins to shut down the machines of some nodes, as far as they have power.
+    pub(crate) fn shut_down(&mut self, nodes: &[NodeNo]) -> RunResult {
+        let has_power = |node: &&NodeNo| self.stage.world.has_power(**node);
+        let mut on: Vec<NodeNo> = nodes.iter().filter(has_power).copied().collect();
+        if on.is_empty() {
+            on = nodes.to_vec(); // The first one says what is wrong.
+        }
+        on.into_iter().try_for_each(|node| {
+            let ends = self.stage.shut_down(node);
+            self.script.accept(self.plan, Some(node), ends)
+        })
+    }
+}

@@ -1,0 +1,63 @@
+//! Ends a run that needs too much memory with a diagnostic instead of an abort.
+
+use crate::runner::record::Ending;
+use crate::runner::simulator::Runner;
+use crate::runner::{Halt, RunResult};
+use sim_node::effect::memory::MemoryExceeded;
+use sim_scenario::diagnostic::Diagnostic;
+use sim_scenario::source::Bytes;
+
+/// The memory that a formed cluster needs for each pair of nodes: a node table entry and a bus link.
+const BYTES_PER_PAIR: u64 = 180;
+/// Smaller node tables are not worth a trial allocation.
+const SMALL_TABLES: u64 = 64 << 20;
+
+impl Runner<'_> {
+    /// Fails if the nodes have exceeded their memory budget.
+    #[inline]
+    pub(crate) fn check_memory_budget(&self) -> RunResult {
+        self.stage.world.memory_overrun().map_or(Ok(()), |cause| Err(self.out_of_memory(cause)))
+    }
+
+    #[cold]
+    pub(crate) fn out_of_memory(&self, cause: MemoryExceeded) -> Halt {
+        let larger = cause.budget.0.div_ceil(1 << 30) * 2;
+        let hint = format!(
+            "raise `memory-budget` at the top of the file, or pass `--set memory-budget={larger}gb`"
+        );
+        let mistake =
+            Diagnostic::new(cause.to_string(), self.step_span(), "exceeded during this step");
+        Halt::Failed(Ending::Impossible, mistake.hint(hint))
+    }
+
+    /// Fails if this process cannot allocate the node tables of a formed cluster. They are not part of the budget,
+    /// because their size is known in advance and only the machine limits it.
+    pub(crate) fn check_node_tables(&self) -> RunResult {
+        let nodes = self.plan.formation.map_or(0, |formation| formation.nodes());
+        let bytes = nodes * nodes * BYTES_PER_PAIR;
+        let can_allocate = |bytes: usize| {
+            let mut trial = Vec::<u8>::new();
+            let is_granted = trial.try_reserve_exact(bytes).is_ok();
+            // The optimizer may otherwise remove the allocation and assume that it succeeds.
+            std::hint::black_box(&mut trial);
+            is_granted
+        };
+        if bytes < SMALL_TABLES || usize::try_from(bytes).is_ok_and(can_allocate) {
+            return Ok(());
+        }
+        let message = format!(
+            "not enough memory for a cluster of {nodes} nodes: their node tables need {} MB",
+            bytes / 1_000_000
+        );
+        let mistake =
+            Diagnostic::new(message, self.step_span(), "the cluster starts before this step");
+        let hint = "memory grows with the square of the number of nodes; use fewer nodes or a larger machine";
+        Err(Halt::Failed(Ending::Impossible, mistake.hint(hint)))
+    }
+
+    /// Returns the position of the current step, or of the first one while the cluster starts.
+    fn step_span(&self) -> Bytes {
+        let first = self.plan.steps.first().filter(|_| self.script.span.is_empty());
+        first.map_or(&self.script.span, |step| &step.span).clone()
+    }
+}

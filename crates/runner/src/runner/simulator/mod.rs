@@ -1,0 +1,212 @@
+//! The simulator as a [`Backend`] of the interpreter.
+
+pub(super) mod ask;
+mod backend;
+mod faults;
+mod invariants;
+mod logs;
+mod machines;
+mod memory;
+mod notes;
+mod output;
+mod redis_cli;
+mod rest;
+mod sabotage;
+mod time;
+pub(super) mod view;
+
+use std::cell::RefCell;
+use std::net::SocketAddr;
+use std::rc::Rc;
+
+pub(crate) use invariants::told;
+
+use crate::runner::interpreter::{Backend, ScriptState};
+use crate::runner::record::{Sink, Summary, What};
+use crate::runner::{Finished, Halt, LiveLogs, Options, Pacer, RunResult, setup};
+use faults::TrackedFaults;
+use logs::{LogBook, SharedLogBook};
+use notes::RecentChanges;
+use redis_cli::BackgroundTerminals;
+use rest::EarlyEnd;
+use sim_engine::invariants::{Judge, Report};
+use sim_engine::network::NodeNo;
+use sim_engine::stage::Stage;
+use sim_engine::stage::external::ExternalClients;
+use sim_engine::workload::{ClientGroups, Workload};
+use sim_engine::world::World;
+use sim_scenario::files::DocumentFile;
+use sim_scenario::plan::{Plan, PlannedStep};
+use sim_scenario::step::{Command, Step};
+use sim_store::rng::Seed;
+use sim_store::time::Time;
+
+/// A simulated run.
+pub(super) struct Runner<'a> {
+    plan: &'a Plan,
+    options: &'a Options,
+    sink: &'a mut dyn Sink,
+    pub(super) stage: Stage,
+    pub(super) script: ScriptState,
+    logs: SharedLogBook,
+    /// The start of the script.
+    began: Time,
+    terminals: BackgroundTerminals,
+    /// Whether the last character that was printed did not end its line.
+    line_is_open: bool,
+    rest: EarlyEnd,
+    /// The time of the next progress report.
+    progress: Time,
+    faults: TrackedFaults,
+    recent: RecentChanges,
+    /// Checks the invariants, if that is requested.
+    judge: Option<Rc<RefCell<Judge>>>,
+    /// Returns true if the violations so far are all that the run is for.
+    pub(super) is_enough: Option<&'a dyn Fn(&Report) -> bool>,
+    pub(super) pacer: Option<Pacer<'a>>,
+}
+
+/// A run between two steps, without the plan that they belong to.
+pub(super) struct Suspended {
+    pub(super) stage: Stage,
+    script: ScriptState,
+    logs: SharedLogBook,
+    began: Time,
+    terminals: BackgroundTerminals,
+    faults: TrackedFaults,
+}
+
+impl Suspended {
+    pub(super) fn resume<'a>(
+        self,
+        plan: &'a Plan,
+        options: &'a Options,
+        sink: &'a mut dyn Sink,
+    ) -> Runner<'a> {
+        let Suspended { stage, script, logs, began, terminals, faults } = self;
+        Runner { logs, began, terminals, faults, ..Runner::on(stage, script, plan, options, sink) }
+    }
+
+    /// Returns true if there is no timer and no redis-cli, so that the stage can advance without a runner.
+    pub(super) fn is_idle(&self) -> bool {
+        let BackgroundTerminals { background, detached, .. } = &self.terminals;
+        background.is_none() && detached.is_empty() && self.script.timers.is_empty()
+    }
+}
+
+impl<'a> Runner<'a> {
+    pub(super) fn new(plan: &'a Plan, options: &'a Options, sink: &'a mut dyn Sink) -> Runner<'a> {
+        let seed = options.seed.unwrap_or(plan.header.seed);
+        let stage = Stage::new(setup::of(plan, seed));
+        let script = ScriptState::new(plan, seed, options.until);
+        let mut runner = Runner::on(stage, script, plan, options, sink);
+        let world = &mut runner.stage.world;
+        if !options.without_logs || shows_a_log_file(plan) {
+            world.observe(Box::new(Rc::clone(&runner.logs)));
+        }
+        runner.judge = invariants::judge(plan, options, world);
+        if let Some(judge) = &runner.judge {
+            world.observe(Box::new(Rc::clone(judge)));
+        }
+        for (node, _) in (0..).zip(&plan.nodes).filter(|(_, its)| its.real) {
+            world.make_remote(NodeNo(node));
+        }
+        runner.stage.crew = workloads(plan, seed, world);
+        runner.stage.external = ExternalClients::recorded(plan.recording.clone());
+        runner
+    }
+
+    /// Returns a runner for an existing world.
+    fn on(
+        stage: Stage,
+        script: ScriptState,
+        plan: &'a Plan,
+        options: &'a Options,
+        sink: &'a mut dyn Sink,
+    ) -> Runner<'a> {
+        let is_live = options.live_logs != LiveLogs::None;
+        let logs = LogBook::new(plan.nodes.len(), &plan.steps, is_live);
+        Runner {
+            plan,
+            options,
+            sink,
+            stage,
+            script,
+            logs: Rc::new(RefCell::new(logs)),
+            began: Time::ZERO,
+            terminals: BackgroundTerminals::default(),
+            line_is_open: false,
+            rest: EarlyEnd::default(),
+            progress: Time::ZERO,
+            faults: TrackedFaults::default(),
+            recent: RecentChanges::default(),
+            judge: None,
+            is_enough: None,
+            pacer: None,
+        }
+    }
+
+    pub(super) fn interpreter(&mut self) -> &mut (dyn Backend<'a> + 'a) {
+        self
+    }
+
+    pub(super) fn suspend(self) -> Suspended {
+        let Runner { mut stage, script, logs, began, terminals, faults, .. } = self;
+        // A session outlives an exceeded memory budget: its clients get an error reply.
+        stage.world.stop_at_memory_overrun(false);
+        Suspended { stage, script, logs, began, terminals, faults }
+    }
+
+    /// Runs the plan to its end.
+    pub(super) fn run(mut self) -> Finished {
+        let result = self.go_through_script().and_then(|()| {
+            self.interpreter().end_script()?;
+            self.every_fault_has_done_something()?;
+            // What happens at the very end of the last step still belongs to the run.
+            self.show_fresh_logs()
+        });
+        if !matches!(result, Err(Halt::Unheard)) {
+            self.show_rest_of_background();
+        }
+        let (ending, failure) = self.script.ending(self.plan, result);
+        let Stage { world, crew, .. } = &self.stage;
+        let summary =
+            Summary { ending, failure, stats: world.stats(), fingerprint: world.fingerprint() };
+        let report = self.judge.take().map(|judge| judge.borrow_mut().report(world, crew).clone());
+        // A sink that has cancelled the run needs no end.
+        let _ = self.emit(What::End(Box::new(summary.clone())));
+        Finished { summary, world: self.stage.world, began: self.began, report }
+    }
+
+    /// Starts the cluster and executes the steps.
+    pub(super) fn go_through_script(&mut self) -> RunResult {
+        self.emit(What::Begin {
+            title: self.plan.header.title.clone(),
+            servers: self.plan.servers(),
+            seed: self.script.seed,
+            nodes: self.plan.nodes.len(),
+        })?;
+        self.check_node_tables()?;
+        self.stage.world.stop_at_memory_overrun(true);
+        self.settle()?;
+        self.began = self.stage.now();
+        self.rest.quiet_from = rest::quiet_from(&self.plan.steps);
+        self.interpreter().run_script()
+    }
+}
+
+/// Returns the workloads of a plan, none of which has started.
+fn workloads(plan: &Plan, seed: Seed, world: &mut World) -> ClientGroups {
+    let addresses: Vec<SocketAddr> = plan.nodes.iter().map(|node| node.address).collect();
+    let members: Vec<NodeNo> = plan.roster.members().collect();
+    let workloads = (0..).zip(&plan.workloads).map(|(number, its)| {
+        Workload::new(seed, number, its.settings.clone(), &addresses, &members)
+    });
+    ClientGroups::new(workloads.collect(), world)
+}
+
+/// Whether a step prints what a node has logged, so that a later one may expect something of it.
+fn shows_a_log_file(plan: &Plan) -> bool {
+    let log = |step: &PlannedStep| matches!(&step.step, Step::Command(Command::Show(it)) if it.file == DocumentFile::Log);
+    plan.steps.iter().any(log)
+}

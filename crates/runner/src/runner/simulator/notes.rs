@@ -1,0 +1,149 @@
+//! Notes for results that are correct but surprise a newcomer, because the script did not wait for the cluster.
+//!
+//! A note only reads the world, so it cannot change the run or its fingerprint.
+
+use crate::runner::RunResult;
+use crate::runner::interpreter::{Backend, ClusterView, WatchedCondition, reasons};
+use crate::runner::record::What;
+use crate::runner::simulator::Runner;
+use crate::runner::simulator::view::WorldView;
+use sim_engine::network::NodeNo;
+use sim_engine::world::Fault;
+use sim_scenario::condition::Condition;
+use sim_scenario::plan::PlannedStep;
+use sim_scenario::step::{ProcessAction, RedisCli, Step};
+use sim_scenario::units::human;
+use sim_store::time::{Span, Time};
+
+/// The recent steps whose effects need time to spread.
+#[derive(Debug, Default)]
+pub(crate) struct RecentChanges {
+    /// The last fault, unless the script has started or resumed a node since.
+    fault: Option<RecentFault>,
+    /// The nodes that `add-node` or CLUSTER MEET has introduced since the last fault.
+    added: Vec<NodeNo>,
+}
+
+#[derive(Debug)]
+struct RecentFault {
+    step: String,
+    at: Time,
+    /// A node whose process was hit; `None` for a partition.
+    victim: Option<NodeNo>,
+    is_noted: bool,
+}
+
+impl Runner<'_> {
+    /// Tracks a step that has just been executed.
+    pub(crate) fn track(&mut self, step: &PlannedStep) {
+        use ProcessAction::{Restart, Resume, Start};
+        let is_cut = |fault: &Fault| matches!(fault, Fault::Partition(_) | Fault::Cut(_));
+        let victim = match &step.step {
+            Step::Process(Start | Restart | Resume, _) => {
+                return self.recent.fault = None;
+            }
+            Step::Process(_, nodes) => nodes.first().copied(),
+            Step::Disturb(faults) if faults.iter().any(is_cut) => None,
+            _ => return,
+        };
+        self.recent.added.clear();
+        // A fault with `for` may be meant to end before it is detected.
+        let is_permanent = step.lasts.is_none();
+        let (step, at) = (step.text.clone(), self.stage.now());
+        self.recent.fault =
+            is_permanent.then_some(RecentFault { step, at, victim, is_noted: false });
+    }
+
+    /// Explains that the cluster looks healthy because the last fault is younger than the node timeout.
+    pub(crate) fn undetected_fault(&self) -> Option<String> {
+        let fault = self.recent.fault.as_ref()?;
+        let (elapsed, timeout) = (self.stage.now().since(fault.at), self.stage.node_timeout());
+        if elapsed >= timeout {
+            return None;
+        }
+        reasons::undetected(self.plan, &WorldView(&self.stage.world))?;
+        let until =
+            fault.victim.map(|node| format!("`wait until {} is fail` or ", self.plan.name(node)));
+        Some(format!(
+            "no node has detected `{}` yet: {} passed, and cluster-node-timeout is {}. To see the failure, add \
+             {}`wait {}` after it",
+            fault.step,
+            if elapsed == Span::ZERO {
+                "no time has".to_owned()
+            } else {
+                format!("only {} have", human(elapsed))
+            },
+            human(timeout),
+            until.unwrap_or_default(),
+            human(timeout.times(2)),
+        ))
+    }
+
+    /// Explains that a `--cluster` command is about to run before gossip has spread a new node.
+    pub(crate) fn unfinished_join(&self, cli: &RedisCli) -> Option<String> {
+        let is_joining = |node: &NodeNo| {
+            let joined = Condition::joined(*node, &self.plan.roster);
+            !WatchedCondition::new(self.plan, &joined, "").holds(&WorldView(&self.stage.world))
+        };
+        let added = self.recent.added.iter().copied().filter(|_| cli.is_cluster_manager());
+        let node = added.into_iter().find(is_joining)?;
+        let name = self.plan.name(node);
+        Some(format!(
+            "{name} had not finished joining when redis-cli started: gossip needs a few seconds to spread a new \
+             node. Add `wait until {name} joined` before this step"
+        ))
+    }
+
+    /// Returns the nodes without slots that a command names by their port. The new node is one of them.
+    fn slotless_nodes_in(&self, cli: &RedisCli) -> Vec<NodeNo> {
+        let world = &self.stage.world;
+        let is_named = |node: &NodeNo| {
+            let port = world.address(*node).port().to_string();
+            cli.words.iter().any(|word| word.rsplit(':').next() == Some(&port))
+        };
+        let is_empty = |node: &NodeNo| {
+            WorldView(world).myself(*node).is_some_and(|myself| myself.slot_count == 0)
+        };
+        self.plan.roster.members().filter(is_named).filter(is_empty).collect()
+    }
+
+    /// Prints a note before a command that shows the cluster's health while a fault is still undetected.
+    pub(crate) fn note_before(&mut self, cli: &RedisCli) -> RunResult {
+        let is_first = self.recent.fault.as_ref().is_some_and(|fault| !fault.is_noted);
+        if !is_first
+            || !self.sink.reads()
+            || !is_cluster_command(cli, &["info", "nodes", "slots", "shards"])
+        {
+            return Ok(());
+        }
+        let Some(note) = self.undetected_fault() else { return Ok(()) };
+        self.recent.fault.iter_mut().for_each(|fault| fault.is_noted = true);
+        self.say_note(&note)
+    }
+
+    /// Tracks a run of redis-cli that has just ended. If it failed, prints the note about an unfinished join that was
+    /// taken when it started.
+    pub(crate) fn note_after(
+        &mut self,
+        cli: &RedisCli,
+        has_failed: bool,
+        join: Option<String>,
+    ) -> RunResult {
+        if has_failed {
+            return join.map_or(Ok(()), |note| self.say_note(&note));
+        }
+        if cli.cluster_command() == Some("add-node") || is_cluster_command(cli, &["meet"]) {
+            self.recent.added.extend(self.slotless_nodes_in(cli));
+        }
+        Ok(())
+    }
+
+    fn say_note(&mut self, note: &str) -> RunResult {
+        self.emit(What::Note(format!("note: {note}.")))
+    }
+}
+
+fn is_cluster_command(cli: &RedisCli, subcommands: &[&str]) -> bool {
+    matches!(cli.command(), [name, subcommand, ..]
+        if name.eq_ignore_ascii_case("cluster") && subcommands.iter().any(|it| subcommand.eq_ignore_ascii_case(it)))
+}

@@ -1,0 +1,93 @@
+//! Passes records and log lines to the sink.
+
+use std::ops::ControlFlow;
+
+use crate::runner::record::{LogLine, Record, What};
+use crate::runner::simulator::Runner;
+use crate::runner::{Halt, LiveLogs, RunResult};
+use sim_engine::network::NodeNo;
+
+impl Runner<'_> {
+    pub(super) fn show_new_lines(&mut self, nodes: &[NodeNo]) -> RunResult {
+        // Lines that are shown as they are written come between those of this step and the next.
+        let together = nodes.len() > 1 || self.options.live_logs != LiveLogs::None;
+        for &node in nodes {
+            let lines = self.logs.borrow_mut().take_new(node);
+            // What was shown as it was written is not shown again.
+            if !self.is_live(node) {
+                self.show_lines(lines, together)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn show_lines(&mut self, lines: Vec<LogLine>, together: bool) -> RunResult {
+        for line in lines {
+            let node = together.then(|| self.plan.name(line.node));
+            self.record(What::Log { line, node })?;
+        }
+        Ok(())
+    }
+
+    fn is_live(&self, node: NodeNo) -> bool {
+        match &self.options.live_logs {
+            LiveLogs::None => false,
+            LiveLogs::All => true,
+            LiveLogs::Of(nodes) => nodes.contains(&node),
+        }
+    }
+
+    /// Shows the log lines that came in, if they are to be shown as they come.
+    pub(super) fn show_fresh_logs(&mut self) -> RunResult {
+        if self.options.live_logs == LiveLogs::None || !self.logs.borrow().has_fresh() {
+            return Ok(());
+        }
+        let mut fresh = self.logs.borrow_mut().take_fresh();
+        fresh.retain(|line| self.is_live(line.node));
+        let together = match &self.options.live_logs {
+            LiveLogs::None => false,
+            LiveLogs::Of(nodes) => nodes.len() > 1,
+            LiveLogs::All => self.plan.nodes.len() > 1,
+        };
+        self.show_lines(fresh, together)
+    }
+
+    pub(super) fn record(&mut self, what: What) -> RunResult {
+        if let What::Output(_, _, text) = &what {
+            self.line_is_open = !text.ends_with('\n');
+        } else if !matches!(what, What::Met(_)) {
+            self.line_is_open = false;
+        }
+        self.let_look();
+        let record = Record { at: self.stage.world.now(), wall: self.stage.world.wall(), what };
+        self.pass_on(&record)?;
+        if self.line_is_open { Ok(()) } else { self.flush_deferred() }
+    }
+
+    fn pass_on(&mut self, record: &Record) -> RunResult {
+        match self.sink.record(record) {
+            ControlFlow::Continue(()) => Ok(()),
+            ControlFlow::Break(()) => Err(Halt::Unheard),
+        }
+    }
+
+    /// Shows the nodes as they are.
+    pub(crate) fn let_look(&mut self) {
+        if self.sink.looks_on() {
+            self.sink.look(&self.stage.world, &self.script.output);
+        }
+    }
+
+    /// Like [`Runner::record`], but waits for the end of a program's line of output.
+    pub(super) fn record_between_lines(&mut self, what: What) -> RunResult {
+        let (at, wall) = (self.stage.now(), self.stage.world.wall());
+        self.terminals.deferred.push(Record { at, wall, what });
+        if self.line_is_open { Ok(()) } else { self.flush_deferred() }
+    }
+
+    fn flush_deferred(&mut self) -> RunResult {
+        std::mem::take(&mut self.terminals.deferred)
+            .iter()
+            .try_for_each(|record| self.pass_on(record))
+    }
+}

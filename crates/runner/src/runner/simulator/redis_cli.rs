@@ -1,0 +1,436 @@
+//! redis-cli at its terminal: to its end, to a request at which it is killed, or in the background
+//! while the script goes on.
+//!
+//! In the background it is as in a shell: what it prints appears between the steps, but only whole
+//! lines, and never amid the output of another command.
+
+use std::net::SocketAddr;
+
+use crate::runner::interpreter::{Backend, Observed, put_through, reasons, status_word};
+use crate::runner::record::{Channel, Ending, Job, Record, What};
+use crate::runner::simulator::Runner;
+use crate::runner::simulator::view::WorldView;
+use crate::runner::{Halt, RunResult};
+use sim_engine::admin::tools::{
+    Awaited, Invocation, SentRequest, Status, TextSource, ToolNo, resolve,
+};
+use sim_engine::admin::{Address, ExitCode, Shell, Stuck, contacts};
+use sim_engine::network::Site;
+use sim_engine::stage::{NEVER, Stage};
+use sim_engine::world::ProcessStatus;
+use sim_scenario::diagnostic::Diagnostic;
+use sim_scenario::shell::{Ended, Filter};
+use sim_scenario::source::Bytes;
+use sim_scenario::step::{Manner, RedisCli, TypedLine};
+
+/// What helps a redis-cli that waits for nodes which cannot find each other.
+const ENDLESS_JOIN: &str = "it never gives up by itself; `heal` lets the nodes meet, and `abort after N:` ends \
+    redis-cli as Ctrl-C would";
+
+/// The runs of redis-cli that the script does not wait for.
+#[derive(Default)]
+pub(super) struct BackgroundTerminals {
+    pub(super) background: Option<Terminal>,
+    /// Those that timers have started, and how many there have been.
+    pub(super) detached: Vec<Terminal>,
+    detached_count: u32,
+    /// Records of timers that wait for the end of a line of output.
+    pub(super) deferred: Vec<Record>,
+}
+
+/// The terminal at which a redis-cli runs.
+pub(crate) struct Terminal {
+    tool: ToolNo,
+    /// The step that has started it.
+    span: Bytes,
+    job: Job,
+    /// It is to be killed on its way.
+    is_to_die: bool,
+    /// The words behind its name.
+    words: Vec<String>,
+    /// How much of what can be seen was taken: the number of the last piece, and its length then.
+    taken: (usize, usize),
+    /// What was taken and not shown yet, because its line is not complete.
+    held_back: Vec<(TextSource, String)>,
+    /// Everything that was shown.
+    output: String,
+    /// The programs that get its standard output.
+    filters: Vec<Filter>,
+}
+
+impl Terminal {
+    pub(crate) fn tool(&self) -> ToolNo {
+        self.tool
+    }
+}
+
+impl Runner<'_> {
+    /// Runs redis-cli: to its end, or until it can work on alone.
+    pub(crate) fn redis_cli(&mut self, cli: &RedisCli) -> RunResult {
+        self.pass(self.plan.header.start_up)?;
+        let join = self.unfinished_join(cli);
+        let mut terminal = self.open_terminal(cli);
+        let unread = self.converse(cli, &mut terminal)?;
+        let tool = terminal.tool;
+        if cli.manner == Manner::Background && unread.is_none() {
+            if cli.is_session() {
+                // It ends with its last command.
+                self.stage.tools.end_input(&mut self.stage.world, tool);
+            }
+            terminal.job = Job::Background;
+            self.terminals.background = Some(terminal);
+            return Ok(());
+        }
+        let has_failed = !matches!(
+            self.stage.tools.status(tool),
+            Status::Ended(ExitCode(0)) | Status::Interrupted
+        );
+        self.conclude(terminal)?;
+        self.stage.tools.forget(&mut self.stage.world, tool);
+        match unread {
+            Some(line) => Err(self.unread(line, join)),
+            None => self.note_after(cli, has_failed, join),
+        }
+    }
+
+    /// Starts redis-cli at a terminal of its own.
+    fn open_terminal(&mut self, cli: &RedisCli) -> Terminal {
+        let (dies_after, site) = match cli.manner {
+            Manner::Aborted(requests) => (Some(requests), Site::Clients),
+            Manner::Beside(node) => (None, Site::Beside(node)),
+            Manner::Whole | Manner::Background | Manner::Direct(_) => (None, Site::Clients),
+        };
+        let stdout_is_terminal = cli.filters.is_empty();
+        let shell = Shell { stdin_is_terminal: true, stdout_is_terminal, ..Shell::default() };
+        let words = cli.words.clone();
+        let invocation =
+            Invocation { words: words.clone(), shell, dies_after, ..Invocation::default() };
+        Terminal {
+            tool: self.stage.tools.start_at(&mut self.stage.world, site, invocation),
+            span: self.script.span.clone(),
+            job: Job::Foreground,
+            is_to_die: dies_after.is_some(),
+            words,
+            taken: (0, 0),
+            held_back: Vec::new(),
+            output: String::new(),
+            filters: cli.filters.clone(),
+        }
+    }
+
+    /// Types a line whenever redis-cli asks for one, until it ends, or needs no more input. Gives back the first line
+    /// that it has not read.
+    fn converse<'c>(
+        &mut self,
+        cli: &'c RedisCli,
+        terminal: &mut Terminal,
+    ) -> RunResult<Option<&'c TypedLine>> {
+        let outcome = self.answer(cli, terminal);
+        if let Err(Halt::Failed(..) | Halt::TimeUp) = outcome {
+            // What it has printed is shown, however the run ends.
+            self.show(terminal)?;
+            self.end_pipe(terminal, ExitCode(0))?;
+        }
+        outcome
+    }
+
+    fn answer<'c>(
+        &mut self,
+        cli: &'c RedisCli,
+        terminal: &mut Terminal,
+    ) -> RunResult<Option<&'c TypedLine>> {
+        let tool = terminal.tool;
+        let mut typed = cli.typed.iter().peekable();
+        let mut last = None;
+        loop {
+            self.show(terminal)?;
+            match self.stage.tools.status(tool) {
+                Status::Running if cli.manner == Manner::Background && typed.peek().is_none() => {
+                    return Ok(None);
+                }
+                Status::Running => {
+                    let pauses = |stage: &Stage| stage.tools.status(tool) != Status::Running;
+                    let outcome = self.advance_until(NEVER, pauses);
+                    let last = last.filter(|_| cli.is_session());
+                    outcome.map_err(|halt| self.cut_short(halt, terminal, last))?;
+                }
+                Status::Asks { question } => match typed.next() {
+                    Some(line) => {
+                        self.pass(self.plan.header.typing)?;
+                        last = Some(line);
+                        self.stage.tools.type_line(&mut self.stage.world, tool, &line.text);
+                    }
+                    None if cli.is_session() || cli.reads_argument() => {
+                        self.stage.tools.end_input(&mut self.stage.world, tool)
+                    }
+                    None => return Err(unanswered(terminal, &question)),
+                },
+                Status::Ended(_) | Status::Interrupted | Status::Stuck(_) => {
+                    return Ok(typed.next());
+                }
+            }
+        }
+    }
+
+    /// Shows what redis-cli in the background has printed, unless another command has the terminal.
+    pub(crate) fn show_background(&mut self) -> RunResult {
+        if self.script.terminal_is_taken {
+            return Ok(());
+        }
+        let Some(mut terminal) = self.terminals.background.take() else { return Ok(()) };
+        let outcome = self.show(&mut terminal);
+        self.terminals.background = Some(terminal);
+        outcome
+    }
+
+    /// The run is over: what redis-cli in the background has printed is shown to the last character.
+    pub(crate) fn show_rest_of_background(&mut self) {
+        let background = self.terminals.background.take();
+        // A sink that has broken off misses nothing.
+        let _ = background.map_or(Ok(()), |terminal| self.show_rest(terminal));
+        let mut detached = std::mem::take(&mut self.terminals.detached).into_iter();
+        let _ = detached.try_for_each(|terminal| self.show_rest(terminal));
+    }
+
+    fn show_rest(&mut self, mut terminal: Terminal) -> RunResult {
+        self.take_printed(&mut terminal);
+        self.print_held_back(&mut terminal, Vec::new())?;
+        self.end_pipe(&mut terminal, ExitCode(0)).map(drop)
+    }
+
+    /// Ends what was in the background. From now on its output is that of the last command.
+    pub(crate) fn conclude_background(&mut self) -> RunResult {
+        self.show_background()?;
+        let Some(terminal) = self.terminals.background.take() else { return Ok(()) };
+        let tool = terminal.tool;
+        self.conclude(terminal)?;
+        self.stage.tools.forget(&mut self.stage.world, tool);
+        Ok(())
+    }
+
+    /// Starts redis-cli for a timer, with all of its input.
+    pub(super) fn start_detached(&mut self, cli: &RedisCli) {
+        let terminal =
+            Terminal { job: Job::Beside(self.terminals.detached_count), ..self.open_terminal(cli) };
+        self.terminals.detached_count += 1;
+        for line in &cli.typed {
+            self.stage.tools.type_line(&mut self.stage.world, terminal.tool, &line.text);
+        }
+        self.stage.tools.end_input(&mut self.stage.world, terminal.tool);
+        self.terminals.detached.push(terminal);
+    }
+
+    /// Shows the output of those that have exited.
+    pub(super) fn show_detached(&mut self) -> RunResult {
+        let has_ended = |terminal: &Terminal| !self.stage.tools.status(terminal.tool).is_alive();
+        // This is checked after each event.
+        if self.script.terminal_is_taken || !self.terminals.detached.iter().any(has_ended) {
+            return Ok(());
+        }
+        let (ended, others): (Vec<_>, _) =
+            std::mem::take(&mut self.terminals.detached).into_iter().partition(has_ended);
+        self.terminals.detached = others;
+        ended.into_iter().try_for_each(|terminal| self.end_detached(terminal))
+    }
+
+    fn end_detached(&mut self, mut terminal: Terminal) -> RunResult {
+        self.show(&mut terminal)?;
+        let (tool, output) = (terminal.tool, std::mem::take(&mut self.script.output));
+        let outcome = self.conclude(terminal);
+        // What a step expects of the output is about the last command of the script.
+        self.script.output = output;
+        outcome?;
+        self.stage.tools.forget(&mut self.stage.world, tool);
+        Ok(())
+    }
+
+    /// Says how a redis-cli that does not run any more has ended.
+    fn conclude(&mut self, mut terminal: Terminal) -> RunResult {
+        match self.stage.tools.status(terminal.tool) {
+            Status::Ended(code) => {
+                let ExitCode(code) = self.end_pipe(&mut terminal, code)?;
+                self.emit(What::Exited(terminal.job, code))?;
+                if terminal.is_to_die && self.plan.strict {
+                    return Err(self.never_aborted(&terminal));
+                }
+            }
+            Status::Interrupted => {
+                let requests = self.stage.tools.requests(terminal.tool);
+                let last = self.stage.tools.last_sent(terminal.tool).map(SentRequest::to_string);
+                self.emit(What::Aborted { requests, last: last.unwrap_or_default() })?;
+            }
+            Status::Asks { question } | Status::Stuck(Stuck::AsksForEver(question)) => {
+                return Err(unanswered(&terminal, &question));
+            }
+            Status::Stuck(stuck) => {
+                let message = "redis-cli cannot continue";
+                let mistake = Diagnostic::new(message, terminal.span, stuck.to_string());
+                return Err(Halt::Failed(Ending::Impossible, mistake));
+            }
+            Status::Running => unreachable!("it is over"),
+        }
+        self.script.output = terminal.output;
+        Ok(())
+    }
+
+    /// Lets the programs behind redis-cli read what it has printed, and shows what the last one prints.
+    fn end_pipe(&mut self, terminal: &mut Terminal, code: ExitCode) -> RunResult<ExitCode> {
+        if terminal.filters.is_empty() {
+            return Ok(code);
+        }
+        let output = self.stage.tools.printed(terminal.tool, |printed| {
+            let all = printed.iter().filter(|printed| printed.source == TextSource::Stdout);
+            all.flat_map(|printed| printed.text.iter().copied()).collect()
+        });
+        let ended = put_through(&terminal.filters, Ended { output, code });
+        let text = String::from_utf8_lossy(&ended.output).into_owned();
+        if !text.is_empty() {
+            terminal.output.push_str(&text);
+            self.emit(What::Output(terminal.job, Channel::Stdout, text))?;
+        }
+        Ok(ended.code)
+    }
+
+    /// Shows what a tool has printed since the last time.
+    fn show(&mut self, terminal: &mut Terminal) -> RunResult {
+        self.take_printed(terminal);
+        let is_alive = self.stage.tools.status(terminal.tool).is_alive();
+        let rest = match terminal.job {
+            Job::Background if is_alive => unfinished_line(&mut terminal.held_back),
+            Job::Foreground | Job::Background | Job::Beside(_) => Vec::new(),
+        };
+        self.print_held_back(terminal, rest)
+    }
+
+    /// Shows what was taken, but for `rest`.
+    fn print_held_back(
+        &mut self,
+        terminal: &mut Terminal,
+        rest: Vec<(TextSource, String)>,
+    ) -> RunResult {
+        for (source, text) in std::mem::replace(&mut terminal.held_back, rest) {
+            if source == TextSource::Stdout && !terminal.filters.is_empty() {
+                continue;
+            }
+            terminal.output.push_str(&text);
+            self.emit(match source {
+                TextSource::Stdout => What::Output(terminal.job, Channel::Stdout, text),
+                TextSource::Stderr => What::Output(terminal.job, Channel::Stderr, text),
+                TextSource::Typed => What::Typed(text.trim_end_matches('\n').to_owned()),
+            })?;
+        }
+        Ok(())
+    }
+
+    fn take_printed(&self, terminal: &mut Terminal) {
+        let Terminal { tool, taken, held_back, .. } = terminal;
+        let (piece, bytes) = *taken;
+        self.stage.tools.printed(*tool, |printed| {
+            let Some((last, before)) = printed.split_last() else { return };
+            *taken = (before.len(), last.text.len());
+            for (at, printed) in printed[piece..].iter().enumerate() {
+                // The last piece may have grown since it was taken.
+                let fresh = &printed.text[if at == 0 { bytes } else { 0 }..];
+                if !fresh.is_empty() {
+                    held_back.push((printed.source, String::from_utf8_lossy(fresh).into_owned()));
+                }
+            }
+        });
+    }
+
+    /// A fault that does not come shows nothing: the scenario means something else.
+    fn never_aborted(&self, terminal: &Terminal) -> Halt {
+        let requests = self.stage.tools.requests(terminal.tool);
+        let label = match requests {
+            0 => "it sent no request at all".to_owned(),
+            1 => "it sent only 1 request".to_owned(),
+            _ => format!("it sent only {requests} requests"),
+        };
+        let message = "redis-cli ended before it was to be aborted";
+        Halt::Failed(Ending::Unexpected, Diagnostic::new(message, terminal.span.clone(), label))
+    }
+
+    /// Says what redis-cli waits for when the time is up; `last` is the last line of a session.
+    fn cut_short(&self, halt: Halt, terminal: &Terminal, last: Option<&TypedLine>) -> Halt {
+        let is_asked_for = self.script.stops_on_request();
+        let (Halt::TimeUp, false) = (&halt, is_asked_for) else { return halt };
+        let mut mistake = self.script.limit_reached(self.plan);
+        let Some(line) = last else {
+            let Observed { found, hint } = self.awaited_by(terminal);
+            mistake.label = found;
+            return Halt::Failed(Ending::Limit, mistake.maybe_hint(hint));
+        };
+        let step = std::mem::replace(&mut mistake.span, line.span.clone());
+        mistake.label = "redis-cli is still waiting for the reply to this line".to_owned();
+        let hint = "redis-cli reads the next line only after the reply to this one; \
+            `limit` at the top of the file sets how long a run may take";
+        Halt::Failed(Ending::Limit, mistake.see(step, "typed into this").hint(hint))
+    }
+
+    /// What a redis-cli that works is waiting for, and why that does not come.
+    pub(crate) fn awaited_by(&self, terminal: &Terminal) -> Observed {
+        let server = |address: &Address| {
+            let at = resolve(address).ok().map(SocketAddr::from)?;
+            self.plan.roster.all().find(|&node| self.stage.world.address(node) == at)
+        };
+        let is_silent = |address: &Address| {
+            let node = server(address)?;
+            let status = self.stage.world.status(node);
+            let answers = status == ProcessStatus::Running;
+            (!answers).then(|| format!(": {} is {}", self.plan.name(node), status_word(status)))
+        };
+        match self.stage.tools.awaited(terminal.tool) {
+            Some(Awaited::Join) => {
+                let nodes = contacts(&terminal.words).iter().filter_map(server).collect::<Vec<_>>();
+                let waits = "redis-cli is still waiting for the nodes to join";
+                match reasons::apart(self.plan, &WorldView(&self.stage.world), &nodes) {
+                    None => waits.into(),
+                    Some(why) => Observed {
+                        found: format!("{waits}: {why}"),
+                        hint: Some(ENDLESS_JOIN.to_owned()),
+                    },
+                }
+            }
+            Some(Awaited::Connection(to)) => {
+                let why = is_silent(&to).unwrap_or_default();
+                format!("redis-cli is still waiting for a connection to {to}{why}").into()
+            }
+            Some(Awaited::Reply(sent)) => {
+                let why = is_silent(&sent.to).unwrap_or_default();
+                format!("redis-cli is still waiting for a reply ({sent}){why}").into()
+            }
+            None => "redis-cli is still running".into(),
+        }
+    }
+
+    fn unread(&self, line: &TypedLine, hint: Option<String>) -> Halt {
+        let message = "redis-cli exited before it read this input";
+        let label = match self.script.output.lines().rfind(|line| !line.trim().is_empty()) {
+            Some(last) => format!("its last output was: {}", last.trim()),
+            None => "it printed nothing".to_owned(),
+        };
+        let mistake = Diagnostic::new(message, line.span.clone(), label).maybe_hint(hint);
+        Halt::Failed(Ending::Impossible, mistake.see(self.script.span.clone(), "typed into this"))
+    }
+}
+
+fn unanswered(terminal: &Terminal, question: &str) -> Halt {
+    let label = format!("it asks `{}`", question.trim_end());
+    let mistake = Diagnostic::new("an answer is missing", terminal.span.clone(), label);
+    let hint = "answer with a step such as \"> yes\" behind this one";
+    Halt::Failed(Ending::Impossible, mistake.hint(hint))
+}
+
+/// Takes out what stands behind the last newline.
+fn unfinished_line(pieces: &mut Vec<(TextSource, String)>) -> Vec<(TextSource, String)> {
+    let Some(last) = pieces.iter().rposition(|(_, text)| text.contains('\n')) else {
+        return std::mem::take(pieces);
+    };
+    let mut rest = pieces.split_off(last + 1);
+    let (source, text) = &mut pieces[last];
+    let end = text.split_off(text.rfind('\n').map_or(0, |at| at + 1));
+    if !end.is_empty() {
+        rest.insert(0, (*source, end));
+    }
+    rest
+}

@@ -1,0 +1,165 @@
+//! Faults that wait: for a message, for a moment, for a write.
+
+use crate::runner::RunResult;
+use crate::runner::record::Ending;
+use crate::runner::simulator::Runner;
+use sim_engine::network::NodeNo;
+use sim_engine::world::disk::Takes;
+use sim_engine::world::traps::{MessageFilter, Trap};
+use sim_engine::world::{Fault, World};
+use sim_scenario::source::Bytes;
+use sim_scenario::units::human;
+use sim_store::time::{Span, Time};
+
+/// A fault that waits for something that has yet to come.
+pub(crate) struct PendingFault {
+    /// Where it stands in the file.
+    span: Bytes,
+    since: Time,
+    what: SabotageKind,
+}
+
+impl PendingFault {
+    /// Whether one step has brought about both. The same one may be done again later.
+    fn is_of_one_step(&self, other: &PendingFault) -> bool {
+        self.span == other.span && self.since == other.since
+    }
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum SabotageKind {
+    Message(MessageFilter),
+    Point(NodeNo),
+    Sync(NodeNo),
+    /// Time to pass while the node is paused.
+    Pause(NodeNo),
+}
+
+impl SabotageKind {
+    /// What is said of it if it has not come.
+    fn is_missing(self, since: Time, world: &World) -> Option<String> {
+        match self {
+            SabotageKind::Message(filter) => match world.trap(filter)? {
+                Trap::Lose(left) => Some(format!("{left} of these messages were never sent")),
+                Trap::Hold => Some("no such message was sent".to_owned()),
+            },
+            SabotageKind::Point(node) => {
+                world.armed(node).map(|_| "the node never reached this point".to_owned())
+            }
+            SabotageKind::Pause(_) => {
+                (since == world.now()).then(|| "no time has passed while it was paused".to_owned())
+            }
+            SabotageKind::Sync(node) => {
+                let waited = world.was_waited_for(node)?;
+                (!waited).then(|| "the node synced nothing meanwhile".to_owned())
+            }
+        }
+    }
+}
+
+impl Runner<'_> {
+    /// Does something to one node or one path, and remembers what has to come of it.
+    pub(crate) fn sabotage(&mut self, fault: &Fault) -> RunResult {
+        match *fault {
+            Fault::Trap(filter, _) => {
+                self.interpreter().must_apply(fault)?;
+                self.wait_for_it(SabotageKind::Message(filter));
+            }
+            Fault::Arm(node, _) => {
+                self.interpreter().must_apply(fault)?;
+                self.wait_for_it(SabotageKind::Point(node));
+            }
+            Fault::Pause(node) => {
+                self.interpreter().must_apply(fault)?;
+                self.wait_for_it(SabotageKind::Pause(node));
+            }
+            Fault::Resume(node) => {
+                self.interpreter().must_apply(fault)?;
+                return self.check(|what| what == SabotageKind::Pause(node));
+            }
+            Fault::SlowDisk(node, takes) => return self.slow_disk(node, takes),
+            Fault::Clock(..) | Fault::ClockJump(..) | Fault::Drift(..) => {
+                return self.change_clock(fault);
+            }
+            Fault::Move(node, to) if self.stage.world.address(node) == to => {
+                let label = "it already has this address";
+                return self.script.fail(Ending::Impossible, "this changes nothing", label);
+            }
+            _ => return self.interpreter().must_apply(fault),
+        }
+        Ok(())
+    }
+
+    pub(crate) fn release(&mut self, faults: &[Fault]) -> RunResult {
+        let is_held = |fault: &Fault| match *fault {
+            Fault::Release(from, to) => self.stage.world.holds_back(from, to),
+            _ => false,
+        };
+        if !faults.iter().any(is_held) {
+            return self.no_effect("this releases nothing", "nothing is held on this path now");
+        }
+        faults.iter().try_for_each(|fault| self.interpreter().must_apply(fault))
+    }
+
+    /// The time is over in which messages were to be held. One that comes later gets through.
+    pub(crate) fn stop_holding(&mut self, filters: &[MessageFilter]) -> RunResult {
+        let world = &self.stage.world;
+        let is_over = |filter: &MessageFilter| !matches!(world.trap(*filter), Some(Trap::Lose(_)));
+        let over: Vec<MessageFilter> = filters.iter().copied().filter(is_over).collect();
+        let outcome = self
+            .check(|what| matches!(what, SabotageKind::Message(filter) if over.contains(&filter)));
+        over.into_iter().for_each(|filter| self.stage.world.remove_trap(filter));
+        outcome
+    }
+
+    fn slow_disk(&mut self, node: NodeNo, takes: Span) -> RunResult {
+        // What ends it makes the disk as all of them are.
+        let ends = takes == Span::ZERO;
+        let usual = self.plan.header.disks.sync_takes;
+        let will_take = if ends { usual } else { Takes::Exactly(takes) };
+        if self.stage.world.sync_takes(node) == will_take {
+            let takes = match will_take {
+                Takes::Exactly(span) => human(span),
+                Takes::About(span) => format!("about {}", human(span)),
+            };
+            let name = self.plan.name(node);
+            let label = format!("a sync of node {name} takes {takes} already");
+            return self.no_effect("this changes nothing", label);
+        }
+        self.check(|what| what == SabotageKind::Sync(node))?;
+        self.interpreter().must_apply(&Fault::SlowDisk(node, takes))?;
+        if !ends {
+            self.wait_for_it(SabotageKind::Sync(node));
+        }
+        Ok(())
+    }
+
+    fn wait_for_it(&mut self, what: SabotageKind) {
+        let (span, since) = (self.script.span.clone(), self.stage.world.now());
+        self.faults.waiting.push(PendingFault { span, since, what });
+    }
+
+    /// The script is over: everything that was waited for has come.
+    pub(crate) fn everything_armed_has_come(&mut self) -> RunResult {
+        self.check(|_| true)
+    }
+
+    /// Complains of faults that have waited in vain, and forgets them. Of what one step has brought about
+    /// at many nodes or paths, something has to have come.
+    fn check(&mut self, which: impl Fn(SabotageKind) -> bool) -> RunResult {
+        let (over, still) = self.faults.waiting.drain(..).partition(|waiting| which(waiting.what));
+        self.faults.waiting = still;
+        let over: Vec<PendingFault> = over;
+        let missing =
+            |waiting: &PendingFault| waiting.what.is_missing(waiting.since, &self.stage.world);
+        let has_come = |step: &PendingFault| {
+            let mut parts = over.iter().filter(|part| part.is_of_one_step(step));
+            parts.any(|part| missing(part).is_none())
+        };
+        let in_vain = |step: &PendingFault| Some((step.span.clone(), missing(step)?));
+        match over.iter().filter(|step| !has_come(step)).find_map(in_vain) {
+            Some((span, label)) if self.plan.strict => self.never_came(&span, &label),
+            _ => Ok(()),
+        }
+    }
+}

@@ -1,0 +1,171 @@
+//! Advances virtual time: event by event, or in batches while nothing observes the events.
+
+use crate::runner::interpreter::WatchedCondition;
+use crate::runner::simulator::Runner;
+use crate::runner::simulator::view::WorldView;
+use crate::runner::{Halt, LiveLogs, RunResult};
+use sim_engine::admin::tools::Tools;
+use sim_engine::network::NodeNo;
+use sim_engine::stage::{NEVER, Stage};
+use sim_engine::world::ProcessStatus;
+use sim_scenario::condition::{Condition, Sight, State};
+use sim_store::time::{Span, Time};
+
+/// How often progress is reported, in virtual time.
+const PROGRESS: Span = Span::millis(500);
+
+/// After so many node timeouts a cluster that begins without some of its nodes has found out, and replaced the
+/// masters that it can.
+const TIMEOUTS_TO_SETTLE: u64 = 4;
+
+impl Runner<'_> {
+    /// Lets time pass until `time`.
+    pub(crate) fn pass_until(&mut self, time: Time) -> RunResult {
+        let end = time.min(self.script.horizon);
+        if self.is_over_before_its_time() {
+            return Ok(());
+        }
+        while self.stage.now() < end {
+            if self.passes_at_once() {
+                self.pass_at_once(end)?;
+            } else if !self.next_event(end)? {
+                break;
+            }
+            if self.is_over_before_its_time() {
+                return Ok(());
+            }
+        }
+        self.advance_until(time, |_| false)?;
+        Ok(())
+    }
+
+    /// Where nothing has to be looked at in between, the world goes through many events at once.
+    fn pass_at_once(&mut self, end: Time) -> RunResult {
+        // Where nothing happens for long, that is passed over at once.
+        let next = self.stage.next_event().unwrap_or(NEVER);
+        let pause = (self.stage.now() + PROGRESS).max(next).min(end).min(self.script.next_timer());
+        // There is no budget of events that could be spent.
+        if self.terminals.detached.is_empty() {
+            let _ = self.stage.run_until(pause);
+            self.interpreter().run_due_timers()?;
+        } else {
+            let has_ended = |tools: &Tools| {
+                self.terminals.detached.iter().any(|it| !tools.status(it.tool()).is_alive())
+            };
+            if !self.stage.run_until_tools(pause, has_ended).unwrap_or_default() {
+                self.interpreter().run_due_timers()?;
+            }
+            self.show_detached()?;
+        }
+        self.report_progress()
+    }
+
+    /// Lets time pass until `done` returns true, or returns false at `time`. Unlike the interpreter's method of this
+    /// name, it makes no dynamic call per event.
+    pub(crate) fn advance_until(
+        &mut self,
+        time: Time,
+        mut done: impl FnMut(&Stage) -> bool,
+    ) -> RunResult<bool> {
+        let end = time.min(self.script.horizon);
+        while !done(&self.stage) {
+            if !self.next_event(end)? {
+                return if time > self.script.horizon { Err(Halt::TimeUp) } else { Ok(false) };
+            }
+        }
+        Ok(true)
+    }
+
+    /// Whether nothing is shown as it happens.
+    fn nobody_reads(&self) -> bool {
+        self.passes_at_once() && self.terminals.detached.is_empty()
+    }
+
+    /// Whether nothing has to be looked at after each event. What runs of redis-cli beside the script have printed is
+    /// shown when they end.
+    fn passes_at_once(&self) -> bool {
+        self.options.live_logs == LiveLogs::None
+            && !self.sink.looks_on()
+            && self.terminals.background.is_none()
+            && !self.script.timers.await_deaths()
+    }
+
+    /// Lets the next thing happen, and whatever actors do because of it. Says whether anything did until
+    /// `end`.
+    pub(crate) fn next_event(&mut self, end: Time) -> RunResult<bool> {
+        // There is no budget of events that could be spent.
+        let due = self.script.next_timer();
+        let mut happened = self.stage.step(end.min(due)).is_ok_and(|happened| happened);
+        if !happened && due <= end {
+            self.interpreter().run_due_timers()?;
+            happened = true;
+        }
+        self.let_look();
+        if !self.nobody_reads() {
+            self.show_fresh_logs()?;
+            self.show_background()?;
+            self.show_detached()?;
+            if self.script.timers.await_deaths() {
+                self.interpreter().start_timers_of_dead_nodes();
+            }
+        }
+        self.report_progress()?;
+        Ok(happened)
+    }
+
+    fn report_progress(&mut self) -> RunResult {
+        self.check_memory_budget()?;
+        if self.pacer.as_mut().is_some_and(|pacer| pacer(&mut self.stage).is_break()) {
+            return Err(Halt::Unheard);
+        }
+        if self.stage.world.now() < self.progress {
+            return Ok(());
+        }
+        self.progress = self.stage.world.now() + PROGRESS;
+        self.sink.progress(self.stage.world.now());
+        match (&self.judge, self.is_enough) {
+            (Some(judge), Some(is_enough)) if is_enough(judge.borrow().found()) => {
+                Err(Halt::Unheard)
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Waits until the nodes of a cluster that exists from the beginning run and serve.
+    pub(crate) fn settle(&mut self) -> RunResult {
+        let Some(formation) = self.plan.formation else { return Ok(()) };
+        let mut waiting = self.plan.roster.all().take(formation.nodes() as usize).peekable();
+        self.advance_until(NEVER, |stage| {
+            let runs = |node: NodeNo| stage.world.status(node) == ProcessStatus::Running;
+            while waiting.next_if(|&node| runs(node)).is_some() {}
+            waiting.peek().is_none()
+        })?;
+        let serves = Condition::Cluster(State::Ok);
+        let mut question = WatchedCondition::new(self.plan, &serves, "");
+        let absent = self.plan.absent();
+        if absent.is_empty() {
+            self.advance_until(NEVER, |stage| question.holds(&WorldView(&stage.world)))?;
+        } else {
+            let patience = self.stage.now() + self.stage.node_timeout().times(TIMEOUTS_TO_SETTLE);
+            let known = self.all_see_fail(&absent);
+            let mut is_known = WatchedCondition::new(self.plan, &known, "");
+            self.advance_until(patience, |stage| is_known.holds(&WorldView(&stage.world)))?;
+            self.advance_until(patience, |stage| question.holds(&WorldView(&stage.world)))?;
+        }
+        // How they started is not what the script is about.
+        self.logs.borrow_mut().pass_over_all();
+        Ok(())
+    }
+
+    /// That all nodes that run have marked these as failed.
+    fn all_see_fail(&self, absent: &[NodeNo]) -> Condition {
+        let sees =
+            |node| absent.iter().map(move |&down| (node, Condition::Sees(node, down, Sight::Fail)));
+        Condition::Every(self.plan.roster.members().flat_map(sees).collect())
+    }
+
+    /// Lets some time pass.
+    pub(crate) fn pass(&mut self, span: Span) -> RunResult {
+        self.pass_until(self.stage.world.now() + span)
+    }
+}

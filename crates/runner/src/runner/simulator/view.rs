@@ -1,0 +1,118 @@
+//! Reads the state of simulated nodes directly, without any effect on the run.
+
+use std::net::SocketAddr;
+
+use crate::runner::interpreter::{ClusterView, KeyValue, PeerEntry};
+use sim_engine::network::NodeNo;
+use sim_engine::network::graph::Paths;
+use sim_engine::world::{ProcessStatus, World};
+use sim_node::bus::Bus;
+use sim_node::table::PeerIx;
+use sim_store::id::NodeId;
+use sim_store::keys::value::Value;
+use sim_store::slot::Slot;
+use sim_store::time::Span;
+
+/// The [`ClusterView`] of a simulated world.
+pub struct WorldView<'w>(pub &'w World);
+
+impl WorldView<'_> {
+    fn bus(&self, node: NodeNo) -> Option<&Bus> {
+        self.0.node(node)?.cluster()
+    }
+
+    /// Inlined, so that a condition computes only the fields that it reads.
+    #[inline]
+    fn peer(&self, bus: &Bus, ix: PeerIx) -> PeerEntry {
+        let (ids, peer) = (self.0.ids(), bus.table.peer(ix));
+        let endpoint = ids.endpoint(bus.table.endpoint(ix));
+        PeerEntry {
+            id: bus.id_of(ids, ix),
+            address: endpoint.ip.map(|ip| SocketAddr::new(ip, endpoint.port)),
+            flags: bus.table.flags(ix),
+            master: peer.replica_of().map(|master| bus.id_of(ids, master)),
+            config_epoch: peer.config_epoch.0,
+            is_connected: bus.table.link(ix).is_some() || ix == bus.myself,
+            slot_count: peer.slot_count,
+        }
+    }
+}
+
+impl ClusterView for WorldView<'_> {
+    fn status(&self, node: NodeNo) -> ProcessStatus {
+        self.0.status(node)
+    }
+
+    fn address(&self, node: NodeNo) -> SocketAddr {
+        self.0.address(node)
+    }
+
+    fn id(&self, node: NodeNo) -> Option<NodeId> {
+        if let Some(running) = self.0.node(node) {
+            // A node that is about to start has not read its nodes.conf yet.
+            let bus = running.cluster().filter(|bus| !bus.table.is_empty());
+            return bus.map(|bus| bus.id_of(self.0.ids(), bus.myself));
+        }
+        let saved = self.0.disk(node)?.nodes_conf.as_deref().and_then(|text| {
+            let myself = text.lines().find(|line| line.contains("myself"))?;
+            myself.split(' ').next()?.parse().ok()
+        });
+        saved.or_else(|| self.0.first_id(node))
+    }
+
+    fn node_timeout(&self, node: NodeNo) -> Option<Span> {
+        u64::try_from(self.0.node(node)?.config.node_timeout.0).ok().map(Span::millis)
+    }
+
+    fn key(&self, node: NodeNo, key: &str) -> Option<KeyValue> {
+        Some(match self.0.node(node)?.keys.get(key.as_bytes()).map(|entry| &entry.value) {
+            None => KeyValue::Missing,
+            Some(Value::String(value)) => KeyValue::String(value.clone()),
+            Some(_) => KeyValue::Other,
+        })
+    }
+
+    fn paths(&self) -> &Paths {
+        self.0.graph()
+    }
+
+    fn state_ok(&self, node: NodeNo) -> Option<bool> {
+        Some(self.bus(node)?.state_ok)
+    }
+
+    fn info(&self, node: NodeNo) -> Option<String> {
+        Some(self.bus(node)?.info_text())
+    }
+
+    fn known_nodes(&self, node: NodeNo) -> Option<usize> {
+        Some(self.bus(node)?.table.len())
+    }
+
+    #[inline]
+    fn entry(&self, node: NodeNo, index: usize) -> Option<PeerEntry> {
+        let bus = self.bus(node)?;
+        Some(self.peer(bus, *bus.table.order().get(index)?))
+    }
+
+    #[inline]
+    fn find(&self, node: NodeNo, id: NodeId) -> Option<PeerEntry> {
+        let bus = self.bus(node)?;
+        Some(self.peer(bus, bus.table.find_id(self.0.ids(), id)?))
+    }
+
+    fn myself(&self, node: NodeNo) -> Option<PeerEntry> {
+        let bus = self.bus(node).filter(|bus| !bus.table.is_empty())?;
+        Some(self.peer(bus, bus.myself))
+    }
+
+    fn owner(&self, node: NodeNo, slot: Slot) -> Option<NodeId> {
+        let bus = self.bus(node)?;
+        Some(bus.id_of(self.0.ids(), bus.slots.owner(slot)?))
+    }
+
+    fn slot_ranges(&self, node: NodeNo) -> Vec<(Slot, Slot, NodeId)> {
+        let Some(bus) = self.bus(node) else { return Vec::new() };
+        let with_id = |(first, last, owner)| (first, last, bus.id_of(self.0.ids(), owner));
+        bus.slots.runs().map(with_id).collect()
+    }
+}

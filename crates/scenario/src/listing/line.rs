@@ -1,0 +1,71 @@
+//! Reads CLUSTER NODES line by line, as a live server returns it: nothing is merged, inferred or left out.
+
+use crate::listing::entry;
+use crate::listing::ids::{self, ListedIds};
+use crate::listing::lines::TextLine;
+use sim_node::wire::flags::Flags;
+use sim_store::id::NodeId;
+use sim_store::slot::SlotSet;
+
+/// A line of CLUSTER NODES.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct NodeLine {
+    /// The node's ID.
+    pub id: NodeId,
+    /// Its client port, or 0 if that is unknown.
+    pub port: u16,
+    /// Its flags.
+    pub flags: Flags,
+    /// Its master.
+    pub master: Option<NodeId>,
+    /// Its configEpoch.
+    pub config_epoch: u64,
+    /// Whether the bus link to it is established.
+    pub is_connected: bool,
+    /// Its slots.
+    pub slots: SlotSet,
+}
+
+impl NodeLine {
+    /// Parses a line. Returns `None` for any other text.
+    #[must_use]
+    pub fn parse(text: &str) -> Option<NodeLine> {
+        let words = TextLine { text, at: 0 }.words();
+        let id = ids::whole(words.first()?.text)?;
+        let entry = entry::read(&words, &ListedIds::default()).ok()?;
+        let is_set = |name: &str| words[2].text.split(',').any(|flag| flag == name);
+        let flags = Flags::NAMES.iter().filter(|(_, name)| is_set(name));
+        Some(NodeLine {
+            id,
+            port: entry.port,
+            flags: flags.fold(Flags::NONE, |all, (flag, _)| all | *flag),
+            master: entry.master,
+            config_epoch: entry.config_epoch,
+            is_connected: words[7].text == "connected",
+            slots: entry.slots,
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn lines_of_all_versions_are_read() {
+        let id = "9f876cbd724438705f7a5ee8bfda9c4d7999aaba";
+        let parse = |rest: String| NodeLine::parse(&format!("{id} {rest}")).unwrap();
+        let old = parse(format!(
+            "127.0.0.1:7000@17000 myself,master - 0 0 1 connected 0-99 [500->-{id}]"
+        ));
+        assert_eq!((old.port, old.flags), (7000, Flags::MYSELF | Flags::MASTER));
+        assert_eq!((old.slots.len(), old.is_connected), (100, true));
+        let new = parse(format!(
+            "127.0.0.1:7000@17000,,tls-port=0,shard-id=1 slave,fail? {id} 5 6 1 disconnected"
+        ));
+        assert_eq!((new.port, new.flags), (7000, Flags::REPLICA | Flags::PFAIL));
+        assert_eq!((new.master, new.is_connected), (id.parse().ok(), false));
+        assert_eq!(parse(":0@0 noaddr - 0 0 0 disconnected".to_owned()).flags, Flags::NOADDR);
+        assert_eq!(NodeLine::parse("vars currentEpoch 0 lastVoteEpoch 0"), None);
+    }
+}

@@ -1,0 +1,353 @@
+//! Real servers in wall-clock time as a [`Backend`] of the interpreter.
+
+use std::process::Command;
+use std::time::Instant;
+
+use crate::real::RealError;
+use crate::verify::cluster::{RealCluster, wall};
+use crate::verify::sightings::{Deed, Watch};
+use crate::verify::sockets::Sockets;
+use crate::verify::terminal::RealTerminal;
+use crate::verify::view::RealView;
+use crate::verify::workload::{RealWorkload, can_be_counted};
+use sim_engine::network::NodeNo;
+use sim_engine::workload::{Figure, Summary, Transport};
+use sim_engine::world::schedule::Turns;
+use sim_engine::world::{Fault, FaultError, ProcessStatus};
+use sim_runner::runner::interpreter::{
+    Backend, ClusterView, InquiryResult, ScriptEvent, ScriptState, WaitGoal,
+};
+use sim_runner::runner::record::{Channel, Ending, Job, Record, Sink, What};
+use sim_runner::runner::{Halt, RunResult};
+use sim_scenario::diagnostic::Diagnostic;
+use sim_scenario::files::DocumentFile;
+use sim_scenario::inquiry::Inquiry;
+use sim_scenario::plan::Plan;
+use sim_scenario::source::Bytes;
+use sim_scenario::step::{Manner, RedisCli};
+use sim_store::rng::Seed;
+use sim_store::time::{Span, Time};
+
+/// The interval at which `wait until` queries the nodes.
+const PERIOD: Span = Span::millis(10);
+/// How long `expect` waits for a reply. The simulator can afford to wait until the limit of the run.
+const QUERY_TIMEOUT: Span = Span::secs(60);
+
+/// A run of a scenario on real servers.
+pub(super) struct RealRun<'a, 's> {
+    plan: &'a Plan,
+    pub(super) cluster: RealCluster<'a>,
+    pub(super) watch: Watch,
+    pub(super) begun: Instant,
+    sink: &'s mut dyn Sink,
+    script: ScriptState,
+    sockets: Sockets,
+    patterns: Vec<Turns>,
+    /// The nodes to start as soon as their processes have exited.
+    launches: Vec<NodeNo>,
+    terminals: Vec<(Job, RealTerminal)>,
+    workloads: Vec<RealWorkload>,
+    /// A problem of the machine or a refusal of the allow-list. It cancels the run.
+    error: Option<RealError>,
+}
+
+impl<'a, 's> RealRun<'a, 's> {
+    pub(super) fn new(cluster: RealCluster<'a>, seed: Seed, sink: &'s mut dyn Sink) -> Self {
+        let (plan, begun) = (cluster.plan, Instant::now());
+        RealRun {
+            plan,
+            watch: Watch::begin(begun, plan.roster.all().map(|node| cluster.direct_port(node))),
+            begun,
+            sink,
+            script: ScriptState::new(plan, seed, None),
+            sockets: Sockets::new(
+                begun,
+                cluster.addresses.clone(),
+                cluster.allowlist.clone(),
+                true,
+            ),
+            patterns: Vec::new(),
+            launches: Vec::new(),
+            terminals: Vec::new(),
+            workloads: RealWorkload::all_of(&cluster, seed),
+            error: None,
+            cluster,
+        }
+    }
+
+    /// Executes the script. Returns its ending and its failure.
+    pub(super) fn run(&mut self) -> Result<(Ending, Option<Diagnostic>), RealError> {
+        let runs = |node: &NodeNo| self.status(*node) == ProcessStatus::Running;
+        let running: Vec<NodeNo> = self.plan.roster.all().filter(runs).collect();
+        self.watch.wait_for_first_looks(running.len());
+        for node in running {
+            self.watch.add_at(Time::ZERO, Deed::Fault(Fault::Start(node)));
+        }
+        let result = self.interpreter().run_script().and_then(|()| self.interpreter().end_script());
+        let result = self.check().and(result);
+        self.terminals.clear();
+        self.workloads.clear();
+        self.error.take().map_or_else(|| Ok(self.script.ending(self.plan, result)), Err)
+    }
+
+    fn interpreter(&mut self) -> &mut (dyn Backend<'a> + '_) {
+        self
+    }
+
+    /// Cancels the run because of the step at `span`.
+    fn cancel(&mut self, error: impl Into<RealError>, span: Bytes) -> Halt {
+        self.error.get_or_insert(match error.into() {
+            RealError::NotAllowed(refusal) => {
+                let step = self.plan.steps.iter().find(|step| step.span == span);
+                let step = step.map(|step| step.text.clone()).unwrap_or_default();
+                RealError::StepNotAllowed { step, span, refusal }
+            }
+            other => other,
+        });
+        Halt::Unheard
+    }
+
+    /// Halts if an operation that cannot return an error has met one.
+    fn check(&mut self) -> RunResult {
+        match self.sockets.refusal.take() {
+            Some(refusal) => Err(self.cancel(refusal, self.script.span.clone())),
+            None if self.error.is_some() => Err(Halt::Unheard),
+            None => Ok(()),
+        }
+    }
+
+    /// Notices what processes have done, and applies the faults of patterns.
+    fn poll(&mut self) -> RunResult {
+        self.cluster.poll().map_err(|error| self.cancel(error, 0..0))?;
+        for node in std::mem::take(&mut self.launches) {
+            self.start_when_down(node);
+        }
+        let now = self.now();
+        let is_due = |turns: &&mut Turns| turns.due().is_some_and(|due| due <= now);
+        while let Some((_, fault)) =
+            self.patterns.iter_mut().filter(is_due).min_by_key(|it| it.due()).and_then(Turns::next)
+        {
+            // Faults of the network are always possible.
+            let _ = self.apply(&fault);
+        }
+        let refused = self.terminals.iter_mut().find_map(|(_, terminal)| {
+            terminal.poll(now).err().map(|refusal| (refusal, terminal.span.clone()))
+        });
+        if let Some((refusal, span)) = refused {
+            return Err(self.cancel(refusal, span));
+        }
+        while self.terminal(Job::Beside(0), |terminal| !terminal.is_running).is_some() {
+            self.finish_terminal(Job::Beside(0))?;
+        }
+        self.check()
+    }
+
+    fn terminal(&self, job: Job, is_wanted: impl Fn(&RealTerminal) -> bool) -> Option<usize> {
+        self.terminals.iter().position(|(its, terminal)| *its == job && is_wanted(terminal))
+    }
+
+    fn start_terminal(&mut self, job: Job, cli: &RedisCli, typing: Span) -> RunResult {
+        let span = self.script.span.clone();
+        let terminal = RealTerminal::start(&self.cluster, cli, span.clone(), typing);
+        let terminal = terminal.map_err(|error| self.cancel(error, span))?;
+        self.terminals.push((job, terminal));
+        Ok(())
+    }
+
+    /// Reports the output of a redis-cli that has exited.
+    fn finish_terminal(&mut self, job: Job) -> RunResult {
+        let Some(index) = self.terminal(job, |it| !it.is_running) else { return Ok(()) };
+        let (text, code) = self.terminals.remove(index).1.finish(&self.cluster.addresses)?;
+        if !matches!(job, Job::Beside(_)) {
+            self.script.output.clone_from(&text);
+        }
+        self.emit(What::Output(job, Channel::Stdout, text))?;
+        self.emit(What::Exited(job, code))
+    }
+
+    fn workload(&mut self, name: &str) -> Option<&mut RealWorkload> {
+        self.workloads.iter_mut().find(|workload| workload.name == name)
+    }
+
+    /// Lets time pass until `is_done` returns true.
+    fn pass_until(&mut self, is_done: impl Fn(&mut Self) -> bool) -> RunResult {
+        while !is_done(self) {
+            if !self.tick(self.script.horizon)? {
+                return Err(Halt::TimeUp);
+            }
+        }
+        Ok(())
+    }
+}
+
+impl<'a> Backend<'a> for RealRun<'a, '_> {
+    fn plan(&self) -> &'a Plan {
+        self.plan
+    }
+
+    fn script(&self) -> &ScriptState {
+        &self.script
+    }
+
+    fn script_mut(&mut self) -> &mut ScriptState {
+        &mut self.script
+    }
+
+    fn emit(&mut self, what: What) -> RunResult {
+        // The sink collects evidence, and never cancels a run.
+        let _ = self.sink.record(&Record { at: self.sockets.now(), wall: wall(), what });
+        self.check()
+    }
+
+    fn notify(&mut self, event: ScriptEvent<'_>) -> RunResult {
+        if matches!(event, ScriptEvent::Starting) { self.poll() } else { self.check() }
+    }
+
+    fn now(&self) -> Time {
+        self.sockets.now()
+    }
+
+    fn has_virtual_time(&self) -> bool {
+        false
+    }
+
+    fn tick(&mut self, end: Time) -> RunResult<bool> {
+        // Before a timer can change the current step.
+        self.check()?;
+        let has_time = self.now() < end;
+        let next = self.patterns.iter().filter_map(Turns::due).fold(end, Time::min);
+        self.sockets.poll(next.min(self.script.next_timer()));
+        self.poll()?;
+        self.interpreter().run_due_timers()?;
+        Ok(has_time)
+    }
+
+    fn advance(&mut self, time: Time) -> RunResult {
+        self.interpreter().advance_until(time, &mut |_| false).map(drop)
+    }
+
+    fn wait_for(&mut self, goal: &mut WaitGoal<'_>, deadline: Time) -> RunResult<bool> {
+        while !goal.is_reached(&*self.view()) {
+            if self.now() >= deadline {
+                return Ok(false);
+            }
+            self.advance(deadline.min(self.now() + PERIOD))?;
+        }
+        Ok(true)
+    }
+
+    fn status(&self, node: NodeNo) -> ProcessStatus {
+        match self.cluster.status(node) {
+            ProcessStatus::Crashing if self.launches.contains(&node) => ProcessStatus::Starting,
+            status => status,
+        }
+    }
+
+    fn view(&self) -> Box<dyn ClusterView + '_> {
+        Box::new(RealView::new(&self.cluster))
+    }
+
+    fn file(&self, node: NodeNo, file: DocumentFile) -> Option<String> {
+        self.cluster.file(node, file)
+    }
+
+    fn last_log_line(&self, node: NodeNo) -> String {
+        self.cluster.last_log_line(node)
+    }
+
+    fn apply(&mut self, fault: &Fault) -> Result<(), FaultError> {
+        if let Fault::Start(node) = *fault
+            && self.cluster.is_exiting(node)
+        {
+            self.start_when_down(node);
+            return Ok(());
+        }
+        self.cluster.check(fault)?;
+        if let Err(error) = self.cluster.apply(fault, &self.watch) {
+            self.cancel(error, 0..0);
+        }
+        Ok(())
+    }
+
+    fn follow(&mut self, turns: Turns, _: Vec<usize>) {
+        self.patterns.push(turns);
+    }
+
+    fn start_when_down(&mut self, node: NodeNo) {
+        match self.cluster.status(node) {
+            ProcessStatus::Down => drop(self.apply(&Fault::Start(node))),
+            _ => self.launches.push(node),
+        }
+    }
+
+    fn transport(&mut self) -> &mut dyn Transport {
+        &mut self.sockets
+    }
+
+    fn query(&mut self, inquiry: &Inquiry) -> RunResult<InquiryResult> {
+        let deadline = self.now() + QUERY_TIMEOUT;
+        match self.interpreter().inquire(inquiry, deadline) {
+            Err(Halt::TimeUp) => Ok(Err(self.interpreter().silence(&inquiry.asked))),
+            other => other,
+        }
+    }
+
+    fn server_version(&self) -> String {
+        let output = Command::new(self.cluster.program()).arg("--version").output();
+        output.map(|it| String::from_utf8_lossy(&it.stdout).into_owned()).unwrap_or_default()
+    }
+
+    fn run_redis_cli(&mut self, cli: &RedisCli) -> RunResult {
+        self.start_terminal(Job::Foreground, cli, self.plan.header.typing)?;
+        let can_leave = |it: &RealTerminal| cli.manner == Manner::Background && it.has_all_input();
+        let is_over = |it: &RealTerminal| !it.is_running || can_leave(it);
+        self.pass_until(|run| run.terminal(Job::Foreground, is_over).is_some())?;
+        if let Some(index) = self.terminal(Job::Foreground, can_leave) {
+            self.terminals[index].0 = Job::Background;
+        }
+        self.finish_terminal(Job::Foreground)
+    }
+
+    fn spawn_redis_cli(&mut self, cli: &RedisCli) -> RunResult {
+        self.start_terminal(Job::Beside(0), cli, Span::ZERO)
+    }
+
+    fn background_is_running(&self) -> Option<bool> {
+        Some(self.terminals[self.terminal(Job::Background, |_| true)?].1.is_running)
+    }
+
+    fn end_background(&mut self) -> RunResult {
+        self.finish_terminal(Job::Background)
+    }
+
+    fn start_workload(&mut self, name: &str) {
+        let RealCluster { addresses, allowlist, .. } = &self.cluster;
+        let sockets = Sockets::new(self.begun, addresses.clone(), allowlist.clone(), false);
+        if let Some(workload) = self.workload(name) {
+            workload.start(sockets);
+        }
+    }
+
+    fn workload_is_running(&mut self, name: &str) -> bool {
+        self.workload(name).is_some_and(|workload| workload.is_running())
+    }
+
+    fn stop_workload(&mut self, name: &str) -> RunResult {
+        if let Some(workload) = self.workload(name) {
+            workload.stop();
+        }
+        self.pass_until(|run| !run.workload_is_running(name))
+    }
+
+    fn workload_summary(&mut self, name: &str) -> RunResult<Option<Summary>> {
+        let now = self.now();
+        let Some(audit) = self.workload(name).map(|it| it.audit(now)) else { return Ok(None) };
+        self.pass_until(|_| audit.is_finished())?;
+        // A panic is our own bug, and is shown by the thread.
+        Ok(audit.join().ok())
+    }
+
+    fn can_count(&self, figure: Figure) -> bool {
+        can_be_counted(figure)
+    }
+}

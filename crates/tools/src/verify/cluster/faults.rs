@@ -1,0 +1,143 @@
+//! Applies faults to real processes and their proxies, and tracks the state of the processes. Nothing here waits.
+
+use std::fs;
+use std::time::Instant;
+
+use rustix::process::Signal;
+
+use crate::real::RealError;
+use crate::real::server::{CRASH_REPORT, PATIENCE};
+use crate::verify::cluster::RealCluster;
+use crate::verify::sightings::{Deed, Watch};
+use sim_engine::network::NodeNo;
+use sim_engine::network::graph::Paths;
+use sim_engine::world::{Fault, FaultError, ProcessStatus};
+
+impl RealCluster<'_> {
+    pub(in crate::verify) fn status(&self, node: NodeNo) -> ProcessStatus {
+        match self.phases[node.index()].0 {
+            ProcessStatus::Down => ProcessStatus::Down,
+            _ if self.servers[node.index()].is_paused() => ProcessStatus::Paused,
+            phase => phase,
+        }
+    }
+
+    fn enter(&mut self, node: NodeNo, phase: ProcessStatus) {
+        self.phases[node.index()] = (phase, Instant::now());
+    }
+
+    pub(super) fn launch(&mut self, node: NodeNo) -> Result<(), RealError> {
+        self.enter(node, ProcessStatus::Starting);
+        self.servers[node.index()].launch(&self.group)
+    }
+
+    /// Notices processes that have become ready or have exited, and opens or closes their proxies.
+    pub(in crate::verify) fn poll(&mut self) -> Result<(), RealError> {
+        for node in self.plan.roster.all() {
+            let (status, elapsed) = (self.status(node), self.phases[node.index()].1.elapsed());
+            let server = &mut self.servers[node.index()];
+            match status {
+                ProcessStatus::Down => {}
+                _ if !server.is_running() => {
+                    self.network.iter_mut().for_each(|network| network.close(node));
+                    self.enter(node, ProcessStatus::Down);
+                }
+                ProcessStatus::Starting if server.answers() => {
+                    self.network.iter_mut().try_for_each(|network| network.open(node))?;
+                    self.enter(node, ProcessStatus::Running);
+                }
+                ProcessStatus::Starting if elapsed > PATIENCE => {
+                    let what = format!("the server on port {} to start", server.port());
+                    return Err(RealError::InVain { what, waited: PATIENCE });
+                }
+                ProcessStatus::Crashing if elapsed > CRASH_REPORT => server.kill(),
+                _ => {}
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns true if a process no longer answers, as after SHUTDOWN or DEBUG SEGFAULT. It then counts as crashing.
+    pub(in crate::verify) fn is_exiting(&mut self, node: NodeNo) -> bool {
+        if self.status(node) == ProcessStatus::Running && !self.servers[node.index()].answers() {
+            self.enter(node, ProcessStatus::Crashing);
+        }
+        self.status(node) == ProcessStatus::Crashing
+    }
+
+    /// Rejects the signals that the simulator rejects.
+    pub(in crate::verify) fn check(&self, fault: &Fault) -> Result<(), FaultError> {
+        use Fault::{Crash, Kill, Pause, Resume, Start, Terminate};
+        use ProcessStatus::{Crashing, Down, Paused};
+        let Some(status) = fault.nodes().first().map(|&node| self.status(node)) else {
+            return Ok(());
+        };
+        Err(match (fault, status) {
+            (Kill(_) | Crash(_) | Terminate(_) | Pause(_) | Resume(_), Down) => {
+                FaultError::NotRunning
+            }
+            (Start(_), _) if status != Down => FaultError::AlreadyRunning,
+            (Crash(_), Crashing) => FaultError::AlreadyCrashing,
+            (Pause(_), Paused) => FaultError::AlreadyPaused,
+            (Resume(_), _) if status != Paused => FaultError::NotPaused(status),
+            _ => return Ok(()),
+        })
+    }
+
+    /// Applies a fault, and records it for the measures.
+    pub(in crate::verify) fn apply(
+        &mut self,
+        fault: &Fault,
+        watch: &Watch,
+    ) -> Result<(), RealError> {
+        if let Fault::Pause(node) = *fault {
+            self.paused.remove(&node);
+            self.paused.extend(self.snapshot(node).map(|snapshot| (node, snapshot)));
+        }
+        watch.add(Deed::Fault(fault.clone()));
+        match *fault {
+            Fault::Start(node) => self.launch(node)?,
+            Fault::Kill(node) => {
+                self.servers[node.index()].kill();
+                self.poll()?;
+            }
+            Fault::Terminate(node) => self.servers[node.index()].signal(Signal::TERM),
+            Fault::Crash(node) => {
+                self.servers[node.index()].signal(Signal::SEGV);
+                self.enter(node, ProcessStatus::Crashing);
+            }
+            Fault::Pause(node) => self.servers[node.index()].signal(Signal::STOP),
+            Fault::Resume(node) => self.servers[node.index()].signal(Signal::CONT),
+            Fault::LoseConfig(node) => self.remove(node, "nodes.conf"),
+            Fault::LoseDisk(node) => {
+                for file in ["nodes.conf", "dump.rdb", "appendonly.aof", "appendonlydir"] {
+                    self.remove(node, file);
+                }
+            }
+            _ => self.network.iter().for_each(|it| it.change(|paths| change(paths, fault))),
+        }
+        Ok(())
+    }
+
+    fn remove(&self, node: NodeNo, file: &str) {
+        let path = self.servers[node.index()].file(file);
+        // It need not exist.
+        let _ = fs::remove_file(&path).or_else(|_| fs::remove_dir_all(&path));
+    }
+}
+
+fn change(paths: &mut Paths, fault: &Fault) {
+    match fault {
+        Fault::Partition(groups) => paths.partition(groups),
+        Fault::Heal => paths.heal(),
+        Fault::Cut(ways) => {
+            ways.iter().for_each(|&(from, to)| paths.change(from, to, |path| path.cut = true));
+        }
+        Fault::Mend(ways) => {
+            ways.iter().for_each(|&(from, to)| paths.change(from, to, |path| path.cut = false));
+        }
+        Fault::Delay(from, to, delay) => paths.change(*from, *to, |path| path.delay = *delay),
+        // Nothing else is about paths, or it was refused.
+        _ => {}
+    }
+}

@@ -1,0 +1,135 @@
+//! Client connections to the real servers.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use crate::real::GLANCE;
+use crate::real::allowlist::{Allowlist, NotAllowed};
+use crate::real::checked::{CheckedConnection, CheckedError};
+use crate::verify::addresses::AddressBook;
+use sim_engine::network::{NodeNo, Site};
+use sim_engine::workload::Transport;
+use sim_engine::world::{ClientEvent, ClientNo, News, WorkloadClient};
+use sim_store::resp::{Args, args};
+use sim_store::time::{EventId, Time};
+
+/// A [`Transport`] over TCP. Its time is the wall-clock time since the start of the script.
+#[derive(Debug)]
+pub(super) struct Sockets {
+    begun: Instant,
+    addresses: AddressBook,
+    allowlist: Allowlist,
+    /// Whether clients use the addresses of the scenario, also in commands and replies. Workloads do not, because a
+    /// counter can look like a port.
+    translates: bool,
+    sockets: BTreeMap<ClientNo, Socket>,
+    opened: u32,
+    /// The last input that the allow-list has stopped.
+    pub(super) refusal: Option<NotAllowed>,
+}
+
+#[derive(Debug)]
+struct Socket {
+    connection: Option<CheckedConnection>,
+    owner: Option<WorkloadClient>,
+    events: VecDeque<ClientEvent>,
+}
+
+impl Sockets {
+    pub(super) fn new(
+        begun: Instant,
+        addresses: AddressBook,
+        allowlist: Allowlist,
+        translates: bool,
+    ) -> Sockets {
+        let sockets = BTreeMap::new();
+        Sockets { begun, addresses, allowlist, translates, sockets, opened: 0, refusal: None }
+    }
+
+    /// Sleeps until a socket is ready or until `time`, but not longer than a [`GLANCE`]. Then reads and writes.
+    pub(super) fn poll(&mut self, time: Time) {
+        let timeout = Duration::from_micros(time.0.saturating_sub(self.now().0)).min(GLANCE);
+        let open = self.sockets.values().filter_map(|socket| socket.connection.as_ref());
+        CheckedConnection::wait_for_any(open, timeout);
+        self.sockets.retain(|_, socket| socket.connection.is_some() || !socket.events.is_empty());
+        for Socket { connection, events, .. } in self.sockets.values_mut() {
+            let Some(open) = connection else { continue };
+            let outcome = open.exchange(|reply| {
+                let reply = if self.translates { self.addresses.reply(reply) } else { reply };
+                events.push_back(ClientEvent::Reply(reply));
+            });
+            if outcome.is_err() {
+                *connection = None;
+                events.push_back(ClientEvent::Closed);
+            }
+        }
+    }
+
+    /// Takes the events of the connections of a workload.
+    pub(super) fn take_news(&mut self) -> Vec<(WorkloadClient, News)> {
+        let mut all = Vec::new();
+        for (&client, socket) in &mut self.sockets {
+            let Some(owner) = socket.owner else { continue };
+            let news = |event| (owner, News { client, event, during: EventId::OUTSIDE });
+            all.extend(socket.events.drain(..).map(news));
+        }
+        all
+    }
+
+    fn open(&mut self, to: SocketAddr, owner: Option<WorkloadClient>) -> ClientNo {
+        let to = if self.translates { self.addresses.to_real(to) } else { Some(to) };
+        let connection = match to.map(|to| CheckedConnection::connect(&self.allowlist, to)) {
+            Some(Ok(connection)) => Some(connection),
+            Some(Err(CheckedError::NotAllowed(refusal))) => {
+                self.refusal = Some(refusal);
+                None
+            }
+            Some(Err(CheckedError::Io(_))) | None => None,
+        };
+        let event =
+            if connection.is_some() { ClientEvent::Connected } else { ClientEvent::Refused };
+        self.opened += 1;
+        let client = ClientNo(self.opened);
+        self.sockets.insert(client, Socket { connection, owner, events: [event].into() });
+        client
+    }
+}
+
+impl Transport for Sockets {
+    fn now(&self) -> Time {
+        Time(u64::try_from(self.begun.elapsed().as_micros()).unwrap_or(u64::MAX))
+    }
+
+    fn address(&self, node: NodeNo) -> SocketAddr {
+        if self.translates { &self.addresses.scenario } else { &self.addresses.real }.address(node)
+    }
+
+    fn connect(&mut self, to: SocketAddr) -> ClientNo {
+        self.open(to, None)
+    }
+
+    fn connect_for(&mut self, owner: WorkloadClient, _: Site, to: SocketAddr) -> ClientNo {
+        self.open(to, Some(owner))
+    }
+
+    fn send(&mut self, client: ClientNo, mut command: Arc<Args>) {
+        if self.translates {
+            let words = command.iter().map(|word| String::from_utf8_lossy(word).into_owned());
+            command = args(self.addresses.command(&words.collect::<Vec<_>>())).into();
+        }
+        let connection = self.sockets.get_mut(&client).and_then(|it| it.connection.as_mut());
+        if let Some(Err(refusal)) = connection.map(|connection| connection.send(&command)) {
+            self.refusal = Some(refusal);
+        }
+    }
+
+    fn take(&mut self, client: ClientNo) -> Option<ClientEvent> {
+        self.sockets.get_mut(&client)?.events.pop_front()
+    }
+
+    fn close(&mut self, client: ClientNo) {
+        self.sockets.remove(&client);
+    }
+}

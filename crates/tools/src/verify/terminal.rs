@@ -1,0 +1,116 @@
+//! The real redis-cli at a terminal of its own.
+
+use std::collections::VecDeque;
+
+use crate::real::RealError;
+use crate::real::allowlist::NotAllowed;
+use crate::real::checked::CheckedCli;
+use crate::verify::addresses::AddressBook;
+use crate::verify::cluster::RealCluster;
+use sim_engine::admin::ExitCode;
+use sim_runner::runner::Halt;
+use sim_runner::runner::interpreter::put_through;
+use sim_runner::runner::record::Ending;
+use sim_scenario::diagnostic::Diagnostic;
+use sim_scenario::shell::Ended;
+use sim_scenario::source::Bytes;
+use sim_scenario::step::{RedisCli, TypedLine};
+use sim_store::time::{Span, Time};
+
+/// A run of redis-cli. It must be polled, because it gets each line of input only when it prompts for one.
+pub(super) struct RealTerminal {
+    cli: RedisCli,
+    /// The position of its step.
+    pub(super) span: Bytes,
+    program: CheckedCli,
+    untyped: VecDeque<TypedLine>,
+    /// How long a line takes to type, and when the next one is complete.
+    typing: Span,
+    typed_at: Option<Time>,
+    /// The length of the output up to the last prompt that was answered.
+    answered: usize,
+    /// Whether it reads until the end of its input, which has not come yet.
+    awaits_end: bool,
+    /// The question for which the script has no answer.
+    unanswered: Option<String>,
+    pub(super) is_running: bool,
+}
+
+impl RealTerminal {
+    pub(super) fn start(
+        cluster: &RealCluster<'_>,
+        cli: &RedisCli,
+        span: Bytes,
+        typing: Span,
+    ) -> Result<RealTerminal, RealError> {
+        let mut cli = cluster.addresses.redis_cli(cli);
+        Ok(RealTerminal {
+            span,
+            program: cluster.start_client(&cli)?,
+            awaits_end: cli.is_session() || cli.reads_argument(),
+            untyped: std::mem::take(&mut cli.typed).into(),
+            typing,
+            typed_at: None,
+            answered: 0,
+            unanswered: None,
+            is_running: true,
+            cli,
+        })
+    }
+
+    pub(super) fn has_all_input(&self) -> bool {
+        self.untyped.is_empty()
+    }
+
+    /// Answers a prompt, if there is one.
+    pub(super) fn poll(&mut self, now: Time) -> Result<(), NotAllowed> {
+        self.is_running = self.program.exit_code().is_none() && self.unanswered.is_none();
+        let shown = self.program.shown();
+        // An argument is read without a prompt.
+        let wants_input = self.cli.reads_argument() && self.awaits_end
+            || shown.len() > self.answered && is_prompt(&shown, self.cli.is_session());
+        if !self.is_running || !wants_input {
+            return Ok(());
+        }
+        if !self.has_all_input() && now < *self.typed_at.get_or_insert(now + self.typing) {
+            return Ok(());
+        }
+        (self.answered, self.typed_at) = (shown.len(), None);
+        match self.untyped.pop_front() {
+            Some(line) => self.program.type_line(&line.text)?,
+            None if std::mem::take(&mut self.awaits_end) => self.program.end_input(),
+            None => self.unanswered = Some(shown.lines().last().unwrap_or_default().to_owned()),
+        }
+        Ok(())
+    }
+
+    /// Returns the output, with the addresses of the scenario, and the exit code of the pipe.
+    pub(super) fn finish(mut self, addresses: &AddressBook) -> Result<(String, u8), Halt> {
+        let impossible = |message, span, label| {
+            Err(Halt::Failed(Ending::Impossible, Diagnostic::new(message, span, label)))
+        };
+        if let Some(question) = self.unanswered {
+            return impossible("an answer is missing", self.span, question);
+        }
+        let code = self.program.exit_code().and_then(|code| u8::try_from(code).ok());
+        let (shown, piped) = self.program.into_output();
+        let shown = addresses.text(&shown);
+        if let Some(line) = self.untyped.pop_front() {
+            let last = shown.lines().last().unwrap_or_default().to_owned();
+            return impossible("redis-cli exited before it read this input", line.span, last);
+        }
+        let output = addresses.text(&piped).into_bytes();
+        let first = Ended { output, code: ExitCode(code.unwrap_or(255)) };
+        let ended = put_through(&self.cli.filters, first);
+        Ok((shown + &String::from_utf8_lossy(&ended.output), ended.code.0))
+    }
+}
+
+/// Returns true if the output ends with a prompt of redis-cli.
+fn is_prompt(shown: &str, is_session: bool) -> bool {
+    let last = shown.rsplit('\n').next().unwrap_or_default();
+    is_session && last.ends_with("> ")
+        || last.ends_with("? ")
+        || last.ends_with("accept): ")
+        || last.starts_with("Source node #") && last.ends_with(": ")
+}
