@@ -5,9 +5,11 @@
 
 #![allow(missing_docs)]
 
-pub use sim_engine::{cluster, codec, stage};
+mod typed;
+
+pub use sim_engine::{cluster, stage};
 pub use sim_runner::runner;
-pub use sim_store::{id, resp, rng, time};
+pub use sim_store::{id, resp3, rng, time};
 #[cfg(not(target_family = "wasm"))]
 pub use sim_tools::diagnosis;
 #[cfg(all(feature = "terminal", unix))]
@@ -24,6 +26,11 @@ macro_rules! extend {
 }
 
 extend! {
+    resp = sim_store::resp {
+        pub mod typed { pub use crate::compat::typed::{TypedReply, Typist, of_command}; }
+    }
+    codec = sim_engine::codec { pub use super::typed::write_typed_reply; }
+
     slot = sim_store::slot {
         extend! { owners = sim_store::slot::owners { pub use self::OwnedRun as Run; } }
     }
@@ -44,7 +51,10 @@ extend! {
             }
             clients = sim_node::clients {
                 extend! {
-                    client = sim_node::clients::client { pub use self::ReplyMode as Replies; }
+                    client = sim_node::clients::client {
+                        pub use self::ReplyMode as Replies;
+                        pub use sim_store::commands::blocking::{GroupReader, Popping, Reading, ScorePopping};
+                    }
                     stats = sim_node::clients::stats { pub use self::ServerCounters as Stats; }
                 }
             }

@@ -1,14 +1,12 @@
 //! A connection of a real client: bytes in, bytes out, and how many of them are taken.
 
-use std::collections::VecDeque;
 use std::io::{ErrorKind, Read as _, Write as _};
-use std::sync::Arc;
 
 use mio::net::TcpStream;
 
-use sim_engine::codec::{ProtocolError, Requests, write_typed_reply};
-use sim_store::resp::typed::Typist;
-use sim_store::resp::{Args, Reply};
+use sim_engine::codec::{ProtocolError, Requests, write_frame};
+use sim_store::resp::Args;
+use sim_store::resp3::Frame;
 
 /// From a client that does not read its replies, nothing more is read when it has so much to read.
 const OUTPUT_MAX: usize = 1 << 20;
@@ -26,9 +24,8 @@ pub(super) struct RealConnection {
     requests: Requests,
     out: Vec<u8>,
     written: usize,
-    /// The commands whose replies are still to come. One that is about some channels stands there for each.
-    asked: VecDeque<Arc<Args>>,
-    typist: Typist,
+    /// The number of commands that await their reply.
+    pub(super) pending: usize,
     /// The client has said all that it will say.
     pub(super) has_ended: bool,
     /// It is closed as soon as all is written.
@@ -50,8 +47,7 @@ impl RealConnection {
             requests: Requests::default(),
             out: Vec::new(),
             written: 0,
-            asked: VecDeque::new(),
-            typist: Typist::default(),
+            pending: 0,
             has_ended: false,
             closes: false,
             is_unread: false,
@@ -102,33 +98,10 @@ impl RealConnection {
         None
     }
 
-    /// The client waits for the reply to a command.
-    pub(super) fn await_reply(&mut self, command: &Arc<Args>) {
-        let is_about_channels =
-            command.first().is_some_and(|name| name.to_ascii_lowercase().ends_with(b"subscribe"));
-        let replies = if is_about_channels { command.len().max(2) - 1 } else { 1 };
-        self.asked.extend(std::iter::repeat_n(Arc::clone(command), replies));
-    }
-
-    /// How many replies are still to come.
-    pub(super) fn waits_for(&self) -> usize {
-        self.asked.len()
-    }
-
-    /// No reply will come any more.
-    pub(super) fn stop_waiting(&mut self) {
-        self.asked.clear();
-    }
-
-    /// Takes a reply for the client, or a message that it has not asked for.
-    pub(super) fn take_reply(&mut self, reply: Reply) {
-        let command = match self.typist.is_unasked(&reply) {
-            true => None,
-            false => self.asked.pop_front(),
-        };
-        let words = command.as_ref().map_or(&[][..], |command| command.as_slice());
-        let typed = self.typist.type_reply(words, reply);
-        write_typed_reply(&typed, &mut self.out);
+    /// Queues a reply or an out-of-band message for the client.
+    pub(super) fn take_reply(&mut self, frame: Frame) {
+        self.pending = self.pending.saturating_sub(frame.ends_command.into());
+        write_frame(frame, &mut self.out);
     }
 
     /// Whether the client takes more output than it has, so that more can be read from it.
@@ -149,6 +122,6 @@ impl RealConnection {
         }
         self.out.clear();
         self.written = 0;
-        !(self.closes || self.has_ended && self.asked.is_empty() && !self.has_backlog)
+        !(self.closes || self.has_ended && self.pending == 0 && !self.has_backlog)
     }
 }

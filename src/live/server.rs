@@ -26,6 +26,7 @@ use sim_engine::world::{ClientEvent, ProcessStatus};
 use sim_runner::runner::session::SessionCondition;
 use sim_scenario::diagnostic::Rejected;
 use sim_store::resp::{Args, Reply};
+use sim_store::resp3::Frame;
 use sim_store::time::{Span, Time};
 use sim_tools::real::allowlist::NotAllowed;
 
@@ -302,17 +303,17 @@ impl<'a> LiveCluster<'a> {
     fn can_be_read(&self, token: Token) -> bool {
         self.connections.get(&token).is_some_and(|(end, connection)| {
             connection.has_room()
-                && (*end != OtherEnd::Control || connection.waits_for() < PIPELINE_MAX)
+                && (*end != OtherEnd::Control || connection.pending < PIPELINE_MAX)
         })
     }
 
     /// Does something with a connection, and keeps count of the replies that clients wait for.
     fn with(&mut self, token: Token, act: impl FnOnce(&mut RealConnection)) {
         if let Some((end, its)) = self.connections.get_mut(&token) {
-            let before = its.waits_for();
+            let before = its.pending;
             act(its);
             if *end != OtherEnd::Control {
-                self.awaited = self.awaited + its.waits_for() - before;
+                self.awaited = self.awaited + its.pending - before;
             }
             if !std::mem::replace(&mut its.is_touched, true) {
                 self.touched.push(token);
@@ -414,7 +415,7 @@ impl<'a> LiveCluster<'a> {
             if is_from_a_browser(&command) {
                 return self.close_after_output(token);
             }
-            self.with(token, |its| its.await_reply(&command));
+            self.with(token, |connection| connection.pending += 1);
             let OtherEnd::Client(client) = peer else {
                 let request = match control::order(&command) {
                     Ok(command) => ControlRequest::Command(command),
@@ -449,8 +450,8 @@ impl<'a> LiveCluster<'a> {
         self.with(token, |its| its.closes = true);
     }
 
-    fn reply(&mut self, token: Token, reply: Reply) {
-        self.with(token, |its| its.take_reply(reply));
+    fn reply(&mut self, token: Token, reply: impl Into<Frame>) {
+        self.with(token, |its| its.take_reply(reply.into()));
     }
 
     /// Passes on what clients have experienced.
@@ -460,9 +461,10 @@ impl<'a> LiveCluster<'a> {
             match event {
                 ClientEvent::Connected => {}
                 ClientEvent::Reply(reply) => self.reply(token, reply),
+                ClientEvent::Frame(frame) => self.reply(token, *frame),
                 ClientEvent::Refused | ClientEvent::Closed => {
                     self.clients.remove(&client);
-                    self.with(token, RealConnection::stop_waiting);
+                    self.with(token, |connection| connection.pending = 0);
                     self.close_after_output(token);
                 }
             }
@@ -513,7 +515,7 @@ impl<'a> LiveCluster<'a> {
             if its.write() {
                 continue;
             }
-            self.with(token, RealConnection::stop_waiting);
+            self.with(token, |connection| connection.pending = 0);
             self.unread.remove(&token);
             let Some((peer, mut its)) = self.connections.remove(&token) else { continue };
             self.poll.registry().deregister(&mut its.stream)?;

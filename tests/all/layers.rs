@@ -9,7 +9,16 @@ use crate::common::{self, files_below};
 const LAYERS: [(&str, &[&[&str]]); 6] = [
     (
         "crates/store/src",
-        &[&["time"], &["rng"], &["id", "slot", "resp"], &["text"], &["rules"], &["keys"]],
+        &[
+            &["time"],
+            &["rng"],
+            &["id", "slot", "resp"],
+            &["resp3"],
+            &["text"],
+            &["rules"],
+            &["keys"],
+            &["commands", "script"],
+        ],
     ),
     (
         "crates/node/src",

@@ -47,6 +47,7 @@ mod recorded_faults;
 mod redis_conf;
 mod redis_words;
 mod replies;
+mod resp3;
 mod scenarios;
 mod searches;
 mod serve;

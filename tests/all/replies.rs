@@ -8,6 +8,7 @@ use std::fmt::Write as _;
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use redis_cluster_sim::codec::{write_frame, write_typed_reply};
 use redis_cluster_sim::id::Ids;
 use redis_cluster_sim::node::Node;
 use redis_cluster_sim::node::config::{Config, Mode};
@@ -16,8 +17,8 @@ use redis_cluster_sim::node::effect::{
 };
 use redis_cluster_sim::node::process::{Boot, Disk, Host};
 use redis_cluster_sim::node::rules::Version;
-use redis_cluster_sim::resp::typed::{TypedReply, Typist};
-use redis_cluster_sim::resp::{Args, Reply, args};
+use redis_cluster_sim::resp::typed::Typist;
+use redis_cluster_sim::resp::{Args, args};
 use redis_cluster_sim::rng::Seed;
 use redis_cluster_sim::time::{Span, Wall};
 
@@ -31,7 +32,8 @@ struct Lab {
     running: bool,
     /// When which child process ends.
     children: Vec<(Wall, u32)>,
-    said: Vec<(LinkId, Option<TypedReply>)>,
+    /// The bytes sent to each client, or `None` where its connection was closed.
+    said: Vec<(LinkId, Option<Vec<u8>>)>,
     connected: BTreeMap<LinkId, Conversation>,
 }
 
@@ -43,7 +45,7 @@ struct Conversation {
 }
 
 impl Lab {
-    fn new(mode: Mode, version: Version) -> Lab {
+    fn new(mode: Mode, version: Version, frames: bool) -> Lab {
         let mut config = Config { mode, ..Config::of(version) };
         config.set("port", "17400").unwrap();
         config.set("cluster-node-timeout", "3000").unwrap();
@@ -59,6 +61,7 @@ impl Lab {
             host: Host::default(),
         };
         let (mut ids, mut out) = (Ids::new(), Outbox::default());
+        out.frames = frames;
         let now = Wall(1_800_000_000_000_000);
         let node = Node::start(boot, &mut Ctx { now, ids: &mut ids, out: &mut out });
         let mut lab = Lab {
@@ -87,10 +90,17 @@ impl Lab {
         for effect in std::mem::take(&mut self.out.effects) {
             match effect {
                 Effect::Listen => self.running = true,
+                Effect::Frame(client, frame) => {
+                    let mut bytes = Vec::new();
+                    write_frame(frame, &mut bytes);
+                    self.said.push((client, Some(bytes)));
+                }
                 Effect::Reply(client, reply) => {
                     let Conversation { typist, last_command } =
                         self.connected.get_mut(&client).unwrap();
-                    self.said.push((client, Some(typist.type_reply(last_command, reply))));
+                    let mut bytes = Vec::new();
+                    write_typed_reply(&typist.type_reply(last_command, reply), &mut bytes);
+                    self.said.push((client, Some(bytes)));
                 }
                 Effect::CloseClient(client) => {
                     self.connected.remove(&client);
@@ -192,40 +202,33 @@ fn unescape(rest: &mut impl Iterator<Item = u8>) -> u8 {
     }
 }
 
-fn render(reply: &TypedReply, indent: usize, out: &mut Vec<String>) {
-    let (line, elements): (String, Vec<&TypedReply>) = match reply {
-        TypedReply::Plain(reply) => return render_plain(reply, indent, out),
-        TypedReply::Null => ("null".to_owned(), Vec::new()),
-        TypedReply::Double(number) => (format!(",{number}"), Vec::new()),
-        TypedReply::BigNumber(number) => (format!("({number}"), Vec::new()),
-        TypedReply::Boolean(value) => (value.to_string(), Vec::new()),
-        TypedReply::Verbatim(text) => (format!("=txt:{}", quote(text)), Vec::new()),
-        TypedReply::Array(elements) => (format!("*{}", elements.len()), elements.iter().collect()),
-        TypedReply::Set(elements) => (format!("~{}", elements.len()), elements.iter().collect()),
-        TypedReply::Push(elements) => (format!(">{}", elements.len()), elements.iter().collect()),
-        TypedReply::Map(fields) => {
-            let elements = fields.iter().flat_map(|(name, value)| [name, value]);
-            (format!("%{}", fields.len()), elements.collect())
+/// Consumes one reply from `bytes` and appends its lines in the format of the recordings.
+fn render(bytes: &mut &[u8], indent: usize, out: &mut Vec<String>) {
+    let end = bytes.windows(2).position(|pair| pair == b"\r\n").expect("a complete line");
+    let head = String::from_utf8_lossy(&bytes[..end]).into_owned();
+    *bytes = &bytes[end + 2..];
+    let len = head[1..].parse::<usize>().unwrap_or(0);
+    let mut string = || {
+        let (text, rest) = bytes.split_at(len);
+        *bytes = rest.strip_prefix(b"\r\n").expect("a line break after the string");
+        text
+    };
+    let (line, elements) = match (head.as_str(), &head[..1]) {
+        ("_", _) => ("null".to_owned(), 0),
+        ("$-1", _) => ("nil".to_owned(), 0),
+        ("*-1", _) => ("nil-array".to_owned(), 0),
+        (_, "#") => ((head == "#t").to_string(), 0),
+        (_, "$") => (quote(string()), 0),
+        (_, "=") => {
+            let (format, text) = string().split_at(4);
+            (format!("={}{}", String::from_utf8_lossy(format), quote(text)), 0)
         }
+        (_, "*" | "~" | ">") => (head, len),
+        (_, "%") => (head, 2 * len),
+        _ => (head, 0),
     };
     out.push(" ".repeat(indent) + &line);
-    elements.into_iter().for_each(|element| render(element, indent + 2, out));
-}
-
-fn render_plain(reply: &Reply, indent: usize, out: &mut Vec<String>) {
-    let line = match reply {
-        Reply::Status(text) => format!("+{text}"),
-        Reply::Error(text) => format!("-{text}"),
-        Reply::Int(number) => format!(":{number}"),
-        Reply::Bulk(bytes) => quote(bytes),
-        Reply::Nil => "nil".to_owned(),
-        Reply::NilArray => "nil-array".to_owned(),
-        Reply::Array(elements) => format!("*{}", elements.len()),
-    };
-    out.push(" ".repeat(indent) + &line);
-    if let Reply::Array(elements) = reply {
-        elements.iter().for_each(|element| render_plain(element, indent + 2, out));
-    }
+    (0..elements).for_each(|_| render(bytes, indent + 2, out));
 }
 
 fn quote(bytes: &[u8]) -> String {
@@ -262,9 +265,9 @@ fn mask(line: &str) -> String {
 }
 
 /// Plays a recording to a virtual node of a version; returns it with the virtual node's replies.
-fn replay(recording: &str, version: Version) -> String {
+fn replay(recording: &str, version: Version, frames: bool) -> String {
     let mode = if recording.contains("#! plain") { Mode::Standalone } else { Mode::Cluster };
-    let mut lab = Lab::new(mode, version);
+    let mut lab = Lab::new(mode, version, frames);
     let mut out: Vec<String> = Vec::new();
     if mode == Mode::Cluster && !recording.contains("#! fresh") {
         let slots = (0..16_384).map(|slot| slot.to_string());
@@ -296,7 +299,7 @@ fn replay(recording: &str, version: Version) -> String {
         for (to, reply) in said {
             let mut lines = Vec::new();
             match reply {
-                Some(reply) => render(&reply, 0, &mut lines),
+                Some(reply) => render(&mut reply.as_slice(), 0, &mut lines),
                 None => lines.push("closed".to_owned()),
             }
             let prefix =
@@ -351,7 +354,7 @@ fn compare(folder: &Path, version: Version, failures: &mut BTreeMap<PathBuf, Str
         }
         let expected = fs::read_to_string(&path).unwrap();
         commands += expected.lines().filter(|line| line.contains("> ")).count();
-        let differences = differences(&expected, &replay(&expected, version));
+        let differences = differences(&expected, &replay(&expected, version, true));
         if !differences.is_empty() {
             failures.insert(path, differences.join("\n"));
         }
@@ -374,6 +377,16 @@ fn a_virtual_node_answers_what_a_real_one_answers() {
     let commands = compare(&folder(), Version::default(), &mut failures);
     assert_none(&failures);
     assert!(commands > 1_000, "only {commands} commands were compared");
+}
+
+/// A host of the released versions does not accept frames, and gets the types from `Typist`.
+#[test]
+fn the_released_typist_restores_the_types() {
+    let version = Version::named("redis-8.10").unwrap();
+    for name in ["resp3.txt", "resp3_sorted_sets.txt", "resp3_streams.txt", "push_lookalikes.txt"] {
+        let expected = fs::read_to_string(folder().join("redis-8.10").join(name)).unwrap();
+        assert_eq!(differences(&expected, &replay(&expected, version, false)), [""; 0], "{name}");
+    }
 }
 
 /// The folders have the names of versions.

@@ -11,6 +11,7 @@
 pub mod end;
 pub mod memory;
 pub mod notice;
+pub(crate) mod unframe;
 
 use std::sync::Arc;
 
@@ -21,6 +22,7 @@ use crate::wire::packet::{Packet, PacketPool};
 use crate::wire::replication::ReplMessage;
 use sim_store::id::{Endpoint, Ids};
 use sim_store::resp::{Args, Reply};
+use sim_store::resp3::Frame;
 use sim_store::text::file::FileText;
 use sim_store::text::log::{Level, Role};
 use sim_store::time::{Span, Wall};
@@ -148,7 +150,9 @@ pub enum Effect {
         /// How long it takes.
         takes: Span,
     },
-    /// Answer a client.
+    /// Send a reply or an out-of-band message to a client.
+    Frame(LinkId, Frame),
+    /// Answer a client in RESP2. A node's frames take this form unless [`Outbox::frames`] is set.
     Reply(LinkId, Reply),
     /// Close a client's connection after what was sent to it.
     CloseClient(LinkId),
@@ -203,7 +207,10 @@ impl Effect {
     /// Whether others get to know of it.
     #[must_use]
     pub fn leaves_the_process(&self) -> bool {
-        matches!(self, Effect::Send(..) | Effect::ReplSend(..) | Effect::Reply(..))
+        matches!(
+            self,
+            Effect::Send(..) | Effect::ReplSend(..) | Effect::Frame(..) | Effect::Reply(..)
+        )
     }
 }
 
@@ -212,6 +219,8 @@ impl Effect {
 pub struct Outbox {
     /// What was done, in order.
     pub effects: Vec<Effect>,
+    /// Whether the host accepts [`Effect::Frame`].
+    pub frames: bool,
     /// Packets to reuse.
     pub packets: PacketPool,
     /// Connection numbers that are free again.

@@ -111,6 +111,9 @@ impl Node {
             self.flush_append_only_file(ctx);
         }
         self.count_output(ctx, sent_before);
+        if !ctx.out.frames {
+            effect::unframe::unframe(&mut ctx.out.effects);
+        }
         if ctx.out.beliefs {
             self.tell_beliefs(ctx, !reads_on);
         }

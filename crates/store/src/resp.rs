@@ -1,8 +1,4 @@
-//! What clients and nodes say to each other: argument vectors in, typed replies out.
-//!
-//! These are the data types of RESP; its bytes are in [`codec`](sim_engine::codec).
-
-pub mod typed;
+//! Commands, and replies as a RESP2 client receives them. Commands return the typed replies of [`resp3`](crate::resp3).
 
 /// A command as a client sends it: its words, the first of which is the command's name.
 pub type Args = Vec<Vec<u8>>;

@@ -4,7 +4,6 @@ use std::thread;
 
 use mio::Token;
 
-use crate::live::connection::RealConnection;
 use crate::live::control::{self, ControlCommand};
 use crate::live::questions;
 use crate::live::server::{LiveCluster, ServerError, WatchedUntil};
@@ -14,6 +13,7 @@ use sim_runner::runner::session::{DEFAULT_WAIT, StepError, StepResult};
 use sim_scenario::plan::Plan;
 use sim_scenario::units;
 use sim_store::resp::Reply;
+use sim_store::resp3::{self, Frame};
 use sim_store::time::Span;
 
 /// The stack of a replay, as large as that of the main thread: scripts may recurse deeply.
@@ -95,7 +95,10 @@ impl LiveCluster<'_> {
         Ok(Some(match order {
             ControlCommand::Ping => Reply::Status("PONG".to_owned()),
             ControlCommand::Introduction => Reply::ok(),
-            ControlCommand::Hello(protocol) => hello(protocol),
+            ControlCommand::Hello(protocol) => {
+                self.reply(token, hello(protocol));
+                return Ok(None);
+            }
             ControlCommand::Help => text(control::HELP.to_owned()),
             ControlCommand::Shutdown => {
                 self.is_over = true;
@@ -149,7 +152,7 @@ impl LiveCluster<'_> {
         self.began = self.session.now();
         self.clock.set(self.session.now(), self.launched.elapsed());
         for token in std::mem::take(&mut self.clients).into_values() {
-            self.with(token, RealConnection::stop_waiting);
+            self.with(token, |connection| connection.pending = 0);
             self.close_after_output(token);
         }
         Ok(())
@@ -176,7 +179,7 @@ impl LiveCluster<'_> {
 }
 
 /// The answer to HELLO, as a server of Redis gives it.
-fn hello(protocol: i64) -> Reply {
+fn hello(protocol: i64) -> Frame {
     let fields = [
         ("server", Reply::bulk("sim")),
         ("version", Reply::bulk(env!("CARGO_PKG_VERSION"))),
@@ -186,7 +189,8 @@ fn hello(protocol: i64) -> Reply {
         ("role", Reply::bulk("master")),
         ("modules", Reply::Array(Vec::new())),
     ];
-    Reply::Array(fields.into_iter().flat_map(|(name, value)| [Reply::bulk(name), value]).collect())
+    let reply = resp3::Reply::map(fields.map(|(name, value)| (name, value.into())));
+    Frame { reply, is_resp3: protocol == 3, ends_command: true }
 }
 
 /// Converts the outcome of a step into its reply.

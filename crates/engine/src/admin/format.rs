@@ -4,36 +4,34 @@ mod json;
 
 use super::options::{ReplyFormat, ToolOptions};
 use super::release::ToolRelease;
-use sim_store::resp::Reply;
-use sim_store::resp::typed::TypedReply;
+use sim_store::resp3::Reply;
 
 /// The text of a reply, in the format that the options ask for. `verbatim` replies (INFO,
 /// CLUSTER NODES, …) are printed as they are in every format.
 pub(super) fn reply(
-    reply: TypedReply,
+    reply: &Reply,
     options: &ToolOptions,
     release: ToolRelease,
     verbatim: bool,
 ) -> Vec<u8> {
-    let reply = opened(reply);
     let mut text = Vec::new();
     match options.format {
-        _ if verbatim => push_raw(&reply, &options.element_delimiter, &mut text),
-        ReplyFormat::Formatted => Formatter { release }.push(&reply, "", &mut text),
+        _ if verbatim => push_raw(reply, &options.element_delimiter, &mut text),
+        ReplyFormat::Formatted => Formatter { release }.push(reply, "", &mut text),
         ReplyFormat::Raw => {
-            push_raw(&reply, &options.element_delimiter, &mut text);
+            push_raw(reply, &options.element_delimiter, &mut text);
             text.extend(options.reply_delimiter.as_bytes());
         }
         ReplyFormat::Csv => {
-            push_csv(&reply, &mut text);
+            push_csv(reply, &mut text);
             text.push(b'\n');
         }
         ReplyFormat::Json => {
-            json::push(&reply, json::Strings::Unicode, &mut text);
+            json::push(reply, json::Strings::Unicode, &mut text);
             text.push(b'\n');
         }
         ReplyFormat::QuotedJson => {
-            json::push(&reply, json::Strings::Quoted, &mut text);
+            json::push(reply, json::Strings::Quoted, &mut text);
             text.push(b'\n');
         }
     }
@@ -41,21 +39,10 @@ pub(super) fn reply(
 }
 
 /// The raw text of a reply with one element per line, as `--cluster call` prints it (cli §13).
-pub fn raw(reply: &Reply) -> Vec<u8> {
+pub fn raw(reply: &sim_store::resp::Reply) -> Vec<u8> {
     let mut text = Vec::new();
-    push_raw(&opened(TypedReply::Plain(reply.clone())), "\n", &mut text);
+    push_raw(&reply.clone().into(), "\n", &mut text);
     text
-}
-
-/// The same reply, of which only single things are plain, and no arrays.
-fn opened(reply: TypedReply) -> TypedReply {
-    match reply {
-        TypedReply::Plain(Reply::Array(elements)) => {
-            let elements = elements.into_iter().map(|element| opened(TypedReply::Plain(element)));
-            TypedReply::Array(elements.collect())
-        }
-        reply => reply,
-    }
 }
 
 /// Replies for people: quotes, types, numbered elements.
@@ -64,41 +51,41 @@ struct Formatter {
 }
 
 impl Formatter {
-    fn push(&self, reply: &TypedReply, prefix: &str, text: &mut Vec<u8>) {
-        let nothing = match reply {
-            TypedReply::Array(elements) if !elements.is_empty() => {
-                return self.push_numbered(elements, ')', prefix, text);
+    fn push(&self, reply: &Reply, prefix: &str, text: &mut Vec<u8>) {
+        match reply {
+            Reply::Array(items) | Reply::Pairs(items) => {
+                return self.push_numbered(items, ("array", ')'), prefix, text);
             }
-            TypedReply::Push(elements) if !elements.is_empty() => {
-                return self.push_numbered(elements, ')', prefix, text);
+            Reply::Push(items) => return self.push_numbered(items, ("push", ')'), prefix, text),
+            Reply::Set(items) => return self.push_numbered(items, ("set", '~'), prefix, text),
+            Reply::Map(items) | Reply::PairedMap(items) if !items.is_empty() => {
+                return self.push_fields(items, prefix, text);
             }
-            TypedReply::Set(elements) if !elements.is_empty() => {
-                return self.push_numbered(elements, '~', prefix, text);
-            }
-            TypedReply::Map(fields) if !fields.is_empty() => {
-                return self.push_fields(fields, prefix, text);
-            }
-            TypedReply::Plain(reply) => return push_single(reply, text),
-            TypedReply::Double(number) => format!("(double) {number}"),
-            TypedReply::BigNumber(number) => number.clone(),
-            TypedReply::Boolean(value) => format!("({value})"),
-            TypedReply::Verbatim(bytes) => {
-                text.extend(bytes);
-                String::new()
-            }
-            TypedReply::Null => "(nil)".to_owned(),
-            TypedReply::Array(_) => "(empty array)".to_owned(),
-            TypedReply::Push(_) => "(empty push)".to_owned(),
-            TypedReply::Set(_) => "(empty set)".to_owned(),
-            TypedReply::Map(_) => "(empty hash)".to_owned(),
-        };
-        text.extend(nothing.bytes());
+            Reply::Map(_) | Reply::PairedMap(_) => text.extend(b"(empty hash)"),
+            Reply::Status(line) | Reply::BigNumber(line) => text.extend(line.as_bytes()),
+            Reply::Error(error) => text.extend(format!("(error) {error}").bytes()),
+            Reply::Int(number) => text.extend(format!("(integer) {number}").bytes()),
+            Reply::Bulk(bytes) => push_quoted(bytes, text),
+            Reply::Nil | Reply::NilArray => text.extend(b"(nil)"),
+            Reply::Double(number) => text.extend(format!("(double) {number}").bytes()),
+            Reply::Boolean(value) => text.extend(format!("({value})").bytes()),
+            Reply::Verbatim(_, bytes) => text.extend(bytes),
+        }
         text.push(b'\n');
     }
 
     /// The elements of an array, numbered. The first stands on the line of its parent; the others begin
     /// with the parents' indentation.
-    fn push_numbered(&self, elements: &[TypedReply], sign: char, prefix: &str, text: &mut Vec<u8>) {
+    fn push_numbered(
+        &self,
+        elements: &[Reply],
+        (kind, sign): (&str, char),
+        prefix: &str,
+        text: &mut Vec<u8>,
+    ) {
+        if elements.is_empty() {
+            return text.extend(format!("(empty {kind})\n").bytes());
+        }
         let width = elements.len().to_string().len();
         let inner = format!("{prefix}{:1$}", "", width + 2);
         for (index, element) in elements.iter().enumerate() {
@@ -109,10 +96,10 @@ impl Formatter {
     }
 
     /// `1# "name" => "value"`. Since 7.0 a value of several lines begins on a line of its own.
-    fn push_fields(&self, fields: &[(TypedReply, TypedReply)], prefix: &str, text: &mut Vec<u8>) {
-        let width = fields.len().to_string().len();
+    fn push_fields(&self, fields: &[Reply], prefix: &str, text: &mut Vec<u8>) {
+        let width = (fields.len() / 2).to_string().len();
         let inner = format!("{prefix}{:1$}", "", width + 2);
-        for (index, (name, value)) in fields.iter().enumerate() {
+        for (index, [name, value]) in fields.as_chunks().0.iter().enumerate() {
             let indent = if index == 0 { "" } else { prefix };
             text.extend(format!("{indent}{:width$}# ", index + 1).bytes());
             self.push(name, &inner, text);
@@ -128,42 +115,35 @@ impl Formatter {
 }
 
 /// Whether a value takes several lines.
-fn has_lines(value: &TypedReply) -> bool {
+fn has_lines(value: &Reply) -> bool {
     match value {
-        TypedReply::Array(elements) | TypedReply::Set(elements) | TypedReply::Push(elements) => {
-            elements.len() > 1 || elements.first().is_some_and(has_lines)
-        }
-        TypedReply::Map(fields) => {
-            fields.len() > 1 || fields.first().is_some_and(|(_, value)| has_lines(value))
+        Reply::Array(elements)
+        | Reply::Pairs(elements)
+        | Reply::Set(elements)
+        | Reply::Push(elements) => elements.len() > 1 || elements.first().is_some_and(has_lines),
+        Reply::Map(fields) | Reply::PairedMap(fields) => {
+            fields.len() > 2 || fields.last().is_some_and(has_lines)
         }
         _ => false,
     }
 }
 
-fn push_single(reply: &Reply, text: &mut Vec<u8>) {
+fn push_raw(reply: &Reply, delimiter: &str, text: &mut Vec<u8>) {
     match reply {
         Reply::Status(status) => text.extend(status.as_bytes()),
-        Reply::Error(error) => text.extend(format!("(error) {error}").bytes()),
-        Reply::Int(number) => text.extend(format!("(integer) {number}").bytes()),
-        Reply::Bulk(bytes) => push_quoted(bytes, text),
-        Reply::Nil | Reply::NilArray | Reply::Array(_) => text.extend(b"(nil)"),
-    }
-    text.push(b'\n');
-}
-
-fn push_raw(reply: &TypedReply, delimiter: &str, text: &mut Vec<u8>) {
-    match reply {
-        TypedReply::Plain(Reply::Status(status)) => text.extend(status.as_bytes()),
-        TypedReply::Plain(Reply::Error(error)) => {
+        Reply::Error(error) => {
             text.extend(error.as_bytes());
             text.push(b'\n');
         }
-        TypedReply::Plain(Reply::Int(number)) => text.extend(number.to_string().bytes()),
-        TypedReply::Plain(Reply::Bulk(bytes)) | TypedReply::Verbatim(bytes) => text.extend(bytes),
-        TypedReply::Plain(Reply::Nil | Reply::NilArray | Reply::Array(_)) | TypedReply::Null => {}
-        TypedReply::Double(number) | TypedReply::BigNumber(number) => text.extend(number.bytes()),
-        TypedReply::Boolean(value) => text.extend(format!("({value})").bytes()),
-        TypedReply::Array(elements) | TypedReply::Set(elements) | TypedReply::Push(elements) => {
+        Reply::Int(number) => text.extend(number.to_string().bytes()),
+        Reply::Bulk(bytes) | Reply::Verbatim(_, bytes) => text.extend(bytes),
+        Reply::Nil | Reply::NilArray => {}
+        Reply::Double(number) | Reply::BigNumber(number) => text.extend(number.bytes()),
+        Reply::Boolean(value) => text.extend(format!("({value})").bytes()),
+        Reply::Array(elements)
+        | Reply::Pairs(elements)
+        | Reply::Set(elements)
+        | Reply::Push(elements) => {
             for (index, element) in elements.iter().enumerate() {
                 if index > 0 {
                     text.extend(delimiter.as_bytes());
@@ -171,8 +151,8 @@ fn push_raw(reply: &TypedReply, delimiter: &str, text: &mut Vec<u8>) {
                 push_raw(element, delimiter, text);
             }
         }
-        TypedReply::Map(fields) => {
-            for (index, (name, value)) in fields.iter().enumerate() {
+        Reply::Map(fields) | Reply::PairedMap(fields) => {
+            for (index, [name, value]) in fields.as_chunks().0.iter().enumerate() {
                 if index > 0 {
                     text.extend(delimiter.as_bytes());
                 }
@@ -184,31 +164,32 @@ fn push_raw(reply: &TypedReply, delimiter: &str, text: &mut Vec<u8>) {
     }
 }
 
-fn push_csv(reply: &TypedReply, text: &mut Vec<u8>) {
-    let elements: Vec<&TypedReply> = match reply {
-        TypedReply::Plain(Reply::Status(status)) => return push_quoted(status.as_bytes(), text),
-        TypedReply::Plain(Reply::Error(error)) => {
+fn push_csv(reply: &Reply, text: &mut Vec<u8>) {
+    let elements = match reply {
+        Reply::Status(status) => return push_quoted(status.as_bytes(), text),
+        Reply::Error(error) => {
             text.extend(b"ERROR,");
             return push_quoted(error.as_bytes(), text);
         }
-        TypedReply::Plain(Reply::Int(number)) => return text.extend(number.to_string().bytes()),
-        TypedReply::Plain(Reply::Bulk(bytes)) | TypedReply::Verbatim(bytes) => {
+        Reply::Int(number) => return text.extend(number.to_string().bytes()),
+        Reply::Bulk(bytes) | Reply::Verbatim(_, bytes) => {
             return push_quoted(bytes, text);
         }
-        TypedReply::Plain(Reply::Nil | Reply::NilArray | Reply::Array(_)) | TypedReply::Null => {
+        Reply::Nil | Reply::NilArray => {
             return text.extend(b"NULL");
         }
-        TypedReply::Double(number) | TypedReply::BigNumber(number) => {
+        Reply::Double(number) | Reply::BigNumber(number) => {
             return text.extend(number.bytes());
         }
-        TypedReply::Boolean(value) => return text.extend(value.to_string().bytes()),
-        TypedReply::Array(elements) | TypedReply::Set(elements) | TypedReply::Push(elements) => {
-            elements.iter().collect()
-        }
+        Reply::Boolean(value) => return text.extend(value.to_string().bytes()),
+        Reply::Array(elements)
+        | Reply::Pairs(elements)
+        | Reply::Set(elements)
+        | Reply::Push(elements) => elements,
         // There are no maps in this format.
-        TypedReply::Map(fields) => fields.iter().flat_map(|(name, value)| [name, value]).collect(),
+        Reply::Map(fields) | Reply::PairedMap(fields) => fields,
     };
-    for (index, element) in elements.into_iter().enumerate() {
+    for (index, element) in elements.iter().enumerate() {
         if index > 0 {
             text.push(b',');
         }
@@ -239,14 +220,13 @@ mod tests {
 
     fn formatted(reply: &Reply) -> String {
         let mut text = Vec::new();
-        let plain = opened(TypedReply::Plain(reply.clone()));
-        Formatter { release: ToolRelease::ANY }.push(&plain, "", &mut text);
+        Formatter { release: ToolRelease::ANY }.push(reply, "", &mut text);
         String::from_utf8(text).unwrap()
     }
 
     fn csv(reply: &Reply) -> String {
         let mut text = Vec::new();
-        push_csv(&opened(TypedReply::Plain(reply.clone())), &mut text);
+        push_csv(reply, &mut text);
         String::from_utf8(text).unwrap()
     }
 
@@ -275,6 +255,7 @@ mod tests {
 
     #[test]
     fn raw_errors_carry_their_own_newline_18_2() {
+        use sim_store::resp::Reply;
         assert_eq!(raw(&Reply::err("no")), b"ERR no\n");
         assert_eq!(raw(&Reply::Nil), b"");
         let nested =
@@ -292,9 +273,9 @@ mod tests {
 
     #[test]
     fn maps_and_sets_of_resp3_have_signs_of_their_own() {
-        let text = |text: &str| TypedReply::Plain(Reply::bulk(text));
-        let set = TypedReply::Set(vec![text("a"), text("b")]);
-        let map = TypedReply::Map(vec![(text("one"), text("1")), (text("set"), set)]);
+        let text = |text: &str| Reply::bulk(text);
+        let set = Reply::Set(vec![text("a"), text("b")]);
+        let map = Reply::Map(vec![text("one"), text("1"), text("set"), set]);
         let shown = |release| {
             let mut text = Vec::new();
             Formatter { release }.push(&map, "", &mut text);

@@ -8,6 +8,7 @@
 use std::fmt;
 
 use sim_store::resp::{Args, Reply};
+use sim_store::resp3;
 use sim_store::rules::version::Release;
 use sim_store::time::{Span, Wall};
 
@@ -97,6 +98,15 @@ pub trait Host {
     /// Sends a command and waits for its reply, for ever if need be (cli §3.8). On a connection
     /// that was lost before, it is lost again at once.
     async fn call(&mut self, connection: Connection, command: Args) -> Result<Reply, Lost>;
+
+    /// Like [`call`](Host::call), but keeps the RESP3 types of the reply if the host supports them.
+    async fn call_typed(
+        &mut self,
+        connection: Connection,
+        command: Args,
+    ) -> Result<resp3::Reply, Lost> {
+        self.call(connection, command).await.map(Into::into)
+    }
 
     /// How a connection was lost that is.
     fn loss(&self, _: Connection) -> ConnectionLoss {

@@ -3,7 +3,7 @@
 use crate::codec::incoming::{ByteQueue, LINE_END};
 use crate::codec::requests::write_string;
 use sim_store::resp::Reply;
-use sim_store::resp::typed::TypedReply;
+use sim_store::resp3::{self, Frame};
 use sim_store::text::number;
 
 /// How deep arrays may stand in each other. No command of a cluster answers deeper than half of this.
@@ -44,36 +44,37 @@ pub fn write_reply(reply: &Reply, out: &mut Vec<u8>) {
     }
 }
 
-/// Writes a reply as a server sends it on a connection that may have been told `HELLO 3`.
-pub fn write_typed_reply(reply: &TypedReply, out: &mut Vec<u8>) {
-    let mut write_all = |kind: u8, elements: &[TypedReply]| {
-        write_number(kind, elements.len() as i64, out);
-        for element in elements {
-            write_typed_reply(element, out);
-        }
+/// Writes a frame in the protocol of its connection.
+pub fn write_frame(frame: Frame, out: &mut Vec<u8>) {
+    match frame.is_resp3 {
+        true => write_resp3(&frame.reply, out),
+        false => write_reply(&frame.reply.into_resp2(), out),
+    }
+}
+
+/// Writes a reply in RESP3.
+pub fn write_resp3(reply: &resp3::Reply, out: &mut Vec<u8>) {
+    use resp3::Reply::*;
+    let mut write_all = |kind: u8, len: usize, items: &[resp3::Reply]| {
+        write_number(kind, len as i64, out);
+        items.iter().for_each(|item| write_resp3(item, out));
     };
     match reply {
-        TypedReply::Array(elements) => write_all(b'*', elements),
-        TypedReply::Set(elements) => write_all(b'~', elements),
-        TypedReply::Push(elements) => write_all(b'>', elements),
-        TypedReply::Map(fields) => {
-            write_number(b'%', fields.len() as i64, out);
-            for (name, value) in fields {
-                write_typed_reply(name, out);
-                write_typed_reply(value, out);
-            }
-        }
-        TypedReply::Plain(reply) => write_reply(reply, out),
-        TypedReply::Null => write_line(b'_', "", out),
-        TypedReply::Double(number) => write_line(b',', number, out),
-        TypedReply::BigNumber(number) => write_line(b'(', number, out),
-        TypedReply::Boolean(value) => write_line(b'#', if *value { "t" } else { "f" }, out),
-        TypedReply::Verbatim(text) => {
-            const FORMAT: &[u8] = b"txt:";
-            write_number(b'=', (FORMAT.len() + text.len()) as i64, out);
-            out.extend_from_slice(FORMAT);
-            out.extend_from_slice(text);
-            out.extend_from_slice(LINE_END);
+        Array(items) | Pairs(items) => write_all(b'*', items.len(), items),
+        Set(items) => write_all(b'~', items.len(), items),
+        Push(items) => write_all(b'>', items.len(), items),
+        Map(items) | PairedMap(items) => write_all(b'%', items.len() / 2, items),
+        Status(text) => write_line(b'+', text, out),
+        Error(text) => write_line(b'-', text, out),
+        Int(number) => write_number(b':', *number, out),
+        Bulk(bytes) => write_string(bytes, out),
+        Nil | NilArray => write_line(b'_', "", out),
+        Double(number) => write_line(b',', number, out),
+        BigNumber(number) => write_line(b'(', number, out),
+        Boolean(value) => write_line(b'#', if *value { "t" } else { "f" }, out),
+        Verbatim(format, text) => {
+            write_number(b'=', (format.len() + 1 + text.len()) as i64, out);
+            out.extend([format, &b":"[..], text, LINE_END].concat());
         }
     }
 }
@@ -267,15 +268,12 @@ mod tests {
 
     #[test]
     fn replies_of_resp3_have_their_own_first_characters() {
-        let plain = |number| TypedReply::Plain(Reply::Int(number));
-        let map = TypedReply::Map(vec![(plain(1), TypedReply::Set(vec![TypedReply::Null]))]);
-        let rest = [
-            TypedReply::Boolean(true),
-            TypedReply::Double("1.5".to_owned()),
-            TypedReply::Verbatim(b"a\nb".to_vec()),
-        ];
+        use resp3::Reply::*;
+        let map = Map(vec![Int(1), Set(vec![Nil])]);
+        let items =
+            vec![map, Boolean(true), Double("1.5".to_owned()), resp3::Reply::verbatim("a\nb")];
         let mut bytes = Vec::new();
-        write_typed_reply(&TypedReply::Push([vec![map], rest.to_vec()].concat()), &mut bytes);
+        write_resp3(&Push(items), &mut bytes);
         assert_eq!(bytes, b">4\r\n%1\r\n:1\r\n~1\r\n_\r\n#t\r\n,1.5\r\n=7\r\ntxt:a\nb\r\n");
     }
 

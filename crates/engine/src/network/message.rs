@@ -7,6 +7,7 @@ use sim_node::table::PeerIx;
 use sim_node::wire::packet::Packet;
 use sim_node::wire::replication::ReplMessage;
 use sim_store::resp::{Args, Reply};
+use sim_store::resp3::Frame;
 
 /// One message in one direction of a connection.
 ///
@@ -24,6 +25,8 @@ pub enum Message {
     Request(Arc<Args>),
     /// The answer to it.
     Reply(Box<Reply>),
+    /// A RESP3 reply or an out-of-band message, for a client that distinguishes them from RESP2 replies.
+    Frame(Box<Frame>),
     /// The sender has closed its end.
     Close,
     /// The sender's end is gone, and with it something that was sent to it and never read.

@@ -20,6 +20,7 @@ use crate::world::{BudgetSpent, Program, What, World};
 use sim_node::effect::LinkId;
 use sim_store::keys::footprint::Footprint;
 use sim_store::resp::{Args, Reply};
+use sim_store::resp3::Frame;
 use sim_store::time::{EventId, Time};
 
 /// What a client experiences.
@@ -31,6 +32,9 @@ pub enum ClientEvent {
     Refused,
     /// An answer came.
     Reply(Reply),
+    /// A RESP3 reply or an out-of-band message came. Only redis-cli and external clients get this event; all others get
+    /// the RESP2 form as a `Reply`.
+    Frame(Box<Frame>),
     /// The server closed the connection.
     Closed,
 }
@@ -108,12 +112,6 @@ impl OpenClient {
 }
 
 impl OpenClients {
-    /// Returns true if a client is redis-cli, which turns its replies into text.
-    pub(super) fn prints_replies(&self, client: ClientNo) -> bool {
-        let kept = self.present.get(&client).map(|open| &open.kept);
-        matches!(kept, Some(Kept::News(ClientOwner::Tool(_))))
-    }
-
     /// Lets something happen to a client, and forgets it if nothing more will.
     #[inline]
     fn touch<T>(
@@ -331,6 +329,13 @@ impl<P: Program> World<P> {
         self.clients.news.extend(news);
     }
 
+    /// Returns the owner of a client's connection.
+    pub(super) fn owner_of(&self, link: LinkId) -> Option<ClientOwner> {
+        let Kind::Client(client) = self.network.connection(link).kind else { return None };
+        let Kept::News(owner) = self.clients.present.get(&client)?.kept else { return None };
+        Some(owner)
+    }
+
     /// Something comes back to a client.
     pub(super) fn client_message(&mut self, link: LinkId, message: Message) {
         let Kind::Client(client) = self.network.connection(link).kind else { return };
@@ -339,6 +344,7 @@ impl<P: Program> World<P> {
                 let reply = self.spare_replies.unpack(reply, Reply::Nil);
                 self.client_event(client, ClientEvent::Reply(reply));
             }
+            Message::Frame(frame) => self.client_event(client, ClientEvent::Frame(frame)),
             Message::Replication(_) => {}
             Message::Close | Message::Reset => {
                 self.forget_end(link);

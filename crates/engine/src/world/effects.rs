@@ -8,12 +8,12 @@ use crate::world::event::{Happening, ProcessTimer};
 use crate::world::machine::Busy;
 use crate::world::points::{DeathKind, write_before_sending};
 use crate::world::traps::MessageMatch;
-use crate::world::{Program, What, World};
+use crate::world::{ClientOwner, Program, What, World};
 use sim_node::effect::{Effect, Exit, LinkId};
 use sim_node::table::PeerIx;
 use sim_node::wire::packet::Packet;
 use sim_store::id::Endpoint;
-use sim_store::resp::Reply;
+use sim_store::resp3::Frame;
 use sim_store::time::Span;
 
 /// When the first tick comes after the ports were opened (§0.1.3).
@@ -100,7 +100,8 @@ impl<P: Program> World<P> {
                 self.due_in(node, runs, ProcessTimer::ChildExit(pid));
                 self.review_bulk_change();
             }
-            Effect::Reply(link, reply) => self.reply(node, link, reply),
+            Effect::Frame(link, frame) => self.reply(node, link, frame),
+            Effect::Reply(link, reply) => self.reply(node, link, reply.into()),
             Effect::CloseClient(link) => self.close(link),
             Effect::BootStepIn(span) => self.due_in(node, span, ProcessTimer::BootStep),
             Effect::Listen => self.listen(node),
@@ -207,11 +208,22 @@ impl<P: Program> World<P> {
         self.close(link);
     }
 
-    pub(super) fn reply(&mut self, node: NodeNo, link: LinkId, reply: Reply) {
+    pub(super) fn reply(&mut self, node: NodeNo, link: LinkId, mut frame: Frame) {
         if !self.network.is_open(link) {
             return;
         }
-        let reply = self.admit_reply(link, reply);
+        self.admit_reply(link, &mut frame.reply);
+        let is_plain = frame.ends_command && !frame.is_resp3;
+        if !is_plain
+            && let Some(ClientOwner::Tool(_) | ClientOwner::External(_)) = self.owner_of(link)
+        {
+            if self.observers.wants.commands {
+                let reply = &frame.reply.clone().into_resp2();
+                self.record(What::Reply { node, client: link, reply });
+            }
+            return self.transmit(link, Message::Frame(Box::new(frame)));
+        }
+        let reply = frame.reply.into_resp2();
         if self.observers.wants.commands {
             self.record(What::Reply { node, client: link, reply: &reply });
         }

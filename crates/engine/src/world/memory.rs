@@ -1,13 +1,13 @@
 //! The census for the [memory budget](sim_node::effect::memory), and stopping a run that exceeds it.
 
-use crate::network::message::{Kind, Message};
+use crate::network::message::Message;
 use crate::world::event::{Happening, LinkEvent};
 use crate::world::machine::ProcessInput;
-use crate::world::{Program, World};
+use crate::world::{ClientOwner, Program, World};
 use sim_node::effect::LinkId;
 use sim_node::effect::memory::MemoryExceeded;
 use sim_store::keys::footprint::{Footprint, MemoryTally};
-use sim_store::resp::Reply;
+use sim_store::resp3::Reply;
 
 /// The response to an exceeded memory budget. Nodes always refuse the allocation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -65,22 +65,20 @@ impl<P: Program> World<P> {
 
     /// Charges a reply that a node sends. Replaces it with an error if its client could not print it.
     #[inline]
-    pub(super) fn admit_reply(&mut self, link: LinkId, mut reply: Reply) -> Reply {
+    pub(super) fn admit_reply(&mut self, link: LinkId, reply: &mut Reply) {
         /// A byte can take four characters, and the text is copied on its way to the transcript.
         const PRINTED_FACTOR: u64 = 12;
         let bytes = reply.footprint();
         if bytes > self.out.memory.slack()
-            && let Kind::Client(client) = self.network.connection(link).kind
-            && self.clients.prints_replies(client)
+            && let Some(ClientOwner::Tool(_)) = self.owner_of(link)
             && bytes * PRINTED_FACTOR > self.out.memory.available()
         {
-            reply = Reply::Error(self.out.memory.refuse().reply_text());
+            *reply = Reply::Error(self.out.memory.refuse().reply_text());
         } else {
             self.out.memory.charge(bytes);
         }
         // Commands that were blocked run outside of any request.
         self.stop_if_refused();
-        reply
     }
 
     #[inline]
@@ -133,6 +131,7 @@ impl Footprint for Message {
             Message::Replication(message) => message.tally(tally),
             Message::Request(args) => args.tally(tally),
             Message::Reply(reply) => reply.tally(tally),
+            Message::Frame(frame) => frame.reply.tally(tally),
             Message::Established | Message::Close | Message::Reset => {}
         }
     }

@@ -173,7 +173,11 @@ impl<P: Program> World<P> {
             clients: OpenClients::default(),
             remote: RemoteServers::default(),
             ids,
-            out: Outbox { memory: MemoryLedger::new(setup.memory_budget), ..Outbox::default() },
+            out: Outbox {
+                memory: MemoryLedger::new(setup.memory_budget),
+                frames: true,
+                ..Outbox::default()
+            },
             spare_messages: Spare::default(),
             spare_replies: Spare::default(),
             traps: Traps::new(),

@@ -192,7 +192,7 @@ impl<P: Program> World<P> {
             let mut replies = Replies::default();
             replies.push(bytes);
             if let Ok(Some(reply)) = replies.take() {
-                self.reply(node, end, reply);
+                self.reply(node, end, reply.into());
             }
             return;
         }

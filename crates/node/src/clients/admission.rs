@@ -7,7 +7,7 @@ use crate::Node;
 use crate::clients::command;
 use crate::effect::{Ctx, Effect, LinkEnd, LinkId};
 use crate::wire::replication::ReplMessage;
-use sim_store::resp::Reply;
+use sim_store::resp3::Reply;
 use sim_store::text::log::Level;
 
 /// What a client is told for which there is no place.
@@ -57,7 +57,7 @@ impl Node {
         if self.admits_another() {
             self.clients.enter(client, ctx.now.secs());
         } else {
-            ctx.out.effects.push(Effect::Reply(client, Reply::Error(self.refusal().to_owned())));
+            self.clients.send(ctx, client, Reply::Error(self.refusal().to_owned()), true);
             ctx.out.effects.push(Effect::CloseClient(client));
         }
     }

@@ -4,16 +4,21 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use crate::clients::command::migrate::PendingMigrate;
-use crate::clients::command::{AclUsers, DEFAULT_USER, ListEnd, ScoreEnd, ScriptCache};
+use crate::clients::command::{AclUsers, DEFAULT_USER, ScriptCache};
 use crate::clients::pubsub::Subscriptions;
 use crate::clients::slot_traffic::SlotTraffics;
 use crate::clients::tracking::{ClientTracking, TrackedKeys};
 use crate::effect::LinkId;
+use sim_store::commands::blocking::{KeyWait, Popping, Reading, ScorePopping};
 use sim_store::keys::footprint::{Footprint, MemoryTally};
-use sim_store::keys::stream::StreamId;
 use sim_store::resp::Args;
 use sim_store::rules::version::Release;
+use sim_store::rules::{ByRelease, Since};
 use sim_store::time::Millis;
+
+/// The number of clients that a server creates for itself at startup.
+const INTERNAL_CLIENTS: ByRelease<u64> =
+    ByRelease(2, &[(Since::redis(8, 0), 3), (Since::VALKEY, 1), (Since::valkey(9, 0), 2)]);
 
 /// All clients, and what several of them have to do with.
 #[derive(Debug, Clone, Default)]
@@ -221,58 +226,14 @@ pub struct Acknowledgements {
     pub replicas: i64,
 }
 
-/// What a client reads of a stream as soon as there is something.
-#[derive(Debug, Clone)]
-pub struct Reading {
-    /// Until when it waits. `None` is for ever.
-    pub until: Option<Millis>,
-    /// The streams, all of one slot.
-    pub keys: Vec<Vec<u8>>,
-    /// For each stream the last id that it knows.
-    pub after: Vec<StreamId>,
-    /// How many items it takes at most.
-    pub count: usize,
-    /// The group that it reads for, if it does.
-    pub group: Option<Box<GroupReader>>,
-}
-
-/// A reader of a group.
-#[derive(Debug, Clone)]
-pub struct GroupReader {
-    /// The name of the group.
-    pub group: Vec<u8>,
-    /// Its own name.
-    pub consumer: Vec<u8>,
-    /// It does not acknowledge items: they count as done when it gets them.
-    pub no_ack: bool,
-}
-
-/// What a client does with an element of a list as soon as there is one.
-#[derive(Debug, Clone)]
-pub struct Popping {
-    /// Until when it waits. `None` is for ever.
-    pub until: Option<Millis>,
-    /// The lists, all of one slot.
-    pub keys: Vec<Vec<u8>>,
-    /// The end from which the element is taken.
-    pub(crate) from: ListEnd,
-    /// The list that it is moved to, if it is not for the client alone.
-    pub(crate) target: Option<(Vec<u8>, ListEnd)>,
-    /// How many elements it takes at most, if it said so.
-    pub count: Option<usize>,
-}
-
-/// What a client takes from a sorted set as soon as there is one.
-#[derive(Debug, Clone)]
-pub struct ScorePopping {
-    /// Until when it waits. `None` is for ever.
-    pub until: Option<Millis>,
-    /// The sorted sets, all of one slot.
-    pub keys: Vec<Vec<u8>>,
-    /// The end from which members are taken.
-    pub(crate) end: ScoreEnd,
-    /// How many it takes at most, if it said so.
-    pub count: Option<usize>,
+impl From<KeyWait> for Block {
+    fn from(wait: KeyWait) -> Block {
+        match wait {
+            KeyWait::List(popping) => Block::List(popping),
+            KeyWait::SortedSet(popping) => Block::SortedSet(popping),
+            KeyWait::Stream(reading) => Block::Stream(reading),
+        }
+    }
 }
 
 impl Block {
@@ -307,11 +268,7 @@ impl Clients {
 
     /// No clients yet, but those that a server of this release has inside. They have the first ids.
     pub(crate) fn of(release: Release, password: &str) -> Clients {
-        let own = match release {
-            Release::Redis(8.., ..) => 3,
-            Release::Valkey(..=8, ..) => 1,
-            _ => 2,
-        };
+        let own = INTERNAL_CLIENTS.get(release);
         Clients { ids_given: own, acl: AclUsers::new(release, password), ..Clients::default() }
     }
 

@@ -7,8 +7,8 @@ use std::collections::BTreeMap;
 
 use crate::Node;
 use crate::clients::client::Client;
-use crate::effect::{Ctx, Effect, LinkId};
-use sim_store::resp::Reply;
+use crate::effect::{Ctx, LinkId};
+use sim_store::resp3::Reply;
 use sim_store::text::glob;
 
 pub(crate) type Listeners = BTreeMap<Vec<u8>, Vec<LinkId>>;
@@ -62,7 +62,7 @@ impl Node {
         let mut receivers = 0;
         for &link in subscriptions.channels.get(channel).into_iter().flatten() {
             let parts = [b"message".as_slice(), channel, message];
-            ctx.out.effects.push(Effect::Reply(link, bulks(&parts)));
+            self.clients.push(ctx, link, bulks(&parts));
             receivers += 1;
         }
         for (pattern, links) in &subscriptions.patterns {
@@ -71,7 +71,7 @@ impl Node {
             }
             for &link in links {
                 let parts = [b"pmessage".as_slice(), pattern, channel, message];
-                ctx.out.effects.push(Effect::Reply(link, bulks(&parts)));
+                self.clients.push(ctx, link, bulks(&parts));
                 receivers += 1;
             }
         }
@@ -89,14 +89,14 @@ impl Node {
         let listeners = listeners.map_or(&[][..], Vec::as_slice);
         for &link in listeners {
             let parts = [b"smessage".as_slice(), channel, message];
-            ctx.out.effects.push(Effect::Reply(link, bulks(&parts)));
+            self.clients.push(ctx, link, bulks(&parts));
         }
         listeners.len()
     }
 }
 
 fn bulks(parts: &[&[u8]]) -> Reply {
-    Reply::Array(parts.iter().map(Reply::bulk).collect())
+    Reply::Push(parts.iter().map(Reply::bulk).collect())
 }
 
 impl Subscriptions {

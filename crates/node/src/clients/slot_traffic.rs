@@ -7,7 +7,8 @@ use crate::clients::command::{CommandOutcome, Spec};
 use crate::clients::traffic::reply_bytes;
 use crate::effect::{Ctx, Effect, LinkId};
 use crate::wire::replication::command_bytes;
-use sim_store::resp::{Args, Reply, args};
+use sim_store::resp::{Args, args};
+use sim_store::resp3::Reply;
 use sim_store::slot::Slot;
 use sim_store::time::Span;
 
@@ -82,7 +83,7 @@ impl Node {
             output += ctx.out.effects[since..]
                 .iter()
                 .map(|effect| match effect {
-                    Effect::Reply(_, message) => reply_bytes(message),
+                    Effect::Frame(_, message) => reply_bytes(&message.reply),
                     _ => 0,
                 })
                 .sum::<u64>();

@@ -71,9 +71,10 @@ impl ServerCounters {
         &mut self.by_command[spec.number]
     }
 
-    /// The names of the commands of which anything became, sorted, and what.
+    /// Returns the commands of Redis 6.2 that were called or rejected, sorted by name.
     pub(crate) fn of_commands(&self) -> impl Iterator<Item = (&'static str, CommandStats)> {
-        let given = command::names().zip(self.by_command.iter().copied());
+        let given = command::baseline()
+            .filter_map(|spec| Some((spec.name, *self.by_command.get(spec.number)?)));
         given.filter(|(_, stats)| *stats != CommandStats::default())
     }
 

@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::Node;
 use crate::clients::client::{Client, Clients};
-use crate::effect::{Ctx, Effect, LinkId};
+use crate::effect::{Ctx, LinkId};
 use sim_store::keys::footprint::{Footprint, MemoryTally};
-use sim_store::resp::Reply;
+use sim_store::resp3::Reply;
 
 /// Which of the keys that a client reads are remembered.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -165,7 +165,7 @@ impl Node {
             }
             if speaks_resp3 && let Some(id) = redirect {
                 let parts = vec![Reply::bulk("tracking-redir-broken"), Reply::Int(id as i64)];
-                ctx.out.effects.push(Effect::Reply(link, Reply::Array(parts)));
+                self.clients.push(ctx, link, Reply::Push(parts));
             }
             return;
         };
@@ -176,7 +176,7 @@ impl Node {
             }
             false => return,
         };
-        ctx.out.effects.push(Effect::Reply(to, Reply::Array(message)));
+        self.clients.push(ctx, to, Reply::Push(message));
     }
 }
 

@@ -4,7 +4,7 @@
 use crate::Node;
 use crate::effect::{Ctx, Effect, Input, LinkId};
 use crate::wire::replication::{ReplMessage, command_bytes, digits, line_bytes};
-use sim_store::resp::Reply;
+use sim_store::resp3::Reply;
 use sim_store::time::Millis;
 
 /// How many samples the rates are the mean of.
@@ -96,7 +96,7 @@ impl Node {
     pub(crate) fn count_output(&mut self, ctx: &Ctx<'_>, from: usize) {
         for effect in ctx.out.effects.get(from..).unwrap_or_default() {
             let bytes = match effect {
-                Effect::Reply(_, reply) => reply_bytes(reply),
+                Effect::Frame(_, frame) => reply_bytes(&frame.reply),
                 Effect::ReplSend(link, message) if counts(*link, message) => message.wire_bytes(),
                 _ => continue,
             };
@@ -114,7 +114,7 @@ fn counts(link: LinkId, message: &ReplMessage) -> bool {
     !link.is_opener() || matches!(message, Ack(_) | Command(_) | DumpPart(..))
 }
 
-/// The exact length of a reply on the wire.
+/// The exact length of a reply in RESP2.
 #[inline]
 pub(super) fn reply_bytes(reply: &Reply) -> u64 {
     match reply {
@@ -122,16 +122,31 @@ pub(super) fn reply_bytes(reply: &Reply) -> u64 {
         Reply::Int(number) => {
             line_bytes(digits(number.unsigned_abs()) + usize::from(number.is_negative()))
         }
-        Reply::Bulk(bytes) => line_bytes(digits(bytes.len() as u64)) + bytes.len() as u64 + 2,
+        Reply::Bulk(bytes) | Reply::Verbatim(_, bytes) => bulk_bytes(bytes.len()),
+        Reply::Double(text) | Reply::BigNumber(text) => bulk_bytes(text.len()),
+        Reply::Boolean(_) => line_bytes(1),
         Reply::Nil | Reply::NilArray => line_bytes("-1".len()),
-        Reply::Array(parts) => array_bytes(parts),
+        Reply::Array(parts) | Reply::Set(parts) | Reply::Push(parts) | Reply::Map(parts) => {
+            array_bytes(parts.len(), parts)
+        }
+        // Each pair loses or gains its header, `*2`.
+        Reply::Pairs(pairs) => {
+            array_bytes(2 * pairs.len(), pairs) - pairs.len() as u64 * line_bytes(1)
+        }
+        Reply::PairedMap(parts) => {
+            array_bytes(parts.len() / 2, parts) + parts.len() as u64 / 2 * line_bytes(1)
+        }
     }
+}
+
+fn bulk_bytes(len: usize) -> u64 {
+    line_bytes(digits(len as u64)) + len as u64 + 2
 }
 
 /// Only arrays cost a call: the reply to COMMAND has thousands of parts.
 #[inline(never)]
-fn array_bytes(parts: &[Reply]) -> u64 {
-    line_bytes(digits(parts.len() as u64)) + parts.iter().map(reply_bytes).sum::<u64>()
+fn array_bytes(len: usize, parts: &[Reply]) -> u64 {
+    line_bytes(digits(len as u64)) + parts.iter().map(reply_bytes).sum::<u64>()
 }
 
 #[cfg(test)]

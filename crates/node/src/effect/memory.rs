@@ -201,6 +201,7 @@ impl Footprint for Effect {
         match self {
             Effect::Send(_, packet) => packet.tally(tally),
             Effect::ReplSend(_, message) => message.tally(tally),
+            Effect::Frame(_, frame) => frame.reply.tally(tally),
             Effect::Reply(_, reply) => reply.tally(tally),
             Effect::Call { requests, .. } => tally.all(requests),
             // Log lines and notices exist only for observers, which must not affect the run.

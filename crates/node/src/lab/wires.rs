@@ -159,6 +159,9 @@ impl Lab {
                 }
                 Effect::Notice(notice) => self.notices.push((node, notice)),
                 Effect::Exit(exit) => self.exits.push((node, exit)),
+                Effect::Frame(client, frame) => {
+                    self.replies.push((node, client, Some(frame.reply.into_resp2())));
+                }
                 Effect::Reply(client, reply) => self.replies.push((node, client, Some(reply))),
                 Effect::CloseClient(client) => self.replies.push((node, client, None)),
                 Effect::Call { to, requests, .. } => self.call(node, to, requests),

@@ -6,7 +6,7 @@ use crate::clients::command::Spec;
 use crate::effect::{Ctx, Effect, Input, LinkId, LinkLoss};
 use crate::replication::upstream::loss_text;
 use crate::wire::replication::Position;
-use sim_store::resp::Reply;
+use sim_store::resp3::Reply;
 use sim_store::text::log::Level;
 use sim_store::time::Millis;
 
@@ -98,7 +98,7 @@ impl Node {
             }
             let error = "UNBLOCKED force unblock from blocking operation, instance state changed \
                          (master -> replica?)";
-            ctx.out.effects.push(Effect::Reply(client, Reply::Error(error.to_owned())));
+            self.clients.send(ctx, client, Reply::Error(error.to_owned()), true);
             ctx.out.effects.push(Effect::CloseClient(client));
             self.clients.leave(client);
         }

@@ -4,7 +4,7 @@ use std::fmt::Write as _;
 
 use crate::Node;
 use crate::replication::upstream::Upstream;
-use sim_store::resp::Reply;
+use sim_store::resp3::Reply;
 use sim_store::rules::version::Release;
 use sim_store::text::number::percentage;
 

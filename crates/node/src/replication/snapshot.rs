@@ -52,7 +52,7 @@ impl Replica {
         match message {
             message if !self.is_client => effects.push(Effect::ReplSend(self.link, message)),
             ReplMessage::DumpPart(dump, part) if dump.is_last(part) => {
-                effects.push(Effect::Reply(self.link, Reply::Bulk(dump.file())));
+                effects.push(Effect::Frame(self.link, Reply::Bulk(dump.file()).into()));
             }
             _ => {}
         }

@@ -7,7 +7,7 @@ use crate::slot_migration::task::{named_states, ranges};
 use crate::wire::migration::MigrationId;
 use crate::wire::replication::Write;
 use sim_store::id::NodeIx;
-use sim_store::resp::Reply;
+use sim_store::resp3::Reply;
 use sim_store::slot::SlotSet;
 use sim_store::text::log::Level;
 use sim_store::time::Millis;
@@ -162,8 +162,7 @@ impl SlotJob {
             ("cow_size", Reply::Int(0)),
             ("remaining_repl_size", Reply::Int(0)),
         ]);
-        let fields = fields.into_iter().flat_map(|(name, value)| [Reply::bulk(name), value]);
-        Reply::Array(fields.collect())
+        Reply::map(fields)
     }
 }
 

@@ -7,7 +7,7 @@ use crate::slot_migration::reach;
 use crate::wire::migration::MigrationId;
 use crate::wire::replication::Write;
 use sim_store::id::NodeIx;
-use sim_store::resp::Reply;
+use sim_store::resp3::Reply;
 use sim_store::slot::SlotSet;
 use sim_store::time::Millis;
 
@@ -214,8 +214,7 @@ impl SlotTask {
             ("end_time", time(self.ended)),
             ("write_pause_ms", Reply::Int(pause)),
         ];
-        let fields = fields.into_iter().flat_map(|(name, value)| [Reply::bulk(name), value]);
-        Reply::Array(fields.collect())
+        Reply::map(fields)
     }
 }
 

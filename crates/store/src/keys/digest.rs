@@ -103,6 +103,12 @@ impl fmt::Display for Digest {
     }
 }
 
+/// Returns the SHA-1 digest by which EVALSHA names a script.
+#[must_use]
+pub fn of_script(text: &[u8]) -> String {
+    sha1_smol::Sha1::from(text).digest().to_string()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

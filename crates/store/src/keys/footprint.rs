@@ -8,6 +8,7 @@ use std::sync::Arc;
 use crate::keys::keyspace::StoredValue;
 use crate::keys::value::{Set, Value};
 use crate::resp::Reply;
+use crate::resp3;
 
 /// The overhead of a string, or of an element of a collection.
 pub const ELEMENT_BYTES: u64 = 64;
@@ -88,6 +89,23 @@ impl Footprint for Reply {
             Reply::Array(elements) => {
                 tally.object(0);
                 tally.all(elements);
+            }
+        }
+    }
+}
+
+impl Footprint for resp3::Reply {
+    #[inline]
+    fn tally(&self, tally: &mut MemoryTally) {
+        use resp3::Reply::*;
+        match self {
+            Status(text) | Error(text) | Double(text) | BigNumber(text) => tally.object(text.len()),
+            Bulk(bytes) | Verbatim(_, bytes) => tally.object(bytes.len()),
+            Int(_) | Nil | NilArray | Boolean(_) => tally.object(0),
+            Array(items) | Pairs(items) | Set(items) | Push(items) | Map(items)
+            | PairedMap(items) => {
+                tally.object(0);
+                tally.all(items);
             }
         }
     }

@@ -14,7 +14,7 @@ mod words;
 
 pub use crate::rules::defects::{Defect, Defects};
 pub use crate::rules::resolve::{ResolvedVersion, UnknownVersion};
-pub use crate::rules::since::Since;
+pub use crate::rules::since::{ByRelease, Since};
 pub use crate::rules::timing::{Timing, majority};
 pub use crate::rules::version::{Rule, Version};
 

@@ -1,16 +1,19 @@
-//! Which releases have a command or a directive that Redis 6.2 has not.
+//! Differences between releases that are not [rules](crate::rules::Rule): commands, options, wording and defaults.
+//!
+//! Code does not compare version numbers. It declares a [`Since`] constant named after the behaviour, or a
+//! [`ByRelease`] table for a value that varies, at the top of the file that needs it.
 
 use std::fmt;
 
 use crate::rules::version::Release;
 
-/// A major and a minor number.
+/// A major and a minor version.
 type Number = (u8, u8);
 
-/// Valkey began as Redis 7.2, and has all that there was by then.
+/// Valkey was forked from Redis 7.2.
 const FIRST_VALKEY: Number = (7, 2);
 
-/// The first releases that have something. Later ones have it, too.
+/// The first Redis and Valkey releases with some behaviour. Later releases keep it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Since {
     redis: Option<Number>,
@@ -18,35 +21,64 @@ pub struct Since {
 }
 
 impl Since {
-    /// It came with this release of Redis, and with Valkey if Valkey began after that.
+    /// Every release of Redis and none of Valkey.
+    pub const REDIS: Since = Since::redis_only(0, 0);
+
+    /// Every release of Valkey and none of Redis.
+    pub const VALKEY: Since = Since::valkey(FIRST_VALKEY.0, FIRST_VALKEY.1);
+
+    /// Added in this Redis release. Valkey inherits it if that was before the fork.
     #[must_use]
     pub const fn redis(major: u8, minor: u8) -> Since {
-        let is_older =
-            major < FIRST_VALKEY.0 || (major == FIRST_VALKEY.0 && minor <= FIRST_VALKEY.1);
-        let valkey = if is_older { Some(FIRST_VALKEY) } else { None };
+        let valkey =
+            if is_at_least(FIRST_VALKEY, (major, minor)) { Some(FIRST_VALKEY) } else { None };
         Since { redis: Some((major, minor)), valkey }
     }
 
-    /// It came with this release of Valkey, and never with Redis.
+    /// Added in this Redis release and absent from Valkey, even if that was before the fork.
+    #[must_use]
+    pub const fn redis_only(major: u8, minor: u8) -> Since {
+        Since { redis: Some((major, minor)), valkey: None }
+    }
+
+    /// Added in this Valkey release and absent from Redis.
     #[must_use]
     pub const fn valkey(major: u8, minor: u8) -> Since {
         Since { redis: None, valkey: Some((major, minor)) }
     }
 
-    /// It came with this release of Valkey, too.
+    /// Also added in this Valkey release.
     #[must_use]
     pub const fn and_valkey(self, major: u8, minor: u8) -> Since {
         Since { valkey: Some((major, minor)), ..self }
     }
 
-    /// Whether a release has it.
+    /// Returns true if `release` has the behaviour.
     #[must_use]
-    pub fn is_in(self, release: Release) -> bool {
+    #[inline]
+    pub const fn is_in(self, release: Release) -> bool {
         let (first, number) = match release {
             Release::Redis(major, minor, _) => (self.redis, (major, minor)),
             Release::Valkey(major, minor, _) => (self.valkey, (major, minor)),
         };
-        first.is_some_and(|first| first <= number)
+        matches!(first, Some(first) if is_at_least(number, first))
+    }
+}
+
+#[inline]
+const fn is_at_least(number: Number, first: Number) -> bool {
+    number.0 > first.0 || (number.0 == first.0 && number.1 >= first.1)
+}
+
+/// A value that varies between releases: the value in Redis 6.2, then its changes, oldest first.
+#[derive(Debug, Clone, Copy)]
+pub struct ByRelease<T: 'static>(pub T, pub &'static [(Since, T)]);
+
+impl<T: Copy> ByRelease<T> {
+    /// Returns the value of the last change that `release` has.
+    #[must_use]
+    pub fn get(&self, release: Release) -> T {
+        self.1.iter().rfind(|(since, _)| since.is_in(release)).map_or(self.0, |&(_, value)| value)
     }
 }
 
@@ -84,5 +116,20 @@ mod tests {
         assert!(both.is_in(Release::Valkey(9, 1, 2)) && !both.is_in(Release::Valkey(8, 1, 8)));
         assert_eq!(both.to_string(), "in Redis 7.4 and Valkey 9.0 and later");
         assert_eq!(Since::valkey(9, 0).to_string(), "in Valkey 9.0 and later");
+    }
+
+    #[test]
+    fn a_table_returns_the_last_change_that_the_release_has() {
+        const TABLE: ByRelease<u8> = ByRelease(
+            0,
+            &[(Since::redis(7, 0), 1), (Since::redis_only(7, 2), 2), (Since::valkey(9, 0), 3)],
+        );
+        let releases = crate::rules::Version::ALL.map(|(_, version)| version.release());
+        assert_eq!(releases.map(|release| TABLE.get(release)), [0, 1, 2, 2, 2, 1, 3]);
+        assert!(
+            releases
+                .iter()
+                .all(|&release| Since::REDIS.is_in(release) != Since::VALKEY.is_in(release))
+        );
     }
 }

@@ -1,7 +1,6 @@
 //! `--json` and `--quoted-json`, which came with redis-cli 7.0.
 
-use sim_store::resp::Reply;
-use sim_store::resp::typed::TypedReply;
+use sim_store::resp3::Reply;
 
 /// What stands for bytes that JSON cannot have in a string.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -12,21 +11,24 @@ pub(super) enum Strings {
     Quoted,
 }
 
-pub(super) fn push(reply: &TypedReply, strings: Strings, text: &mut Vec<u8>) {
+pub(super) fn push(reply: &Reply, strings: Strings, text: &mut Vec<u8>) {
     match reply {
-        TypedReply::Plain(Reply::Error(error)) => {
+        Reply::Error(error) => {
             text.extend(b"error:");
             push_string(error.as_bytes(), strings, text);
         }
-        TypedReply::Plain(Reply::Status(status)) => push_string(status.as_bytes(), strings, text),
-        TypedReply::Plain(Reply::Bulk(bytes)) | TypedReply::Verbatim(bytes) => {
+        Reply::Status(status) => push_string(status.as_bytes(), strings, text),
+        Reply::Bulk(bytes) | Reply::Verbatim(_, bytes) => {
             push_string(bytes, strings, text);
         }
-        TypedReply::Plain(Reply::Int(number)) => text.extend(number.to_string().bytes()),
-        TypedReply::Plain(_) | TypedReply::Null => text.extend(b"null"),
-        TypedReply::Double(number) | TypedReply::BigNumber(number) => text.extend(number.bytes()),
-        TypedReply::Boolean(value) => text.extend(value.to_string().bytes()),
-        TypedReply::Array(elements) | TypedReply::Set(elements) | TypedReply::Push(elements) => {
+        Reply::Int(number) => text.extend(number.to_string().bytes()),
+        Reply::Nil | Reply::NilArray => text.extend(b"null"),
+        Reply::Double(number) | Reply::BigNumber(number) => text.extend(number.bytes()),
+        Reply::Boolean(value) => text.extend(value.to_string().bytes()),
+        Reply::Array(elements)
+        | Reply::Pairs(elements)
+        | Reply::Set(elements)
+        | Reply::Push(elements) => {
             text.push(b'[');
             for (index, element) in elements.iter().enumerate() {
                 if index > 0 {
@@ -36,9 +38,9 @@ pub(super) fn push(reply: &TypedReply, strings: Strings, text: &mut Vec<u8>) {
             }
             text.push(b']');
         }
-        TypedReply::Map(fields) => {
+        Reply::Map(fields) | Reply::PairedMap(fields) => {
             text.push(b'{');
-            for (index, (name, value)) in fields.iter().enumerate() {
+            for (index, [name, value]) in fields.as_chunks().0.iter().enumerate() {
                 if index > 0 {
                     text.push(b',');
                 }
@@ -52,7 +54,7 @@ pub(super) fn push(reply: &TypedReply, strings: Strings, text: &mut Vec<u8>) {
 }
 
 /// Names are always strings.
-fn push_name(name: &TypedReply, strings: Strings, text: &mut Vec<u8>) {
+fn push_name(name: &Reply, strings: Strings, text: &mut Vec<u8>) {
     let mut own = Vec::new();
     push(name, strings, &mut own);
     let is_string = own.first() == Some(&b'"');

@@ -6,7 +6,6 @@ use crate::admin::format;
 use crate::admin::host::{Address, Connection, ConnectionLoss, Host, Lost};
 use crate::admin::numbers::atoi;
 use crate::admin::options::Resp3;
-use sim_store::resp::typed::Typist;
 use sim_store::resp::{Reply, args};
 use sim_store::time::Span;
 
@@ -86,19 +85,16 @@ impl<H: Host> Session<'_, H> {
     }
 
     async fn switch_to_resp3(&mut self, connection: Connection) -> Result<bool, Lost> {
-        self.typist = Typist::default();
         if self.options.resp3 == Resp3::No || self.options.resp2 {
             return Ok(true);
         }
-        let command = args(["HELLO", "3"]);
-        let reply = self.host.call(connection, command.clone()).await?;
+        let reply = self.host.call(connection, args(["HELLO", "3"])).await?;
         if let Some(error) = reply.error() {
             if self.release.is_since_7() {
                 self.complain(format!("HELLO 3 failed: {error}\n"));
             }
             return Ok(self.options.resp3 == Resp3::IfPossible);
         }
-        self.typist.type_reply(&command, reply);
         Ok(true)
     }
 
@@ -147,7 +143,7 @@ impl<H: Host> Session<'_, H> {
             // What is answered to that is not looked at.
             let _ = self.host.call(connection, args(["ASKING"])).await;
         }
-        let Ok(reply) = self.host.call(connection, words.to_vec()).await else {
+        let Ok(reply) = self.host.call_typed(connection, words.to_vec()).await else {
             return self.lost(connection);
         };
         self.last_reply_was_error = reply.error().is_some();
@@ -163,8 +159,7 @@ impl<H: Host> Session<'_, H> {
                 return Err(Stop::exit(1));
             }
         }
-        let reply = self.typist.type_reply(words, reply);
-        self.print(format::reply(reply, self.options, self.release, is_verbatim(words)));
+        self.print(format::reply(&reply, self.options, self.release, is_verbatim(words)));
         Ok(SendResult::Done)
     }
 

@@ -14,7 +14,6 @@ use crate::admin::options::{ReplyFormat, ToolOptions};
 use crate::admin::release::ToolRelease;
 use crate::admin::{Shell, Stop};
 use crate::codec::split_args;
-use sim_store::resp::typed::Typist;
 use sim_store::resp::{Args, args};
 
 /// A command that takes at least this long has its time printed (cli §18.4).
@@ -56,8 +55,6 @@ struct Session<'a, H> {
     address: Address,
     release: ToolRelease,
     connection: Option<Connection>,
-    /// What the connection has to remember to know the types of its replies.
-    typist: Typist,
     database: i32,
     transaction: TransactionState,
     /// In a dialogue or fed from a pipe: redirections are announced, lost connections repaired.
@@ -106,7 +103,6 @@ impl<'a, H: Host> Session<'a, H> {
     fn new(host: &'a mut H, options: &'a ToolOptions) -> Session<'a, H> {
         Session {
             release: ToolRelease(host.release()),
-            typist: Typist::default(),
             asks: false,
             host,
             options,

@@ -15,6 +15,7 @@ use super::stdin::{InputPiece, Stdin};
 use super::{Printed, TextSource};
 use crate::admin::host::{Address, Channel, Connection, ConnectionLoss, Echo, Host, Lost};
 use sim_store::resp::{Args, Reply};
+use sim_store::resp3;
 use sim_store::rng::{Purpose, Seed, Stream};
 use sim_store::rules::version::Release;
 use sim_store::time::{Span, Time, Wall};
@@ -32,7 +33,7 @@ pub(super) enum Request {
 #[derive(Debug)]
 pub(super) enum RequestFate {
     Connected(Result<Connection, String>),
-    Replied(Result<Reply, Lost>),
+    Replied(Result<resp3::Reply, Lost>),
     Woken,
     Read(InputPiece),
 }
@@ -150,6 +151,14 @@ impl Host for DeskHost {
     }
 
     async fn call(&mut self, connection: Connection, command: Args) -> Result<Reply, Lost> {
+        self.call_typed(connection, command).await.map(resp3::Reply::into_resp2)
+    }
+
+    async fn call_typed(
+        &mut self,
+        connection: Connection,
+        command: Args,
+    ) -> Result<resp3::Reply, Lost> {
         match self.ask(Request::Call(connection, command)).await {
             RequestFate::Replied(outcome) => outcome,
             other => unreachable!("a reply was asked for, not {other:?}"),

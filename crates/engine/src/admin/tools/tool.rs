@@ -234,9 +234,18 @@ impl Tool {
                 };
                 RequestFate::Connected(outcome.map_err(str::to_owned))
             }
-            Suspension::Reply(connection, client) => RequestFate::Replied(
-                match (read(&mut self.unread, client, world)?, self.open.get_mut(&connection)) {
-                    (ClientEvent::Reply(reply), Some(open)) => {
+            Suspension::Reply(connection, client) => {
+                let reply = loop {
+                    match read(&mut self.unread, client, world)? {
+                        ClientEvent::Reply(reply) => break Some(reply.into()),
+                        ClientEvent::Frame(frame) if frame.ends_command => break Some(frame.reply),
+                        // redis-cli discards pushes unless it shows them.
+                        ClientEvent::Frame(_) => {}
+                        _ => break None,
+                    }
+                };
+                RequestFate::Replied(match (reply, self.open.get_mut(&connection)) {
+                    (Some(reply), Some(open)) => {
                         open.watch = Keepalive::heard(world.now());
                         Ok(reply)
                     }
@@ -244,8 +253,8 @@ impl Tool {
                         self.open.remove(&connection);
                         Err(Lost)
                     }
-                },
-            ),
+                })
+            }
             Suspension::Nobody => RequestFate::Replied(Err(Lost)),
             Suspension::Sleep(until) => {
                 if world.now() < until {

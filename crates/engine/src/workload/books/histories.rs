@@ -128,7 +128,7 @@ impl BookTest {
         while replies.len() < commands.len() {
             match self.world.client_take(client) {
                 Some(ClientEvent::Reply(reply)) => replies.push_back(reply),
-                Some(ClientEvent::Connected) => {}
+                Some(ClientEvent::Connected | ClientEvent::Frame(_)) => {}
                 Some(ClientEvent::Refused | ClientEvent::Closed) => break,
                 None if self.world.next_event().is_some_and(|next| next <= end) => self.step(),
                 None => break,

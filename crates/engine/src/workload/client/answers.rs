@@ -34,7 +34,7 @@ impl VirtualClient {
         let connection = self.connections.get_mut(from.index()).and_then(Option::as_mut);
         let Some(connection) = connection.filter(|its| its.client == client) else { return };
         match event {
-            ClientEvent::Connected => {}
+            ClientEvent::Connected | ClientEvent::Frame(_) => {}
             ClientEvent::Refused => {
                 self.disconnected(net, shared, from, FailedCommand::Unreachable)
             }

@@ -9,7 +9,7 @@ use crate::effect::{Ctx, LinkId, Notice};
 use crate::table::PeerIx;
 use crate::wire::flags::Flags;
 use crate::wire::packet::{MessageType, Packet};
-use sim_store::resp::Reply;
+use sim_store::resp3::Reply;
 use sim_store::rules::{Defect, Rule};
 use sim_store::time::Millis;
 

@@ -10,13 +10,18 @@ use user::{AclUser, Forbidden};
 
 use crate::Node;
 use crate::clients::command::error::{CommandResult, integer, text};
-use crate::clients::command::{
-    CommandCall, CommandError, Spec, Traits, help, server, state, subcommand, table,
-};
+use crate::clients::command::unknown::SUBCOMMANDS_ARE_COMMANDS;
+use crate::clients::command::{CommandCall, CommandError, Spec, Traits, lookup, server, state};
 use crate::effect::{Ctx, Effect, LinkId};
-use sim_store::resp::Reply;
-use sim_store::rules::Since;
+use sim_store::resp3::Reply;
 use sim_store::rules::version::Release;
+use sim_store::rules::{ByRelease, Since};
+
+/// NOPERM errors name the user, and scripts report the same text.
+const DETAILED_DENIALS: Since = Since::redis(7, 2);
+const JOINS_PATTERNS: Since = Since::redis(7, 0);
+const HAS_SELECTORS: Since = Since::redis(7, 0);
+const HAS_DATABASE_RULES: Since = Since::valkey(9, 1);
 
 /// The user that each client is at first.
 pub(crate) const DEFAULT: &[u8] = b"default";
@@ -127,7 +132,7 @@ pub(super) fn check_in_script(
     };
     let release = node.config.version.release();
     Err(match denial {
-        _ if !release.is_before_7_2() => {
+        _ if DETAILED_DENIALS.is_in(release) => {
             format!("ACL failure in script: {}", describe(&denial, name, spec, args, release))
         }
         Forbidden::Command => {
@@ -154,20 +159,20 @@ fn describe(
 ) -> String {
     let name = called(spec, args, release);
     match denial {
-        Forbidden::Command if release.is_before_7() => {
+        Forbidden::Command if !SUBCOMMANDS_ARE_COMMANDS.is_in(release) => {
             format!("this user has no permissions to run the '{name}' command or its subcommand")
         }
-        Forbidden::Command if release.is_before_7_2() => {
+        Forbidden::Command if !DETAILED_DENIALS.is_in(release) => {
             format!("this user has no permissions to run the '{name}' command")
         }
         Forbidden::Command => {
             format!("User {} has no permissions to run the '{name}' command", text(user))
         }
-        Forbidden::Key(_) if release.is_before_7_2() => {
+        Forbidden::Key(_) if !DETAILED_DENIALS.is_in(release) => {
             "this user has no permissions to access one of the keys used as arguments".to_owned()
         }
         Forbidden::Key(_) => "No permissions to access a key".to_owned(),
-        Forbidden::Channel(_) if release.is_before_7_2() => {
+        Forbidden::Channel(_) if !DETAILED_DENIALS.is_in(release) => {
             "this user has no permissions to access one of the channels used as arguments"
                 .to_owned()
         }
@@ -177,9 +182,9 @@ fn describe(
 
 /// A command with its subcommand, if the release has names for those.
 fn called(spec: &Spec, args: &[Vec<u8>], release: Release) -> &'static str {
-    match release.is_before_7() {
-        true => spec.name,
-        false => subcommand::find(args, release).unwrap_or(spec.name),
+    match SUBCOMMANDS_ARE_COMMANDS.is_in(release) {
+        true => spec.subcommand(args, release).unwrap_or(spec.name),
+        false => spec.name,
     }
 }
 
@@ -237,14 +242,17 @@ pub(super) fn auth(call: &mut CommandCall<'_, '_>) -> CommandResult {
 }
 
 /// There is no file for users. Valkey 9 does not name Redis.
-const NO_FILE: [&str; 2] = [
+const NO_FILE: ByRelease<&str> = ByRelease(
     "ERR This Redis instance is not configured to use an ACL file. You may want to specify users via the ACL SETUSER \
      command and then issue a CONFIG REWRITE (assuming you have a Redis configuration file set) in order to store \
      users in the Redis configuration.",
-    "ERR This instance is not configured to use an ACL file. You may want to specify users via the ACL SETUSER command \
+    &[(
+        Since::valkey(9, 0),
+        "ERR This instance is not configured to use an ACL file. You may want to specify users via the ACL SETUSER command \
      and then issue a CONFIG REWRITE (assuming you have a configuration file set) in order to store users in the \
      configuration.",
-];
+    )],
+);
 
 /// `ACL subcommand …`
 pub(super) fn acl(call: &mut CommandCall<'_, '_>) -> CommandResult {
@@ -252,7 +260,7 @@ pub(super) fn acl(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let users = &call.node.clients.acl.users;
     match (subcommand.as_str(), call.args.len()) {
         _ if call.comes_later() => Err(call.unknown_subcommand()),
-        ("help", 2) => Ok(help::acl(call.release())),
+        ("help", 2) => Ok(call.help()),
         ("whoami", 2) => {
             let user = &state(call.node, call.client, call.ctx).user;
             Ok(Reply::bulk(user.as_deref().unwrap_or(DEFAULT)))
@@ -271,10 +279,7 @@ pub(super) fn acl(call: &mut CommandCall<'_, '_>) -> CommandResult {
         ("cat", 2 | 3) => categories(call),
         ("genpass", 2 | 3) => generate(call),
         ("log", 2 | 3) => show_log(call),
-        ("save" | "load", 2) => Err(CommandError::fixed(match call.release() {
-            Release::Valkey(9.., ..) => NO_FILE[1],
-            _ => NO_FILE[0],
-        })),
+        ("save" | "load", 2) => Err(CommandError::fixed(NO_FILE.get(call.release()))),
         _ => Err(call.unknown_subcommand()),
     }
 }
@@ -282,25 +287,25 @@ pub(super) fn acl(call: &mut CommandCall<'_, '_>) -> CommandResult {
 fn fields(user: &AclUser, release: Release) -> Reply {
     let bulks = |texts: &[String]| Reply::Array(texts.iter().map(Reply::bulk).collect());
     // Later releases answer with one text, of which each pattern keeps its sign.
-    let patterns = |patterns: Vec<String>| match release.is_before_7() {
-        true => Reply::Array(patterns.iter().map(|pattern| Reply::bulk(&pattern[1..])).collect()),
-        false => Reply::bulk(patterns.join(" ")),
+    let patterns = |patterns: Vec<String>| match JOINS_PATTERNS.is_in(release) {
+        true => Reply::bulk(patterns.join(" ")),
+        false => Reply::Array(patterns.iter().map(|pattern| Reply::bulk(&pattern[1..])).collect()),
     };
     let flags = user.flags(release).into_iter().map(Reply::bulk);
     let mut fields = vec![
-        ("flags", Reply::Array(flags.collect())),
+        ("flags", Reply::Set(flags.collect())),
         ("passwords", bulks(user.passwords())),
         ("commands", Reply::bulk(user.commands())),
         ("keys", patterns(user.keys())),
         ("channels", patterns(user.channels())),
     ];
-    if Since::valkey(9, 1).is_in(release) {
+    if HAS_DATABASE_RULES.is_in(release) {
         fields.push(("databases", Reply::bulk("alldbs")));
     }
-    if !release.is_before_7() {
+    if HAS_SELECTORS.is_in(release) {
         fields.push(("selectors", Reply::Array(Vec::new())));
     }
-    Reply::Array(fields.into_iter().flat_map(|(name, value)| [Reply::bulk(name), value]).collect())
+    Reply::map(fields)
 }
 
 fn set_user(call: &mut CommandCall<'_, '_>) -> CommandResult {
@@ -355,7 +360,8 @@ fn categories(call: &CommandCall<'_, '_>) -> CommandResult {
     if !server::categories_of(release).any(|known| known == category) {
         return Err(CommandError::err(format_args!("Unknown category '{category}'")));
     }
-    let specs = table::all(release).filter(|spec| server::is_in_category(spec, &category));
+    let specs = lookup::sorted()
+        .filter(|spec| spec.since.is_in(release) && server::is_in_category(spec, &category));
     Ok(Reply::Array(specs.map(|spec| Reply::bulk(spec.name)).collect()))
 }
 

@@ -1,118 +1,20 @@
-//! BLPOP and the like: waiting for an element of a list, or, after XREAD, for an item of a stream.
+//! Serving and redirecting clients that are blocked on keys.
 //!
 //! Clients that wait are served right after the command that gave the list an element, in the order in which they
 //! began to wait, and what they take goes to the replicas as a pop of its own. In a cluster a wait can become
 //! pointless: the slot moves, or the cluster fails. That is noticed by a cron, about a second later at most (§11.13).
 
 use crate::Node;
-use crate::clients::client::{Block, Client, Popping};
-use crate::clients::command::error::CommandResult;
-use crate::clients::command::list::{self, List, ListEnd};
-use crate::clients::command::wait::{end_wait, limit_in_seconds};
-use crate::clients::command::{CommandCall, CommandError, CommandOutcome};
-use crate::clients::command::{list_pop, sorted_set, stream};
+use crate::clients::client::{Block, Client};
+use crate::clients::command::wait::end_wait;
+use crate::clients::command::{CommandCall, lookup, propagate};
 use crate::clients::redirect;
 use crate::effect::{Ctx, LinkId};
-use sim_store::keys::keyspace::Value;
-use sim_store::resp::{Reply, args};
-use sim_store::time::Millis;
+use sim_store::commands::{list_pop, sorted_set, stream};
+use sim_store::resp3::Reply;
 
 /// So many clients at least are looked at by each cron.
 const LOOKED_AT: usize = 5;
-
-/// What to do at once, or what to wait for.
-enum PopAttempt {
-    Done(Reply),
-    Wait(Popping),
-}
-
-fn outcome(
-    call: &CommandCall<'_, '_>,
-    attempt: Result<PopAttempt, CommandError>,
-    nothing: Reply,
-) -> CommandOutcome {
-    match attempt {
-        Err(error) => CommandOutcome::Reply(error.into()),
-        Ok(PopAttempt::Done(reply)) => CommandOutcome::Reply(reply),
-        // A transaction does not wait.
-        Ok(PopAttempt::Wait(_)) if call.in_exec => CommandOutcome::Reply(nothing),
-        Ok(PopAttempt::Wait(popping)) => CommandOutcome::Blocked(Block::List(popping)),
-    }
-}
-
-fn pop(call: &mut CommandCall<'_, '_>, from: ListEnd) -> Result<PopAttempt, CommandError> {
-    let last = call.args.len() - 1;
-    let until = limit_in_seconds(call, last)?;
-    let keys = &call.args[1..last];
-    for key in keys {
-        let Some(element) = list::write(call, key)?.and_then(|list| from.pop(list)) else {
-            continue;
-        };
-        list::changed(call, key, 1);
-        call.propagate_instead([from.pop_word().as_bytes(), key]);
-        let reply = vec![Reply::Bulk(key.clone()), Reply::Bulk(element)];
-        return Ok(PopAttempt::Done(Reply::Array(reply)));
-    }
-    Ok(PopAttempt::Wait(Popping { until, keys: keys.to_vec(), from, target: None, count: None }))
-}
-
-/// `BLPOP key [key …] timeout`
-pub(super) fn blpop(call: &mut CommandCall<'_, '_>) -> CommandOutcome {
-    let attempt = pop(call, ListEnd::Head);
-    outcome(call, attempt, Reply::NilArray)
-}
-
-/// `BRPOP key [key …] timeout`
-pub(super) fn brpop(call: &mut CommandCall<'_, '_>) -> CommandOutcome {
-    let attempt = pop(call, ListEnd::Tail);
-    outcome(call, attempt, Reply::NilArray)
-}
-
-fn move_element(
-    call: &mut CommandCall<'_, '_>,
-    (from, to): (ListEnd, ListEnd),
-    until: Option<Millis>,
-) -> Result<PopAttempt, CommandError> {
-    let (source, target) = (call.word(1), call.word(2));
-    if list::write(call, source)?.is_none() {
-        let (keys, target) = (vec![source.to_vec()], Some((target.to_vec(), to)));
-        return Ok(PopAttempt::Wait(Popping { until, keys, from, target, count: None }));
-    }
-    let moved: CommandResult = list::move_element(call, from, to);
-    call.instead.push(moved_words(call.spec.name == "brpoplpush", source, target, from, to));
-    Ok(PopAttempt::Done(moved?))
-}
-
-/// What goes to replicas when an element was moved.
-fn moved_words(
-    by_brpoplpush: bool,
-    source: &[u8],
-    target: &[u8],
-    from: ListEnd,
-    to: ListEnd,
-) -> Vec<Vec<u8>> {
-    match by_brpoplpush {
-        true => args([b"RPOPLPUSH", source, target]),
-        false => args([b"LMOVE", source, target, from.word().as_bytes(), to.word().as_bytes()]),
-    }
-}
-
-/// BLMOVE source destination LEFT|RIGHT LEFT|RIGHT timeout
-pub(super) fn blmove(call: &mut CommandCall<'_, '_>) -> CommandOutcome {
-    let parsed = || -> Result<_, CommandError> {
-        let ends = (ListEnd::parse(call.word(3))?, ListEnd::parse(call.word(4))?);
-        Ok((ends, limit_in_seconds(call, 5)?))
-    };
-    let attempt = parsed().and_then(|(ends, until)| move_element(call, ends, until));
-    outcome(call, attempt, Reply::Nil)
-}
-
-/// BRPOPLPUSH source destination timeout
-pub(super) fn brpoplpush(call: &mut CommandCall<'_, '_>) -> CommandOutcome {
-    let attempt = limit_in_seconds(call, 3)
-        .and_then(|until| move_element(call, (ListEnd::Tail, ListEnd::Head), until));
-    outcome(call, attempt, Reply::Nil)
-}
 
 /// Serves the clients that wait for what a command has changed, if there is anything.
 #[inline]
@@ -132,83 +34,37 @@ fn serve_all(node: &mut Node, ctx: &mut Ctx<'_>) {
     }
 }
 
-/// The list of a key that has not died.
-fn list<'n>(node: &'n mut Node, key: &[u8], ctx: &mut Ctx<'_>) -> Option<&'n mut List> {
-    node.expire_if_needed(ctx, key);
-    match node.keys.value_mut(key) {
-        Some(Value::List(list)) => Some(list),
-        _ => None,
-    }
-}
-
-/// Gives a client what it waits for, if that is there.
+/// Resumes the command of a blocked client, if `key` now has data for it.
 fn serve_one(node: &mut Node, client: LinkId, key: &[u8], ctx: &mut Ctx<'_>) {
-    match node.clients.get(client).and_then(|state| state.block.clone()) {
-        Some(Block::List(popping)) if popping.count.is_some() => {
-            list_pop::serve(node, client, key, &popping, ctx);
-        }
-        Some(Block::List(popping)) => serve_element(node, client, key, popping, ctx),
-        Some(Block::SortedSet(popping)) => {
-            sorted_set::serve_popping(node, client, key, &popping, ctx);
-        }
-        Some(Block::Stream(reading)) => {
-            if let Some(reply) = stream::news(node, key, &reading, ctx) {
-                node.count_slot_wait(client, key, &reply);
-                end_wait(node, client, reply, ctx);
-            }
-        }
-        Some(Block::Paused(_) | Block::Wait { .. } | Block::SetSlot(..) | Block::Script) | None => {
-        }
-    }
-}
-
-/// Gives a client an element of a list, if there is one.
-fn serve_element(node: &mut Node, client: LinkId, key: &[u8], popping: Popping, ctx: &mut Ctx<'_>) {
-    let from = popping.from;
-    let Some(element) = list(node, key, ctx).and_then(|list| from.pop(list)) else { return };
-    let (reply, words) = match popping.target {
-        None => {
-            let pair = vec![Reply::bulk(key), Reply::Bulk(element)];
-            (Reply::Array(pair), args([from.pop_word().as_bytes(), key]))
-        }
-        Some((target, to)) => match push(node, &target, to, &element, ctx) {
-            Ok(()) => {
-                let last = node.clients.get(client).map(|state| state.registration.last_command);
-                let brpoplpush = last == Some("brpoplpush");
-                (Reply::Bulk(element), moved_words(brpoplpush, key, &target, from, to))
-            }
-            Err(error) => {
-                if let Some(list) = list(node, key, ctx) {
-                    from.push(list, element);
-                }
-                return end_wait(node, client, error.into(), ctx);
-            }
-        },
+    let Some(state) = node.clients.get(client) else { return };
+    let spec = lookup::find(state.registration.last_command.as_bytes());
+    let (Some(block), Some(spec)) = (state.block.clone(), spec) else { return };
+    let mut call = CommandCall {
+        node,
+        ctx,
+        client,
+        args: &[],
+        spec,
+        slot: None,
+        in_exec: false,
+        instead: Vec::new(),
     };
-    if list(node, key, ctx).is_some_and(|list| list.is_empty()) {
-        node.keys.remove(key);
+    let served = match &block {
+        Block::List(popping) => list_pop::serve(&mut call.db(), key, popping),
+        Block::SortedSet(popping) => Ok(sorted_set::serve(&mut call.db(), key, popping)),
+        Block::Stream(reading) => Ok(stream::serve(&mut call.db(), key, reading)),
+        Block::Paused(_) | Block::Wait { .. } | Block::SetSlot(..) | Block::Script => return,
+    };
+    let instead = call.instead;
+    match served {
+        Ok(None) => {}
+        Ok(Some(reply)) => {
+            propagate::atomically(node, ctx, None, instead);
+            node.count_slot_wait(client, key, &reply);
+            end_wait(node, client, reply, ctx);
+        }
+        Err(error) => end_wait(node, client, error.into(), ctx),
     }
-    node.propagate(ctx, words);
-    node.count_slot_wait(client, key, &reply);
-    end_wait(node, client, reply, ctx);
-}
-
-/// Pushes an element that comes from elsewhere.
-fn push(
-    node: &mut Node,
-    key: &[u8],
-    to: ListEnd,
-    element: &[u8],
-    ctx: &mut Ctx<'_>,
-) -> Result<(), CommandError> {
-    node.expire_if_needed(ctx, key);
-    if node.keys.get(key).is_none() {
-        node.keys.insert(key, Value::List(List::new()));
-    }
-    let list = list(node, key, ctx).ok_or(CommandError::WRONG_TYPE)?;
-    to.push(list, element.to_vec());
-    node.clients.touch(key);
-    Ok(())
 }
 
 /// Looks at some clients, as `clientsCron` does: one that waits for a key that is not served here any more must go

@@ -1,168 +1,86 @@
-//! A command being carried out: what every command may use.
+//! The context of a command that needs the node, and lazy expiry.
 
 use crate::Node;
 use crate::clients::command::error::{self, CommandError};
-use crate::clients::command::later;
 use crate::clients::command::spec::Spec;
+use crate::clients::command::{help, lookup, unknown};
 use crate::effect::{Ctx, LinkId};
-use sim_store::keys::footprint::Footprint;
 use sim_store::keys::keyspace::{Key, StoredValue, Value};
-use sim_store::resp::{Args, Reply, args};
+use sim_store::resp::{Args, args};
+use sim_store::resp3::Reply;
 use sim_store::rules::version::Release;
 use sim_store::slot::Slot;
 use sim_store::time::Millis;
 
-/// A command being carried out.
+/// A running command.
 pub(crate) struct CommandCall<'a, 'c> {
     pub(crate) node: &'a mut Node,
     pub(crate) ctx: &'a mut Ctx<'c>,
     /// The sender.
     pub(crate) client: LinkId,
-    /// Its words, its name first.
+    /// The arguments, starting with the name.
     pub(crate) args: &'a [Vec<u8>],
     pub(crate) spec: &'static Spec,
-    /// The slot of all its keys, if that is known already.
+    /// The slot of all keys, if it is known.
     pub(crate) slot: Option<Slot>,
-    /// Whether it is part of a transaction that is being carried out.
+    /// The command runs inside a transaction or a script.
     pub(crate) in_exec: bool,
-    /// What goes to the replicas in its place.
+    /// The commands to propagate in place of this one.
     pub(crate) instead: Vec<Args>,
 }
 
 impl<'a> CommandCall<'a, '_> {
-    /// The wall clock.
+    /// Returns the wall-clock time.
     pub(crate) fn now(&self) -> Millis {
         self.ctx.now.millis()
     }
 
-    /// Carries another command out in place of this one, and lets it go to the replicas.
-    pub(crate) fn carry_out_as(
-        &mut self,
-        words: Args,
-        command: fn(&mut CommandCall<'_, '_>) -> Result<Reply, CommandError>,
-    ) -> Result<Reply, CommandError> {
-        let mut other = CommandCall {
-            node: self.node,
-            ctx: self.ctx,
-            client: self.client,
-            args: &words,
-            spec: self.spec,
-            slot: self.slot,
-            in_exec: self.in_exec,
-            instead: Vec::new(),
-        };
-        let reply = command(&mut other);
-        self.instead.push(words);
-        reply
-    }
-
-    /// A word. The caller has made sure that there are as many.
+    /// Returns an argument, which must exist.
     pub(crate) fn word(&self, at: usize) -> &'a [u8] {
         &self.args[at]
     }
 
-    /// A word that is one of its keys.
-    pub(crate) fn key(&self, at: usize) -> Key<'a> {
-        let bytes = self.word(at);
-        self.slot.map_or_else(|| Key::from(bytes), |slot| Key { bytes, slot })
-    }
-
-    /// Whether a word is this keyword, in any case.
+    /// Returns true if an argument is this keyword, ignoring case.
     pub(crate) fn is(&self, at: usize, keyword: &str) -> bool {
         self.args[at].eq_ignore_ascii_case(keyword.as_bytes())
     }
 
-    /// A word that must be an integer.
+    /// Parses an integer argument.
     pub(crate) fn integer(&self, at: usize) -> Result<i64, CommandError> {
         error::integer(self.word(at))
     }
 
-    /// Whether it comes from this node's master, which has checked it.
+    /// Returns true if the command comes from the replication stream.
     pub(crate) fn is_from_master(&self) -> bool {
         self.node.clients.get(self.client).is_none()
     }
 
-    /// Which server answers.
+    /// Returns the release whose behaviour is modelled.
     pub(crate) fn release(&self) -> Release {
         self.node.config.version.release()
     }
 
-    /// Whether the subcommand came with a later release than that of the server.
+    /// Returns true if the subcommand was added after this release.
     pub(crate) fn comes_later(&self) -> bool {
-        later::later(self.args).is_some_and(|(since, _)| !since.is_in(self.release()))
+        lookup::later(self.args).is_some_and(|(since, _)| !since.is_in(self.release()))
     }
 
-    /// The error about a subcommand that does not understand its arguments.
+    /// Returns the error for a variadic subcommand with invalid arguments.
     pub(crate) fn wrong_words(&self) -> CommandError {
-        later::wrong_words(self.args, self.release())
+        unknown::wrong_words(self.args, self.release())
     }
 
-    /// The error about a subcommand that the server does not have, or not with so many arguments (§9.0.1).
+    /// Returns the error for an unknown subcommand, or one with the wrong number of arguments (§9.0.1).
     pub(crate) fn unknown_subcommand(&self) -> CommandError {
-        later::unknown_subcommand(self.args, self.release())
+        unknown::subcommand(self.args, self.release())
     }
 
-    /// The value of a key, for a command that reads. Counts as a hit or a miss.
-    pub(crate) fn read<'k>(&mut self, key: impl Into<Key<'k>>) -> Option<&Value> {
-        self.node.look_up(self.ctx, key).map(|entry| &entry.value)
+    /// Returns the reply to the HELP subcommand.
+    pub(crate) fn help(&self) -> Reply {
+        help::reply(self.spec.name, self.release())
     }
 
-    /// The value of a key, for a command that writes.
-    pub(crate) fn write<'k>(&mut self, key: impl Into<Key<'k>>) -> Option<&mut Value> {
-        let key = key.into();
-        self.node.expire_if_needed(self.ctx, key);
-        self.node.keys.value_mut(key)
-    }
-
-    /// Whether a key is there, for a command that writes.
-    pub(crate) fn exists<'k>(&mut self, key: impl Into<Key<'k>>) -> bool {
-        self.write(key).is_some()
-    }
-
-    /// Gives a key a new value without a TTL, if the value fits into the memory budget.
-    pub(crate) fn put<'k>(
-        &mut self,
-        key: impl Into<Key<'k>>,
-        value: Value,
-    ) -> Result<(), CommandError> {
-        let key = key.into();
-        self.reserve(value.footprint())?;
-        self.node.keys.insert(key, value);
-        self.persist(key);
-        Ok(())
-    }
-
-    /// Gives a key a new string, without a time to die.
-    pub(crate) fn put_string<'k>(&mut self, key: impl Into<Key<'k>>, string: &[u8]) {
-        let key = key.into();
-        self.node.keys.insert_string(key, string);
-        self.persist(key);
-    }
-
-    fn persist(&mut self, key: Key<'_>) {
-        if self.node.keys.expiring() > 0 {
-            self.node.keys.set_expiry(key, None);
-        }
-        self.touched(&key);
-    }
-
-    /// Deletes a key; says whether it was there.
-    pub(crate) fn delete<'k>(&mut self, key: impl Into<Key<'k>>) -> bool {
-        let key = key.into();
-        let deleted = self.node.keys.remove(key).is_some();
-        if deleted {
-            self.touched(&key);
-        }
-        deleted
-    }
-
-    /// A key was changed: it counts for save points, and the clients that watch it shall know.
-    pub(crate) fn touched(&mut self, key: &[u8]) {
-        self.node.clients.touch(key);
-        self.node.server.storage.dirty += 1;
-    }
-
-    /// More than one change was made by one command to one key.
+    /// Counts changes for save points. A command that counts none is not propagated.
     pub(crate) fn also_changed(&mut self, times: usize) {
         self.node.server.storage.dirty += times as u64;
     }
@@ -186,8 +104,8 @@ impl Node {
         found
     }
 
-    /// Whether a key's time to die has come. On a master it is deleted, unless a pause keeps the
-    /// dataset as it is; a replica leaves that to its master.
+    /// Returns true if a key has expired. A master deletes it unless writes are paused; a replica waits for the DEL
+    /// of its master.
     pub(crate) fn expire_if_needed<'k>(
         &mut self,
         ctx: &mut Ctx<'_>,
@@ -211,7 +129,7 @@ impl Node {
         true
     }
 
-    /// Deletes the fields of hashes whose time has come, on a master, and the hashes that have no others.
+    /// Deletes expired hash fields on a master, and the hashes that become empty.
     pub(crate) fn expire_fields(&mut self, ctx: &mut Ctx<'_>) {
         let now = ctx.now.millis();
         if self.replication.master.is_some() || self.clients.is_paused(now) {
@@ -234,7 +152,7 @@ impl Node {
         }
     }
 
-    /// Deletes a key because its time has come; my replicas must delete it, too.
+    /// Deletes an expired key and propagates the deletion.
     pub(crate) fn expire(&mut self, ctx: &mut Ctx<'_>, key: &[u8]) {
         self.keys.remove(key);
         self.clients.touch(key);

@@ -7,16 +7,20 @@ use std::sync::LazyLock;
 
 use crate::clients::command::error::{CommandResult, text};
 use crate::clients::command::server::{describe, keys_of};
-use crate::clients::command::{CommandCall, CommandError, table};
-use sim_store::resp::Reply;
+use crate::clients::command::{CommandCall, CommandError, lookup};
+use sim_store::resp3::Reply;
+use sim_store::rules::Since;
 use sim_store::rules::version::Release;
 use sim_store::text::glob;
 
+/// Replies come from recordings. Those of Redis 6.2 are built from the command table.
+const IS_RECORDED: Since = Since::redis(7, 0);
+
 /// COMMAND COUNT
 pub(super) fn count(release: Release) -> Reply {
-    Reply::Int(match release.is_before_7() {
-        true => table::COMMANDS.len() as i64,
-        false => facts::names(release).filter(|name| !name.contains('|')).count() as i64,
+    Reply::Int(match IS_RECORDED.is_in(release) {
+        true => facts::names(release).filter(|name| !name.contains('|')).count() as i64,
+        false => lookup::baseline().count() as i64,
     })
 }
 
@@ -24,22 +28,22 @@ pub(super) fn count(release: Release) -> Reply {
 pub(super) fn all(release: Release) -> Reply {
     /// Each interactive redis-cli asks for this, in each run of a sweep.
     static BEFORE_7: LazyLock<Vec<Reply>> =
-        LazyLock::new(|| table::COMMANDS.iter().map(describe).collect());
-    Reply::Array(match release.is_before_7() {
-        true => BEFORE_7.clone(),
-        false => facts::describe_all(release),
+        LazyLock::new(|| lookup::baseline().map(describe).collect());
+    Reply::Array(match IS_RECORDED.is_in(release) {
+        true => facts::describe_all(release),
+        false => BEFORE_7.clone(),
     })
 }
 
 /// `COMMAND INFO [name …]`
 pub(super) fn info(call: &CommandCall<'_, '_>) -> Reply {
     let release = call.release();
-    let known = |name: &Vec<u8>| match release.is_before_7() {
-        true => table::find_old(name).map(describe),
-        false => facts::describe(release, &text(name)),
+    let known = |name: &Vec<u8>| match IS_RECORDED.is_in(release) {
+        true => facts::describe(release, &text(name)),
+        false => lookup::find_in(name, release).map(describe),
     };
     match &call.args[2..] {
-        [] if !release.is_before_7() => all(release),
+        [] if IS_RECORDED.is_in(release) => all(release),
         names => Reply::Array(names.iter().map(|name| known(name).unwrap_or(Reply::Nil)).collect()),
     }
 }
@@ -75,7 +79,7 @@ pub(super) fn list(call: &CommandCall<'_, '_>) -> CommandResult {
 fn is_of(release: Release, name: &str, category: &[u8]) -> bool {
     let wanted = Reply::Status(format!("@{}", text(category).to_lowercase()));
     let Some(Reply::Array(fields)) = facts::describe(release, name) else { return false };
-    matches!(&fields[6], Reply::Array(categories) if categories.contains(&wanted))
+    matches!(&fields[6], Reply::Set(categories) if categories.contains(&wanted))
 }
 
 /// `COMMAND GETKEYSANDFLAGS command …`: each key with what the command does to it.
@@ -84,7 +88,7 @@ pub(super) fn keys_and_flags(release: Release, command: &[Vec<u8>]) -> CommandRe
     let flags = flags_of(release, command);
     // The last place that is described is that of all further keys.
     let flags =
-        |at: usize| flags.get(at).or(flags.last()).cloned().unwrap_or(Reply::Array(Vec::new()));
+        |at: usize| flags.get(at).or(flags.last()).cloned().unwrap_or(Reply::Set(Vec::new()));
     let keys = keys.into_iter().enumerate();
     Ok(Reply::Array(keys.map(|(at, key)| Reply::Array(vec![key, flags(at)])).collect()))
 }
@@ -99,12 +103,12 @@ fn flags_of(release: Release, command: &[Vec<u8>]) -> Vec<Reply> {
         let reads = command[2..].iter().any(|word| word.eq_ignore_ascii_case(b"get"));
         let flags = if reads { &["RW", "access", "update"][..] } else { &["OW", "update"] };
         let flags = flags.iter().map(|flag| Reply::Status((*flag).to_owned()));
-        return vec![Reply::Array(flags.collect())];
+        return vec![Reply::Set(flags.collect())];
     }
-    let Some(Reply::Array(places)) = fields.get(8) else { return Vec::new() };
+    let Some(Reply::Set(places)) = fields.get(8) else { return Vec::new() };
     let flags = places.iter().filter_map(|place| match place {
-        Reply::Array(fields) => {
-            let at = fields.iter().position(|field| field.text() == Some("flags"))?;
+        Reply::Map(fields) => {
+            let at = fields.iter().position(|field| *field == Reply::bulk("flags"))?;
             fields.get(at + 1).cloned()
         }
         _ => None,

@@ -10,6 +10,17 @@ use sim_store::rules::Since;
 use sim_store::rules::version::Release;
 use sim_store::text::written as text_of;
 
+const SHOWS_CAPABILITIES: Since = Since::valkey(8, 0);
+const SHOWS_SHARD_CHANNELS: Since = Since::redis(7, 0);
+const SHOWS_WATCHED_KEYS: Since = Since::redis(7, 4).and_valkey(8, 0);
+const SHOWS_BUFFER_SIZES: Since = Since::redis(7, 0);
+const SHOWS_SHARED_OUTPUT: Since = Since::redis(8, 10);
+const SHOWS_PROTOCOL: Since = Since::redis(7, 0);
+const SHOWS_LIBRARY: Since = Since::redis(7, 2);
+const SHOWS_IO_THREAD: Since = Since::redis(8, 0);
+const SHOWS_TRAFFIC: Since = Since::redis(8, 0).and_valkey(8, 0);
+const SHOWS_PIPELINING: Since = Since::redis(8, 10);
+
 /// What is at the other end of a connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum PeerKind {
@@ -101,25 +112,25 @@ impl ClientLine<'_> {
             write!(out, " name={}", shown(client.and_then(|client| client.name.as_ref())))?;
             write!(out, " age={} idle={}", now - since, now - self.last_seen)?;
             write!(out, " flags={}", self.flags())?;
-            if has(Since::valkey(8, 0)) {
+            if has(SHOWS_CAPABILITIES) {
                 let redirected = client.is_some_and(|client| client.follows_redirects);
                 write!(out, " capa={}", if redirected { "r" } else { "" })?;
             }
             write!(out, " db=0 sub={}", count(|client| client.channels.len()))?;
             write!(out, " psub={}", count(|client| client.patterns.len()))?;
-            if has(Since::redis(7, 0)) {
+            if has(SHOWS_SHARD_CHANNELS) {
                 write!(out, " ssub={}", count(|client| client.shard_channels.len()))?;
             }
             write!(out, " multi={}", self.queued.map_or(-1, |queued| queued as i64))?;
-            if has(Since::redis(7, 4).and_valkey(8, 0)) {
+            if has(SHOWS_WATCHED_KEYS) {
                 write!(out, " watch={}", count(|client| client.watched.len()))?;
             }
             out.push_str(" qbuf=0 qbuf-free=0 argv-mem=0");
-            if has(Since::redis(7, 0)) {
+            if has(SHOWS_BUFFER_SIZES) {
                 out.push_str(" multi-mem=0 rbs=0 rbp=0");
             }
             out.push_str(" obl=0 oll=0 omem=0");
-            if has(Since::redis(8, 10)) {
+            if has(SHOWS_SHARED_OUTPUT) {
                 out.push_str(" omem-shared=0 omem-unshared=0");
             }
             let tracking = client.and_then(|client| client.tracking.as_ref());
@@ -130,21 +141,21 @@ impl ClientLine<'_> {
                 None => "(superuser)".to_owned(),
             };
             write!(out, " tot-mem=0 events=r cmd={last_command} user={user} redir={redirect}")?;
-            if has(Since::redis(7, 0)) {
+            if has(SHOWS_PROTOCOL) {
                 out.push_str(" resp=2");
             }
-            if has(Since::redis(7, 2)) {
+            if has(SHOWS_LIBRARY) {
                 let name = shown(client.and_then(|client| client.library_name.as_ref()));
                 let version = shown(client.and_then(|client| client.library_version.as_ref()));
                 write!(out, " lib-name={name} lib-ver={version}")?;
             }
-            if has(Since::redis(8, 0)) {
+            if has(SHOWS_IO_THREAD) {
                 out.push_str(" io-thread=0");
             }
-            if has(Since::redis(8, 0).and_valkey(8, 0)) {
+            if has(SHOWS_TRAFFIC) {
                 out.push_str(" tot-net-in=0 tot-net-out=0 tot-cmds=0");
             }
-            if has(Since::redis(8, 10)) {
+            if has(SHOWS_PIPELINING) {
                 out.push_str(" read-events=0 avg-pipeline-len-sum=0 avg-pipeline-len-cnt=0");
             }
             out.push('\n');

@@ -6,7 +6,7 @@ pub(crate) use crate::clients::command::client_line::{ClientLine, PeerKind};
 use crate::clients::command::error::{CommandResult, integer, text};
 use crate::clients::command::{CommandCall, CommandError, CommandOutcome};
 use crate::effect::{Effect, LinkId};
-use sim_store::resp::Reply;
+use sim_store::resp3::Reply;
 
 /// The port that the opener of a connection seems to have. A node learns only the number of the
 /// connection, so it is made from that.
@@ -64,7 +64,7 @@ fn text_of_all(call: &CommandCall<'_, '_>, wanted: impl Fn(&ClientLine<'_>) -> b
 }
 
 fn describe_all(call: &CommandCall<'_, '_>, wanted: impl Fn(&ClientLine<'_>) -> bool) -> Reply {
-    Reply::bulk(text_of_all(call, wanted))
+    Reply::verbatim(text_of_all(call, wanted))
 }
 
 /// The line of the client that says the command.
@@ -80,7 +80,7 @@ pub(super) fn line_of(node: &Node, link: LinkId, now: i64) -> String {
 
 /// CLIENT INFO
 pub(super) fn info(call: &CommandCall<'_, '_>) -> Reply {
-    Reply::bulk(own_line(call))
+    Reply::verbatim(own_line(call))
 }
 
 /// `CLIENT LIST [TYPE type|ID id …]`

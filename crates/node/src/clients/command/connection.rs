@@ -3,11 +3,12 @@
 use crate::clients::client::{Block, Client, ReplyMode};
 use crate::clients::command::error::{self, CommandResult, integer, text};
 use crate::clients::command::{
-    CommandCall, CommandError, CommandOutcome, acl, client_list, help, state, tracking,
-    transaction, wait,
+    CommandCall, CommandError, CommandOutcome, acl, client_list, state, tracking, transaction, wait,
 };
-use sim_store::resp::Reply;
+use crate::clients::info::{BUILTIN_MODULE, BuiltinModule};
+use sim_store::resp3::Reply;
 use sim_store::rules::version::Release;
+use sim_store::rules::{ByRelease, Since};
 
 /// `PING [message]`
 pub(super) fn ping(call: &mut CommandCall<'_, '_>) -> CommandResult {
@@ -42,12 +43,15 @@ pub(super) fn select(call: &mut CommandCall<'_, '_>) -> CommandResult {
 }
 
 /// The answer to HELLO of a client that has not logged in. Since Redis 7.2 it names an option more.
-const NOT_AUTHENTICATED_YET: [&str; 2] = [
+const NOT_AUTHENTICATED_YET: ByRelease<&str> = ByRelease(
     "NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO AUTH <user> <pass> option \
      can be used to authenticate the client and select the RESP protocol version at the same time",
-    "NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO <proto> AUTH <user> <pass> \
+    &[(
+        Since::redis(7, 2),
+        "NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO <proto> AUTH <user> <pass> \
      option can be used to authenticate the client and select the RESP protocol version at the same time",
-];
+    )],
+);
 
 /// `HELLO [2|3 [AUTH user password] [SETNAME name]]`
 pub(super) fn hello(call: &mut CommandCall<'_, '_>) -> CommandResult {
@@ -83,9 +87,7 @@ pub(super) fn hello(call: &mut CommandCall<'_, '_>) -> CommandResult {
     }
     let is_known = state(call.node, call.client, call.ctx).user.is_some();
     if !is_known && !call.node.clients.acl.is_open() {
-        return Err(CommandError::fixed(
-            NOT_AUTHENTICATED_YET[usize::from(!call.release().is_before_7_2())],
-        ));
+        return Err(CommandError::fixed(NOT_AUTHENTICATED_YET.get(call.release())));
     }
     if let Some(at) = name {
         set_name(call, at)?;
@@ -103,16 +105,13 @@ pub(super) fn hello(call: &mut CommandCall<'_, '_>) -> CommandResult {
         ("role", Reply::bulk(role)),
         ("modules", Reply::Array(modules(call.release()))),
     ];
-    let fields = fields.into_iter().flat_map(|(name, value)| [Reply::bulk(name), value]);
-    Ok(Reply::Array(fields.collect()))
+    Ok(Reply::map(fields))
 }
 
 /// The modules that come with a server.
 fn modules(release: Release) -> Vec<Reply> {
-    let (name, path) = match release {
-        Release::Redis(8.., ..) => ("vectorset", ""),
-        Release::Valkey(9, 1.., _) | Release::Valkey(10.., ..) => ("lua", "lua"),
-        _ => return Vec::new(),
+    let Some(BuiltinModule { name, path, .. }) = BUILTIN_MODULE.get(release) else {
+        return Vec::new();
     };
     let fields = [
         ("name", Reply::bulk(name)),
@@ -120,8 +119,7 @@ fn modules(release: Release) -> Vec<Reply> {
         ("path", Reply::bulk(path)),
         ("args", Reply::Array(Vec::new())),
     ];
-    let fields = fields.into_iter().flat_map(|(name, value)| [Reply::bulk(name), value]);
-    vec![Reply::Array(fields.collect())]
+    vec![Reply::map(fields)]
 }
 
 /// RESET
@@ -176,7 +174,7 @@ fn client_answer(call: &mut CommandCall<'_, '_>, subcommand: &str) -> CommandRes
     let words = call.args.len();
     match (subcommand, words) {
         _ if call.comes_later() => Err(call.unknown_subcommand()),
-        ("help", 2) => Ok(help::client(call.release())),
+        ("help", 2) => Ok(call.help()),
         ("id", 2) => Ok(Reply::Int(state(call.node, call.client, call.ctx).registration.id as i64)),
         ("getname", 2) => {
             let name = &state(call.node, call.client, call.ctx).name;
@@ -299,7 +297,7 @@ fn unblock(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let Some((link, client)) = waiting else { return Ok(Reply::Int(0)) };
     let reply = match &client.block {
         _ if error => Reply::Error("UNBLOCKED client unblocked via CLIENT UNBLOCK".to_owned()),
-        Some(Block::List(_) | Block::Stream(_)) => Reply::NilArray,
+        Some(Block::List(_) | Block::SortedSet(_) | Block::Stream(_)) => Reply::NilArray,
         Some(Block::SetSlot(..)) => CommandError::NO_REPLICAS.into(),
         _ => Reply::Int(0),
     };

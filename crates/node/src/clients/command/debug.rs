@@ -1,16 +1,20 @@
 //! DEBUG: what tests and scenarios need of it.
 
 use crate::clients::command::error::{CommandResult, text};
-use crate::clients::command::{CommandCall, CommandError, CommandOutcome, help, key, state};
+use crate::clients::command::{CommandCall, CommandError, CommandOutcome, state};
 use crate::effect::end::Bug;
 use crate::effect::{Effect, Notice};
+use sim_store::commands::key;
 use sim_store::keys::digest;
 use sim_store::keys::footprint::ELEMENT_BYTES;
 use sim_store::keys::rdb;
-use sim_store::resp::Reply;
+use sim_store::resp3::Reply;
+use sim_store::rules::Since;
 use sim_store::text::log::Level;
 use sim_store::text::number;
 use sim_store::time::Span;
+
+const REPLY_PRECEDES_PUSH: Since = Since::redis(7, 2);
 
 /// What Redis has beside them.
 const NOT_MODELLED: [&str; 14] = [
@@ -49,25 +53,29 @@ pub(super) fn debug(call: &mut CommandCall<'_, '_>) -> CommandOutcome {
     CommandOutcome::Replies(Vec::new())
 }
 
-/// `DEBUG PROTOCOL type`: a reply of a type of RESP3, or what stands for it in RESP2.
+/// `DEBUG PROTOCOL type`: a sample reply of that type.
 fn protocol(call: &mut CommandCall<'_, '_>) -> CommandOutcome {
     let speaks_resp3 = state(call.node, call.client, call.ctx).speaks_resp3;
-    let numbers = |numbers: &[i64]| Reply::Array(numbers.iter().copied().map(Reply::Int).collect());
+    let numbers = || (0..3).map(Reply::Int);
     let reply = match text(call.word(2)).to_ascii_lowercase().as_str() {
         "string" => Reply::bulk("Hello World"),
         "integer" => Reply::Int(12_345),
-        "double" => Reply::bulk("3.1415926535900001"),
+        "double" => Reply::Double("3.1415926535900001".to_owned()),
         "null" => Reply::Nil,
-        "array" | "set" => numbers(&[0, 1, 2]),
-        "map" => numbers(&[0, 0, 1, 1, 2, 0]),
-        "true" => Reply::Int(1),
-        "false" => Reply::Int(0),
-        "verbatim" => Reply::bulk("This is a verbatim\nstring"),
-        "bignum" => Reply::bulk("1234567999999999999999999999999999999"),
+        "array" => Reply::Array(numbers().collect()),
+        "set" => Reply::Set(numbers().collect()),
+        "map" => Reply::Map((0..3).flat_map(|n| [Reply::Int(n), Reply::Boolean(n == 1)]).collect()),
+        "true" => Reply::Boolean(true),
+        "false" => Reply::Boolean(false),
+        "verbatim" => Reply::verbatim("This is a verbatim\nstring"),
+        "bignum" => Reply::BigNumber("1234567999999999999999999999999999999".to_owned()),
         "push" if speaks_resp3 => {
-            let push = Reply::Array(vec![Reply::bulk("server-cpu-usage"), Reply::Int(42)]);
+            let push = Reply::Push(vec![Reply::bulk("server-cpu-usage"), Reply::Int(42)]);
             let reply = Reply::bulk("Some real reply following the push reply");
-            return CommandOutcome::Replies(vec![push, reply]);
+            return CommandOutcome::Replies(match REPLY_PRECEDES_PUSH.is_in(call.release()) {
+                true => vec![reply, push],
+                false => vec![push, reply],
+            });
         }
         "push" => CommandError::err("RESP2 is not supported by this command").into(),
         "attrib" => CommandError::err("'debug protocol attrib' is not modelled here").into(),
@@ -82,7 +90,7 @@ fn protocol(call: &mut CommandCall<'_, '_>) -> CommandOutcome {
 
 fn answer(call: &mut CommandCall<'_, '_>, subcommand: &str) -> CommandResult {
     match (subcommand, call.args.len()) {
-        ("help", 2) => Ok(help::debug(call.release())),
+        ("help", 2) => Ok(call.help()),
         ("oom", _) => {
             call.node.die_out_of_memory(call.ctx, u64::MAX);
             Ok(Reply::ok())
@@ -205,7 +213,7 @@ fn populate(call: &mut CommandCall<'_, '_>) -> CommandResult {
     call.node.reserve_memory(call.ctx, each.saturating_mul(count))?;
     for number in 0..count {
         let key = format!("{prefix}:{number}");
-        if call.exists(key.as_bytes()) {
+        if call.db().exists(key.as_bytes()) {
             continue;
         }
         let mut value = format!("value:{number}").into_bytes();

@@ -6,7 +6,7 @@
 use crate::Node;
 use crate::clients::command::{CommandCall, CommandError, CommandOutcome, Spec, Traits};
 use crate::effect::memory::{MemoryExceeded, MemoryLedger};
-use sim_store::keys::footprint::{ELEMENT_BYTES, Footprint};
+use sim_store::keys::footprint::Footprint;
 use sim_store::keys::value::Value;
 
 impl From<MemoryExceeded> for CommandError {
@@ -51,6 +51,7 @@ pub(super) fn scanned_bytes(node: &Node, spec: &Spec, args: &[Vec<u8>]) -> u64 {
     const MERGE_FACTOR: u64 = 8;
     /// The work of decoding the 16,384 registers of a HyperLogLog.
     const REGISTERS: u64 = 16_384 * 32;
+    use sim_store::keys::footprint::ELEMENT_BYTES;
     let values = || values_bytes(node, spec, args, u64::from(u32::MAX));
     match spec.name {
         "keys" => node.keys.len() as u64 * ELEMENT_BYTES * MERGE_FACTOR,
@@ -153,42 +154,10 @@ impl CommandCall<'_, '_> {
         self.node.replication.master.is_some() && self.is_from_master()
     }
 
-    /// Reserves memory for assigning stream entries to a consumer. Each gets a pending entry and is propagated as an
-    /// XCLAIM, with copies of the key, group and consumer names.
-    pub(super) fn reserve_claims(
-        &mut self,
-        entries: usize,
-        names: [&[u8]; 3],
-    ) -> Result<(), CommandError> {
-        let each = 2 * names.iter().map(|name| name.footprint()).sum::<u64>();
-        self.reserve(each.saturating_mul(entries as u64))
-    }
-
-    /// Reserves memory for the string at a key to reach `length` bytes.
-    pub(super) fn reserve_string(&mut self, key: &[u8], length: usize) -> Result<(), CommandError> {
-        let present = match self.node.keys.get(key).map(|entry| &entry.value) {
-            Some(Value::String(bytes)) => bytes.len(),
-            _ => 0,
-        };
-        match length.checked_sub(present) {
-            Some(growth @ 1..) => self.reserve(growth as u64),
-            _ => Ok(()),
-        }
-    }
-
     /// Checks that a temporary buffer or a reply fits.
     #[inline]
     pub(super) fn check_buffer(&mut self, bytes: u64) -> Result<(), CommandError> {
         Ok(self.node.check_buffer(self.ctx, bytes)?)
-    }
-
-    /// Checks that a reply of `count` elements fits, none of which is longer than `longest`.
-    pub(super) fn check_elements(
-        &mut self,
-        count: u64,
-        longest: usize,
-    ) -> Result<(), CommandError> {
-        self.check_buffer(count.saturating_mul(longest as u64 + ELEMENT_BYTES))
     }
 
     /// Runs a decoder of compressed data, which takes a size limit and returns `None` if the result exceeds it.

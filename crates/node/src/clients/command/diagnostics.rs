@@ -2,20 +2,31 @@
 //! not modelled.
 
 use crate::clients::command::error::{CommandResult, text};
-use crate::clients::command::{CommandCall, CommandError, help};
+use crate::clients::command::{CommandCall, CommandError};
 use crate::clients::info;
 use sim_store::keys::keyspace::Value;
 use sim_store::keys::rdb;
-use sim_store::resp::Reply;
+use sim_store::resp3::Reply;
 use sim_store::rules::version::Release;
+use sim_store::rules::{ByRelease, Since};
+
+/// The product name and the closing advice of LATENCY DOCTOR.
+const DOCTOR_WORDS: ByRelease<(&str, &str)> = ByRelease(
+    (
+        "Redis",
+        " If we weren't in a deep space mission I'd suggest to take a look at \
+             https://redis.io/topics/latency-monitor.",
+    ),
+    &[(Since::VALKEY, ("Valkey", ""))],
+);
 
 /// `MEMORY subcommand …`
 pub(super) fn memory(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let subcommand = text(call.word(1)).to_ascii_lowercase();
     match (subcommand.as_str(), call.args.len()) {
-        ("help", 2) => Ok(help::memory(call.release())),
+        ("help", 2) => Ok(call.help()),
         ("usage", 3..) => usage(call),
-        ("doctor", 2) => Ok(Reply::bulk(
+        ("doctor", 2) => Ok(Reply::verbatim(
             "Hi Sam, this instance is empty or is using very little memory, my issues detector can't be used in these \
              conditions. Please, leave for your mission on Earth and fill it with some data. The new Sam and I will be \
              back to our programming as soon as I finished rebooting.\n",
@@ -31,7 +42,7 @@ pub(super) fn memory(call: &mut CommandCall<'_, '_>) -> CommandResult {
 fn statistics(call: &CommandCall<'_, '_>) -> Reply {
     let (used, keys) = (info::USED_MEMORY as i64, call.node.keys.len() as i64);
     let number = Reply::Int;
-    let ratio = |text: &str| Reply::bulk(text);
+    let ratio = |text: &str| Reply::Double(text.to_owned());
     let database = vec![
         Reply::bulk("overhead.hashtable.main"),
         number(keys * 72),
@@ -49,7 +60,7 @@ fn statistics(call: &CommandCall<'_, '_>) -> Reply {
         ("lua.caches", number(0)),
     ];
     if keys > 0 {
-        fields.push(("db.0", Reply::Array(database)));
+        fields.push(("db.0", Reply::Map(database)));
     }
     fields.extend([
         ("overhead.total", number(used)),
@@ -70,7 +81,7 @@ fn statistics(call: &CommandCall<'_, '_>) -> Reply {
         ("fragmentation", ratio("1")),
         ("fragmentation.bytes", number(0)),
     ]);
-    Reply::Array(fields.into_iter().flat_map(|(name, value)| [Reply::bulk(name), value]).collect())
+    Reply::map(fields)
 }
 
 /// `MEMORY USAGE key [SAMPLES count]`: about what a server takes for a small value.
@@ -86,7 +97,7 @@ fn usage(call: &mut CommandCall<'_, '_>) -> CommandResult {
         at += 2;
     }
     let key = call.word(2);
-    let size = call.read(key).map(|value| memory_of(key, value));
+    let size = call.db().read(key).map(|value| memory_of(key, value));
     Ok(size.map_or(Reply::Nil, |size| Reply::Int(size as i64)))
 }
 
@@ -102,27 +113,20 @@ pub(super) fn latency(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let subcommand = text(call.word(1)).to_ascii_lowercase();
     match (subcommand.as_str(), call.args.len()) {
         _ if call.comes_later() => Err(call.unknown_subcommand()),
-        ("help", 2) => Ok(help::latency(call.release())),
+        ("help", 2) => Ok(call.help()),
         ("latest", 2) | ("history", 3) => Ok(Reply::Array(Vec::new())),
         ("reset", _) => Ok(Reply::Int(0)),
         ("graph", 3) => {
             let event = text(call.word(2));
             Err(CommandError::err(format_args!("No samples available for event '{event}'")))
         }
-        ("doctor", 2) => Ok(Reply::bulk(doctor(call.release()))),
+        ("doctor", 2) => Ok(Reply::verbatim(doctor(call.release()))),
         _ => Err(call.unknown_subcommand()),
     }
 }
 
 fn doctor(release: Release) -> String {
-    let (product, more) = match release {
-        Release::Valkey(..) => ("Valkey", ""),
-        Release::Redis(..) => (
-            "Redis",
-            " If we weren't in a deep space mission I'd suggest to take a look at \
-             https://redis.io/topics/latency-monitor.",
-        ),
-    };
+    let (product, more) = DOCTOR_WORDS.get(release);
     format!(
         "I'm sorry, Dave, I can't do that. Latency monitoring is disabled in this {product} instance. You may use \
          \"CONFIG SET latency-monitor-threshold <milliseconds>.\" in order to enable it.{more}\n"
@@ -132,5 +136,5 @@ fn doctor(release: Release) -> String {
 /// `LOLWUT`: the version, without the picture.
 pub(super) fn lolwut(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let version = call.node.config.version;
-    Ok(Reply::bulk(format!("{} ver. {version}\n", version.product())))
+    Ok(Reply::verbatim(format!("{} ver. {version}\n", version.product())))
 }

@@ -3,12 +3,22 @@
 use std::sync::Arc;
 
 use crate::clients::command::error::{CommandResult, text};
-use crate::clients::command::{CommandCall, CommandError, READONLY, help, script};
+use crate::clients::command::{CommandCall, CommandError, READONLY, script};
 use sim_store::keys::library::{Libraries, Library};
 use sim_store::keys::rdb;
-use sim_store::resp::Reply;
-use sim_store::rules::version::Release;
+use sim_store::resp3::Reply;
+use sim_store::rules::{ByRelease, Since};
 use sim_store::text::glob;
+
+const RDB_VERSION: ByRelease<u16> = ByRelease(
+    10,
+    &[
+        (Since::redis(7, 2), 11),
+        (Since::redis(8, 0), 12),
+        (Since::redis(8, 4), 15),
+        (Since::valkey(9, 0), 80),
+    ],
+);
 
 /// `FUNCTION subcommand …`
 pub(super) fn function(call: &mut CommandCall<'_, '_>) -> CommandResult {
@@ -20,7 +30,7 @@ pub(super) fn function(call: &mut CommandCall<'_, '_>) -> CommandResult {
     }
     match (subcommand.as_str(), call.args.len()) {
         ("dump", 2) => Ok(Reply::Bulk(dump(call))),
-        ("help", 2) => Ok(help::function(call.release())),
+        ("help", 2) => Ok(call.help()),
         ("list", _) => list(call),
         ("flush", 2) => Ok(flush(call)),
         ("flush", 3) if call.is(2, "sync") || call.is(2, "async") => Ok(flush(call)),
@@ -42,17 +52,6 @@ fn check_writable(call: &CommandCall<'_, '_>) -> Result<(), CommandError> {
     match is_replica && !call.is_from_master() {
         true => Err(CommandError::fixed(READONLY)),
         false => Ok(()),
-    }
-}
-
-/// The version of the RDB format that a release writes.
-fn format(release: Release) -> u16 {
-    match release {
-        Release::Redis(..=7, ..=1, _) => 10,
-        Release::Redis(7, ..) | Release::Valkey(..=8, ..) => 11,
-        Release::Redis(8, ..=3, _) => 12,
-        Release::Redis(..) => 15,
-        Release::Valkey(..) => 80,
     }
 }
 
@@ -101,7 +100,7 @@ fn flush(call: &mut CommandCall<'_, '_>) -> Reply {
 
 fn dump(call: &CommandCall<'_, '_>) -> Vec<u8> {
     let libraries = call.node.keys.libraries.0.values();
-    rdb::dump_libraries(libraries.map(|library| &*library.code), format(call.release()))
+    rdb::dump_libraries(libraries.map(|library| &*library.code), RDB_VERSION.get(call.release()))
 }
 
 /// `FUNCTION RESTORE payload [FLUSH|APPEND|REPLACE]`
@@ -115,7 +114,7 @@ fn restore(call: &mut CommandCall<'_, '_>) -> CommandResult {
         let text = "Wrong restore policy given, value should be either FLUSH, APPEND or REPLACE.";
         return Err(CommandError::err(text));
     }
-    let (payload, version) = (call.word(2), format(call.release()));
+    let (payload, version) = (call.word(2), RDB_VERSION.get(call.release()));
     let codes = call.decode(|limit| rdb::restore_libraries_within(payload, version, limit))?;
     let codes = codes.map_err(|why| {
         CommandError::fixed(match why {
@@ -166,10 +165,10 @@ fn describe(name: &str, library: &Library, with_code: bool) -> Reply {
     let functions = library.functions.iter().map(|function| {
         let description = function.description.as_ref().map_or(Reply::Nil, Reply::bulk);
         let flags = function.flags.iter().map(|flag| Reply::Status((*flag).to_owned()));
-        fields([
+        Reply::map([
             ("name", Reply::bulk(&function.name)),
             ("description", description),
-            ("flags", Reply::Array(flags.collect())),
+            ("flags", Reply::Set(flags.collect())),
         ])
     });
     let functions = Reply::Array(functions.collect());
@@ -179,20 +178,16 @@ fn describe(name: &str, library: &Library, with_code: bool) -> Reply {
         ("functions", functions),
     ];
     let code = with_code.then(|| ("library_code", Reply::bulk(&*library.code)));
-    fields(told.into_iter().chain(code))
-}
-
-fn fields(fields: impl IntoIterator<Item = (&'static str, Reply)>) -> Reply {
-    Reply::Array(fields.into_iter().flat_map(|(name, value)| [Reply::bulk(name), value]).collect())
+    Reply::map(told.into_iter().chain(code))
 }
 
 fn stats(libraries: &Libraries, running: Reply) -> Reply {
-    let counts = fields([
+    let counts = Reply::map([
         ("libraries_count", Reply::Int(libraries.0.len() as i64)),
         ("functions_count", Reply::Int(libraries.functions() as i64)),
     ]);
-    let engines = Reply::Array(vec![Reply::bulk("LUA"), counts]);
-    fields([("running_script", running), ("engines", engines)])
+    let engines = Reply::map([("LUA", counts)]);
+    Reply::map([("running_script", running), ("engines", engines)])
 }
 
 #[cfg(all(test, feature = "scripts"))]

@@ -1,65 +1,56 @@
-//! What HELP answers.
+//! The replies to HELP subcommands.
 //!
 //! The texts beside this file are replies of Redis (§9.1): data, not documentation of this program.
 
-use sim_store::resp::Reply;
-use sim_store::rules::Since;
+use sim_store::resp3::Reply;
 use sim_store::rules::version::Release;
+use sim_store::rules::{ByRelease, Since};
 
-/// The texts of a command, each with the first releases that have it. The last one that fits counts.
-type HelpTexts = &'static [(Since, &'static str)];
-
-macro_rules! help {
-    ($($name:ident = $upper:literal: $($since:expr => $file:literal),+;)+) => {
-        $(#[doc = concat!($upper, " HELP")]
-        pub(super) fn $name(release: Release) -> Reply {
-            const TEXTS: HelpTexts = &[$(($since, include_str!($file))),+];
-            help($upper, TEXTS, release)
-        })+
-    };
-}
-
-const FIRST: Since = Since::redis(6, 2);
-const SEVEN: Since = Since::redis(7, 0);
-/// What Valkey took over from the development of Redis 8.
-const EIGHT: Since = Since::redis(8, 0).and_valkey(8, 0);
+const V7_0: Since = Since::redis(7, 0);
+const V7_2: Since = Since::redis(7, 2);
 const VALKEY_8: Since = Since::valkey(8, 0);
 const VALKEY_9: Since = Since::valkey(9, 0);
 
-help! {
-    acl = "ACL": FIRST => "help/acl.txt", SEVEN => "help/since-7.0/acl.txt",
-        VALKEY_9 => "help/valkey-9.1/acl.txt";
-    client = "CLIENT": FIRST => "help/client.txt", SEVEN => "help/since-7.0/client.txt",
-        Since::redis(7, 2) => "help/since-8.2/client.txt", VALKEY_8 => "help/valkey-8.1/client.txt",
-        VALKEY_9 => "help/valkey-9.1/client.txt";
-    cluster = "CLUSTER": FIRST => "help/cluster.txt", SEVEN => "help/since-7.0/cluster.txt",
-        Since::redis(7, 2) => "help/since-7.2/cluster.txt",
-        EIGHT => "help/since-8.2/cluster.txt", Since::redis(8, 4) => "help/since-8.10/cluster.txt",
-        VALKEY_8 => "help/valkey-8.1/cluster.txt", VALKEY_9 => "help/valkey-9.1/cluster.txt";
-    command = "COMMAND": FIRST => "help/command.txt", SEVEN => "help/since-7.0/command.txt",
-        VALKEY_8 => "help/valkey-8.1/command.txt";
-    config = "CONFIG": FIRST => "help/config.txt";
-    debug = "DEBUG": FIRST => "help/debug.txt";
-    function = "FUNCTION": SEVEN => "help/since-7.0/function.txt",
-        Since::redis(7, 2) => "help/since-7.2/function.txt";
-    latency = "LATENCY": FIRST => "help/latency.txt", SEVEN => "help/since-7.0/latency.txt";
-    memory = "MEMORY": FIRST => "help/memory.txt", SEVEN => "help/since-7.0/memory.txt";
-    object = "OBJECT": FIRST => "help/object.txt";
-    pubsub = "PUBSUB": FIRST => "help/pubsub.txt", SEVEN => "help/since-7.0/pubsub.txt";
-    script = "SCRIPT": FIRST => "help/script.txt", VALKEY_8 => "help/valkey-8.1/script.txt",
-        VALKEY_9 => "help/valkey-9.1/script.txt";
-    slowlog = "SLOWLOG": FIRST => "help/slowlog.txt", SEVEN => "help/since-7.0/slowlog.txt";
-    xgroup = "XGROUP": FIRST => "help/xgroup.txt", SEVEN => "help/since-7.0/xgroup.txt";
-    xinfo = "XINFO": FIRST => "help/xinfo.txt";
+macro_rules! texts {
+    ($first:literal $(, $since:expr => $file:literal)*) => {
+        ByRelease(include_str!($first), &[$(($since, include_str!($file))),*])
+    };
 }
 
-fn help(name: &str, texts: HelpTexts, release: Release) -> Reply {
-    let text = texts.iter().rfind(|(since, _)| since.is_in(release)).map_or("", |(_, text)| text);
-    let header = format!("{name} <subcommand> [<arg> [value] [opt] ...]. Subcommands are:");
-    let footer = match Since::redis(7, 2).is_in(release) {
-        true => ["HELP", "    Print this help."],
-        false => ["HELP", "    Prints this help."],
-    };
+#[rustfmt::skip]
+const TEXTS: &[(&str, ByRelease<&str>)] = &[
+    ("acl", texts!("help/acl.txt", V7_0 => "help/since-7.0/acl.txt", VALKEY_9 => "help/valkey-9.1/acl.txt")),
+    ("client", texts!("help/client.txt", V7_0 => "help/since-7.0/client.txt", V7_2 => "help/since-8.2/client.txt",
+        VALKEY_8 => "help/valkey-8.1/client.txt", VALKEY_9 => "help/valkey-9.1/client.txt")),
+    ("cluster", texts!("help/cluster.txt", V7_0 => "help/since-7.0/cluster.txt", V7_2 => "help/since-7.2/cluster.txt",
+        Since::redis(8, 0) => "help/since-8.2/cluster.txt", Since::redis(8, 4) => "help/since-8.10/cluster.txt",
+        VALKEY_8 => "help/valkey-8.1/cluster.txt", VALKEY_9 => "help/valkey-9.1/cluster.txt")),
+    ("command", texts!("help/command.txt", V7_0 => "help/since-7.0/command.txt", VALKEY_8 => "help/valkey-8.1/command.txt")),
+    ("config", texts!("help/config.txt")),
+    ("debug", texts!("help/debug.txt")),
+    ("function", texts!("help/since-7.0/function.txt", V7_2 => "help/since-7.2/function.txt")),
+    ("latency", texts!("help/latency.txt", V7_0 => "help/since-7.0/latency.txt")),
+    ("memory", texts!("help/memory.txt", V7_0 => "help/since-7.0/memory.txt")),
+    ("object", texts!("help/object.txt")),
+    ("pubsub", texts!("help/pubsub.txt", V7_0 => "help/since-7.0/pubsub.txt")),
+    ("script", texts!("help/script.txt", VALKEY_8 => "help/valkey-8.1/script.txt", VALKEY_9 => "help/valkey-9.1/script.txt")),
+    ("slowlog", texts!("help/slowlog.txt", V7_0 => "help/since-7.0/slowlog.txt")),
+    ("xgroup", texts!("help/xgroup.txt", V7_0 => "help/since-7.0/xgroup.txt")),
+    ("xinfo", texts!("help/xinfo.txt")),
+];
+
+const FOOTER: ByRelease<&str> =
+    ByRelease("    Prints this help.", &[(V7_2, "    Print this help.")]);
+
+/// Returns the reply to the HELP subcommand of `command`.
+pub(super) fn reply(command: &str, release: Release) -> Reply {
+    let text =
+        TEXTS.iter().find(|(name, _)| *name == command).map_or("", |(_, texts)| texts.get(release));
+    let header = format!(
+        "{} <subcommand> [<arg> [value] [opt] ...]. Subcommands are:",
+        command.to_uppercase()
+    );
+    let footer = ["HELP", FOOTER.get(release)];
     let lines = std::iter::once(header.as_str()).chain(text.lines()).chain(footer);
     Reply::Array(lines.map(|line| Reply::Status(line.to_owned())).collect())
 }
@@ -67,9 +58,12 @@ fn help(name: &str, texts: HelpTexts, release: Release) -> Reply {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use sim_store::resp::Reply;
 
     fn lines(release: Release) -> Vec<String> {
-        let Reply::Array(lines) = cluster(release) else { panic!("help is an array") };
+        let Reply::Array(lines) = reply("cluster", release).into_resp2() else {
+            panic!("help is an array")
+        };
         lines.iter().map(|line| line.text().unwrap_or_default().to_owned()).collect()
     }
 

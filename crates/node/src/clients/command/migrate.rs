@@ -8,13 +8,14 @@ use crate::clients::command::{CommandCall, CommandError, known, wait};
 use crate::effect::{CallError, CallResult, Ctx, Effect, LinkId};
 use sim_store::id::Endpoint;
 use sim_store::keys::rdb::{self, Unreadable};
-use sim_store::resp::{Args, Reply, args};
+use sim_store::resp::{self, Args, args};
+use sim_store::resp3::Reply;
 use sim_store::time::{Millis, Span};
 
 /// DUMP key
 pub(super) fn dump(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let key = call.word(1);
-    Ok(call.read(key).map_or(Reply::Nil, |value| Reply::Bulk(rdb::dump(value))))
+    Ok(call.db().read(key).map_or(Reply::Nil, |value| Reply::Bulk(rdb::dump(value))))
 }
 
 /// The options of RESTORE.
@@ -57,7 +58,7 @@ fn restore_options(words: &[Vec<u8>]) -> Result<RestoreOptions, CommandError> {
 pub(super) fn restore(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let key = call.word(1);
     let options = restore_options(&call.args[4..])?;
-    if !options.replace && call.exists(key) {
+    if !options.replace && call.db().exists(key) {
         return Err(CommandError::fixed("BUSYKEY Target key name already exists."));
     }
     let ttl = call.integer(2)?;
@@ -73,10 +74,10 @@ pub(super) fn restore(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let base = if options.absolute { Millis(0) } else { call.now() };
     let deadline = (ttl != 0).then(|| base + Millis(ttl));
     if deadline.is_some_and(|deadline| deadline <= call.now()) {
-        call.delete(key);
+        call.db().delete(key);
         return Ok(Reply::ok());
     }
-    call.put(key, value)?;
+    call.db().put(key, value)?;
     call.node.keys.set_expiry(key, deadline);
     Ok(Reply::ok())
 }
@@ -166,7 +167,7 @@ pub(super) fn migrate(call: &mut CommandCall<'_, '_>) -> CommandOutcome {
         Err(error) => return CommandOutcome::Reply(error.into()),
     };
     let present: Vec<Vec<u8>> =
-        order.keys.iter().filter(|key| call.read(*key).is_some()).cloned().collect();
+        order.keys.iter().filter(|key| call.db().read(*key).is_some()).cloned().collect();
     if present.is_empty() {
         return CommandOutcome::Reply(Reply::Status("NOKEY".to_owned()));
     }
@@ -257,10 +258,10 @@ fn settle(
     keys: &[Vec<u8>],
     preamble: usize,
     copy: bool,
-    replies: &[Reply],
+    replies: &[resp::Reply],
 ) -> CommandResult {
     let (before, about_keys) = replies.split_at(preamble.min(replies.len()));
-    let refused = before.iter().find_map(Reply::error);
+    let refused = before.iter().find_map(resp::Reply::error);
     // It is told only together with what was said of a key.
     let mut error = refused.filter(|_| !about_keys.is_empty());
     let mut deleted = vec![b"DEL".to_vec()];

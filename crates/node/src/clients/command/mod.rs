@@ -1,12 +1,9 @@
-//! Commands of clients: the checks before a command, in Redis's order, and carrying it out.
+//! Client commands: the checks before a command, in Redis's order, and its execution.
 //!
-//! Arguments come in as words, replies leave as [effects](crate::effect::Effect::Reply). One file
-//! for each family of commands; `table` knows all commands of 6.2, also those that a virtual node does
-//! not model.
+//! `table` lists every command. The handlers of the data types are in [`sim_store::commands`]; those that need the node
+//! are here. Replies leave as [effects](crate::effect::Effect::Reply).
 
 mod acl;
-mod bitfield;
-mod bits;
 mod blocking;
 mod call;
 mod catalog;
@@ -14,64 +11,45 @@ mod client_line;
 pub(crate) mod client_list;
 mod cluster;
 mod connection;
+mod db;
 mod debug;
 mod demand;
 mod diagnostics;
-mod draw;
-mod error;
-mod float_increment;
+mod flush;
 mod function;
-mod geo;
-mod hash;
-mod hash_expiry;
 mod help;
-mod hyperloglog;
-mod key;
-mod later;
-mod lcs;
-mod list;
-mod list_pop;
+mod lookup;
 pub(crate) mod migrate;
 mod monitor;
 mod outcome;
 pub(crate) mod propagate;
 mod publish;
-mod question;
-mod recent;
 mod replicate;
-#[cfg(test)]
-mod replicated;
-mod scan;
 mod script;
 mod server;
-mod set;
 mod shard_channels;
 mod shutdown;
 pub(crate) mod slowlog;
-mod sort;
-mod sorted_set;
 mod spec;
 mod standalone;
-mod stream;
-mod string;
-mod subcommand;
 mod table;
+#[cfg(test)]
+mod tests;
 mod tracking;
 pub(crate) mod transaction;
+mod unknown;
 mod wait;
 
 pub(crate) use acl::{AclUsers, DEFAULT as DEFAULT_USER};
 pub(crate) use call::CommandCall;
 pub(crate) use client_list::{client_address, ephemeral_port};
 pub(crate) use error::{BAD_PASSWORD, CommandError, NOT_AUTHENTICATED};
-pub use later::{is_later_and_not_modelled, later};
-pub(crate) use list::ListEnd;
+pub(crate) use lookup::{baseline, known};
+pub use lookup::{is_later_and_not_modelled, is_modelled, later, names, only_asks, spec_of};
 pub use migrate::call_done;
 pub(crate) use outcome::CommandOutcome;
-pub use question::only_asks;
 pub(crate) use script::ScriptCache;
 pub(crate) use shard_channels::is_about_them as is_about_shard_channels;
-pub(crate) use sorted_set::ScoreEnd;
 pub(crate) use spec::{Spec, Traits};
 
 use std::sync::Arc;
@@ -80,37 +58,28 @@ use crate::Node;
 use crate::clients::client::{Block, Client, Standing};
 use crate::clients::command::monitor::ShownSource;
 use crate::clients::command::spec::Action;
+use crate::clients::command::unknown::SUBCOMMANDS_ARE_COMMANDS;
 use crate::clients::redirect;
 use crate::effect::{Ctx, LinkId};
 use crate::persistence::storage::WhatToSave;
+use sim_store::commands::error;
 use sim_store::keys::footprint::Footprint;
-use sim_store::resp::{Args, Reply};
+use sim_store::resp::Args;
+use sim_store::resp3::Reply;
 use sim_store::rules::Rule;
-use sim_store::rules::version::Release;
+use sim_store::rules::{ByRelease, Since};
 use sim_store::slot::Slot;
 use sim_store::text::log::Level;
+
+/// An unauthenticated client gets NOAUTH even for an unknown command.
+const AUTH_PRECEDES_LOOKUP: Since = Since::valkey(9, 0);
+const SUBSCRIBE_PREFIXES: ByRelease<&str> = ByRelease("P", &[(Since::redis(7, 0), "P|S")]);
 
 /// What a process says that is loading its data set (§9.0.2).
 pub(crate) const LOADING: &str = "LOADING Redis is loading the dataset in memory";
 
 /// What a replica says to whatever would change its data set.
 const READONLY: &str = "READONLY You can't write against a read only replica.";
-
-/// The names of all commands, sorted.
-pub fn names() -> impl Iterator<Item = &'static str> {
-    table::COMMANDS.iter().map(|spec| spec.name)
-}
-
-/// Whether a virtual node can carry out a command of this name for a client.
-#[must_use]
-pub fn is_modelled(name: &str) -> bool {
-    // Replication links are connections of their own here.
-    let for_replicas = ["psync", "sync"];
-    let spec = table::COMMANDS.iter().find(|spec| spec.name.eq_ignore_ascii_case(name));
-    spec.is_some_and(|spec| {
-        !matches!(spec.action, Action::NotModelled) && !for_replicas.contains(&spec.name)
-    })
-}
 
 /// Carries out a client's command. The reply, if it is due now, is among the effects.
 pub fn execute(node: &mut Node, client: LinkId, args: &Arc<Args>, ctx: &mut Ctx<'_>) {
@@ -124,17 +93,6 @@ pub fn execute(node: &mut Node, client: LinkId, args: &Arc<Args>, ctx: &mut Ctx<
         return;
     }
     process(node, client, args, ctx);
-}
-
-/// The command that these words are.
-pub fn spec_of(args: &[Vec<u8>]) -> Option<&'static Spec> {
-    args.first().and_then(|name| table::find(name))
-}
-
-/// The command of this name, which Redis has.
-pub(crate) fn known(name: &str) -> &'static Spec {
-    // Only literal names of commands of Redis are asked for, and a test meets each of them.
-    table::find(name.as_bytes()).expect("a command of Redis")
 }
 
 /// A client closed its connection.
@@ -165,23 +123,23 @@ fn dispatch(
         return CommandOutcome::Farewell(Reply::ok());
     }
     let release = node.config.version.release();
-    let spec = table::find(&args[0]).filter(|spec| spec.since.is_in(release));
-    if matches!(release, Release::Valkey(9.., ..))
+    let spec = lookup::find_in(&args[0], release);
+    if AUTH_PRECEDES_LOOKUP.is_in(release)
         && !spec.is_some_and(|spec| spec.traits.any(Traits::NO_AUTH))
         && acl::is_unknown(node, client)
     {
         return reject(node, client, spec, CommandError::NOT_AUTHENTICATED);
     }
     let Some(spec) = spec else {
-        let error = later::unknown(args, release);
+        let error = unknown::command(args, release);
         return reject(node, client, None, error);
     };
     let mut standing = Standing::default();
     if let Some(state) = node.clients.get_mut(client) {
-        state.registration.last_command = match release.is_before_7() || args.len() < 2 {
-            true => spec.name,
-            false => subcommand::called(spec, args, release),
-        };
+        let lists_subcommand =
+            spec.traits.any(Traits::LISTS_SUBCOMMAND) && SUBCOMMANDS_ARE_COMMANDS.is_in(release);
+        let subcommand = lists_subcommand.then(|| spec.subcommand(args, release)).flatten();
+        state.registration.last_command = subcommand.unwrap_or(spec.name);
         standing = state.standing();
     }
     let slot = match check(node, client, standing, spec, args, ctx) {
@@ -221,14 +179,14 @@ fn check(
     ctx: &mut Ctx<'_>,
 ) -> Result<Option<Slot>, CommandOutcome> {
     let release = node.config.version.release();
-    if !spec.takes(args.len()) && !spec.takes_since(release, args.len()) {
+    if !spec.takes(args.len()) && !spec.takes_options(release, args.len()) {
         return Err(reject(node, client, Some(spec), CommandError::arity(spec.name)));
     }
     if let Err(error) = acl::check(node, client, spec, args, ctx) {
         return Err(reject(node, client, Some(spec), error));
     }
     if matches!(spec.action, Action::NotModelled) {
-        let error = CommandError::not_modelled(spec);
+        let error = CommandError::not_modelled(spec.name);
         return Err(reject(node, client, Some(spec), error));
     }
     let mut slot = None;
@@ -248,8 +206,7 @@ fn check(
     // SETSLOT goes to the replicas, too, where `replicas-know-open-slots` is a rule (§8.5.3).
     let is_told_on = || {
         node.config.version.has(Rule::ReplicasKnowOpenSlots)
-            && args.len() > 1
-            && subcommand::is_name("cluster|setslot", &args[0], &args[1])
+            && spec.subcommand(args, release) == Some("cluster|setslot")
     };
     if node.holds_back(client, traits)
         || node.holds_back(client, Traits::MAY_REPLICATE) && is_told_on()
@@ -278,7 +235,7 @@ fn check_role(
         return Err(CommandError::fixed(READONLY));
     }
     if standing.listens && !publish::may_be_said_while_listening(spec) {
-        let kinds = if config.version.release().is_before_7() { "P" } else { "P|S" };
+        let kinds = SUBSCRIBE_PREFIXES.get(config.version.release());
         return Err(CommandError::err(format_args!(
             "Can't execute '{}': only ({kinds})SUBSCRIBE / ({kinds})UNSUBSCRIBE / PING / QUIT / RESET \
              are allowed in this context",
@@ -325,6 +282,10 @@ fn call(
     let mut call =
         CommandCall { node, ctx, client, args, spec, slot, in_exec, instead: Vec::new() };
     let mut outcome = call.admit().map_or_else(CommandOutcome::from, |()| match spec.action {
+        Action::Data(command) => command(&mut call.db()).into(),
+        Action::Blocking(command) => {
+            command(&mut call.db()).map_or_else(CommandOutcome::from, CommandOutcome::from)
+        }
         Action::Answer(command) => command(&mut call).into(),
         Action::InCluster(command) if call.node.in_cluster_mode() => {
             cluster::ask_replicas(&mut call).unwrap_or_else(|| command(&mut call).into())
@@ -332,7 +293,7 @@ fn call(
         Action::InCluster(_) => CommandOutcome::Reply(CommandError::NO_CLUSTER.into()),
         Action::Control(command) => command(&mut call),
         // Refused before, by `check`.
-        Action::NotModelled => CommandOutcome::Replies(Vec::new()),
+        Action::NotModelled | Action::NameOnly => CommandOutcome::Replies(Vec::new()),
     });
     call.check_reply(&mut outcome);
     let instead = call.instead;

@@ -5,8 +5,8 @@ use std::fmt::Write as _;
 use crate::Node;
 use crate::clients::command::error::CommandResult;
 use crate::clients::command::{CommandCall, CommandError, Spec, Traits, client_address, state};
-use crate::effect::{Ctx, Effect, LinkId};
-use sim_store::resp::Reply;
+use crate::effect::{Ctx, LinkId};
+use sim_store::resp3::Reply;
 
 /// MONITOR
 pub(super) fn monitor(call: &mut CommandCall<'_, '_>) -> CommandResult {
@@ -59,7 +59,7 @@ fn show_to_all(node: &Node, source: ShownSource, spec: &Spec, args: &[Vec<u8>], 
         }
     }
     for &link in &node.clients.monitors {
-        ctx.out.effects.push(Effect::Reply(link, Reply::Status(line.clone())));
+        node.clients.push(ctx, link, Reply::Status(line.clone()));
     }
 }
 
@@ -85,6 +85,7 @@ fn quote(word: &[u8], line: &mut String) {
 mod tests {
     use super::*;
     use crate::lab::{CLIENT, Lab};
+    use sim_store::resp::Reply;
 
     #[test]
     fn a_monitor_sees_commands_after_their_end_and_scripts_before() {

@@ -5,7 +5,8 @@ use crate::clients::client::{Block, ReplyMode};
 use crate::clients::command::CommandError;
 use crate::clients::command::migrate::PendingMigrate;
 use crate::effect::{Ctx, Effect, LinkId};
-use sim_store::resp::Reply;
+use sim_store::commands::blocking::BlockingOutcome;
+use sim_store::resp3::Reply;
 
 /// What comes of a command.
 pub(crate) enum CommandOutcome {
@@ -27,6 +28,15 @@ impl From<Result<Reply, CommandError>> for CommandOutcome {
     }
 }
 
+impl From<BlockingOutcome> for CommandOutcome {
+    fn from(attempt: BlockingOutcome) -> CommandOutcome {
+        match attempt {
+            BlockingOutcome::Done(reply) => CommandOutcome::Reply(reply),
+            BlockingOutcome::Blocked(wait) => CommandOutcome::Blocked(wait.into()),
+        }
+    }
+}
+
 impl From<CommandError> for CommandOutcome {
     fn from(error: CommandError) -> CommandOutcome {
         CommandOutcome::Reply(error.into())
@@ -45,17 +55,20 @@ pub(super) fn conclude(
     match outcome {
         CommandOutcome::Reply(reply) => {
             let wanted = finish(node, client, asking);
-            answer(node, client, reply, wanted, ctx);
+            answer(node, client, reply, wanted, true, ctx);
         }
         CommandOutcome::Replies(replies) => {
             let wanted = finish(node, client, asking);
-            for reply in replies {
-                answer(node, client, reply, wanted, ctx);
+            // Pushes may accompany a reply. If there are only pushes, the last one completes the command.
+            let reply = replies.iter().position(|reply| !matches!(reply, Reply::Push(_)));
+            let last = reply.or(replies.len().checked_sub(1));
+            for (at, reply) in replies.into_iter().enumerate() {
+                answer(node, client, reply, wanted, Some(at) == last, ctx);
             }
         }
         CommandOutcome::Farewell(reply) => {
             let wanted = finish(node, client, asking);
-            answer(node, client, reply, wanted, ctx);
+            answer(node, client, reply, wanted, true, ctx);
             node.clients.leave(client);
             ctx.out.effects.push(Effect::CloseClient(client));
         }
@@ -86,11 +99,18 @@ fn finish(node: &mut Node, client: LinkId, asking: bool) -> bool {
     wanted
 }
 
-fn answer(node: &mut Node, client: LinkId, reply: Reply, wanted: bool, ctx: &mut Ctx<'_>) {
+fn answer(
+    node: &mut Node,
+    client: LinkId,
+    reply: Reply,
+    wanted: bool,
+    ends_command: bool,
+    ctx: &mut Ctx<'_>,
+) {
     if let Some(error) = reply.error() {
         node.server.stats.count_error(error);
     }
     if wanted {
-        ctx.out.effects.push(Effect::Reply(client, reply));
+        node.clients.send(ctx, client, reply, ends_command);
     }
 }

@@ -12,6 +12,7 @@ use crate::clients::command::{CommandCall, Spec, blocking};
 use crate::effect::{Ctx, LinkId};
 use crate::wire::replication::Write;
 use sim_store::resp::{Args, args};
+use sim_store::resp3::Reply;
 use sim_store::slot::Slot;
 
 /// Whether what is propagated belongs to a transaction.
@@ -26,13 +27,6 @@ pub(crate) enum Transacting {
     Announced,
 }
 
-impl CommandCall<'_, '_> {
-    /// Lets this go to the replicas in place of the command.
-    pub(crate) fn propagate_instead<W: AsRef<[u8]>>(&mut self, words: impl IntoIterator<Item = W>) {
-        self.instead.push(args(words));
-    }
-}
-
 /// A command has changed something.
 pub(super) fn changed(
     node: &mut Node,
@@ -44,16 +38,23 @@ pub(super) fn changed(
     if !node.records_writes() || node.clients.scripts.is_unreplicated {
         return;
     }
-    match instead.len() {
-        0 => node.propagate_in(ctx, slot, Arc::clone(args)),
-        1 => instead.into_iter().for_each(|args| node.propagate_in(ctx, slot, args)),
-        _ => {
-            let outer = begin(node);
-            instead.into_iter().for_each(|args| node.propagate_in(ctx, slot, args));
-            if outer == Transacting::No {
-                end(node, ctx);
-            }
-        }
+    match instead.is_empty() {
+        true => node.propagate_in(ctx, slot, Arc::clone(args)),
+        false => atomically(node, ctx, slot, instead),
+    }
+}
+
+/// Propagates commands, as a transaction if there are several.
+pub(super) fn atomically(
+    node: &mut Node,
+    ctx: &mut Ctx<'_>,
+    slot: Option<Slot>,
+    commands: Vec<Args>,
+) {
+    let outer = (commands.len() > 1).then(|| begin(node));
+    commands.into_iter().for_each(|args| node.propagate_in(ctx, slot, args));
+    if outer == Some(Transacting::No) {
+        end(node, ctx);
     }
 }
 
@@ -93,10 +94,14 @@ impl Node {
             in_exec: false,
             instead: Vec::new(),
         };
-        if let Action::Answer(command) | Action::InCluster(command) = spec.action {
+        if matches!(spec.action, Action::Data(_) | Action::Answer(_) | Action::InCluster(_)) {
             // A write that failed at the master was not sent.
             let refusals = call.ctx.out.memory.refusals();
-            let _ = call.admit().and_then(|()| command(&mut call));
+            let _ = call.admit().and_then(|()| match spec.action {
+                Action::Data(command) => command(&mut call.db()),
+                Action::Answer(command) | Action::InCluster(command) => command(&mut call),
+                _ => Ok(Reply::Nil),
+            });
             if ctx.out.memory.refusals() > refusals {
                 return self.die_of_memory_budget(ctx, write.wire_bytes());
             }

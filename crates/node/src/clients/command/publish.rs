@@ -3,11 +3,15 @@
 use std::collections::BTreeSet;
 
 use crate::clients::command::error::CommandResult;
-use crate::clients::command::{CommandCall, CommandOutcome, Spec, help, state};
+use crate::clients::command::{CommandCall, CommandOutcome, Spec, state};
 use crate::clients::pubsub::{self, Listeners};
 use crate::effect::Effect;
-use sim_store::resp::Reply;
+use sim_store::resp3::Reply;
+use sim_store::rules::Since;
 use sim_store::text::glob;
+
+/// A publisher that is also a subscriber gets the reply before the message.
+const REPLY_PRECEDES_OWN_MESSAGE: Since = Since::redis(7, 2);
 
 /// Whether a client that listens may say this.
 pub(super) fn may_be_said_while_listening(spec: &Spec) -> bool {
@@ -31,7 +35,7 @@ fn confirmation(call: &mut CommandCall<'_, '_>, done: &str, name: Option<&[u8]>)
 
 pub(super) fn confirmed(done: &str, name: Option<&[u8]>, count: usize) -> Reply {
     let name = name.map_or(Reply::Nil, Reply::bulk);
-    Reply::Array(vec![Reply::bulk(done), name, Reply::Int(count as i64)])
+    Reply::Push(vec![Reply::bulk(done), name, Reply::Int(count as i64)])
 }
 
 /// `SUBSCRIBE channel [channel …]`
@@ -120,12 +124,12 @@ pub(super) fn published(
     before: usize,
 ) -> CommandOutcome {
     let mut replies = vec![Reply::Int(receivers as i64)];
-    if !call.release().is_before_7_2() && !call.in_exec {
+    if REPLY_PRECEDES_OWN_MESSAGE.is_in(call.release()) && !call.in_exec {
         let (effects, me) = (&mut call.ctx.out.effects, call.client);
         let own = effects
-            .extract_if(before.., |effect| matches!(effect, Effect::Reply(link, _) if *link == me));
+            .extract_if(before.., |effect| matches!(effect, Effect::Frame(link, _) if *link == me));
         replies.extend(own.filter_map(|effect| match effect {
-            Effect::Reply(_, message) => Some(message),
+            Effect::Frame(_, message) => Some(message.reply),
             _ => None,
         }));
     }
@@ -136,7 +140,7 @@ pub(super) fn published(
 pub(super) fn pubsub(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let subscriptions = &call.node.clients.subscriptions;
     match call.args {
-        [_, _] if call.is(1, "help") => Ok(help::pubsub(call.release())),
+        [_, _] if call.is(1, "help") => Ok(call.help()),
         _ if call.comes_later() => Err(call.unknown_subcommand()),
         [_, _, pattern @ ..] if call.is(1, "channels") && pattern.len() <= 1 => {
             Ok(matching(&subscriptions.channels, pattern))

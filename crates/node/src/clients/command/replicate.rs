@@ -3,7 +3,7 @@
 
 use crate::clients::command::error::{CommandResult, integer, text};
 use crate::clients::command::{CommandCall, CommandError, CommandOutcome};
-use sim_store::resp::Reply;
+use sim_store::resp3::Reply;
 
 /// ROLE
 pub(super) fn role(call: &mut CommandCall<'_, '_>) -> CommandResult {

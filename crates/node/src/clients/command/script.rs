@@ -5,8 +5,6 @@
 
 mod busy;
 #[cfg(feature = "scripts")]
-mod engine;
-#[cfg(feature = "scripts")]
 mod host;
 mod library;
 #[cfg(not(feature = "scripts"))]
@@ -25,13 +23,23 @@ use host::{functions_of, run};
 use missing::{check, functions_of, is_name, run};
 
 use crate::clients::command::error::{CommandResult, integer, text};
-use crate::clients::command::{CommandCall, CommandError, CommandOutcome, Spec, help};
+use crate::clients::command::{CommandCall, CommandError, CommandOutcome, Spec};
 #[cfg(feature = "scripts")]
-use engine::{check, is_name};
+use sim_store::script::{check, is_name};
 
+use sim_store::keys::digest::of_script;
 use sim_store::keys::footprint::{Footprint, MemoryTally};
-use sim_store::resp::Reply;
+use sim_store::resp3::Reply;
 use sim_store::rules::version::Release;
+use sim_store::rules::{ByRelease, Since};
+
+const NO_SCRIPT: ByRelease<&str> = ByRelease(
+    "NOSCRIPT No matching script. Please use EVAL.",
+    &[(Since::VALKEY, "NOSCRIPT No matching script.")],
+);
+const EXISTS_NEEDS_A_DIGEST: Since = Since::redis(7, 0);
+/// SCRIPT LOAD and SCRIPT FLUSH are not replicated.
+const SCRIPT_CACHE_IS_LOCAL: Since = Since::redis(7, 0);
 
 /// The scripts that a node knows.
 #[derive(Debug, Clone)]
@@ -94,11 +102,6 @@ pub(super) struct ScriptOrder {
     keys: usize,
 }
 
-/// The digest by which scripts are called.
-pub(super) fn digest(text: &[u8]) -> String {
-    sha1_smol::Sha1::from(text).digest().to_string()
-}
-
 /// Whether a command replicates what it does, command by command.
 pub(super) fn is_run_by(spec: &Spec) -> bool {
     matches!(spec.name, "eval" | "evalsha" | "eval_ro" | "evalsha_ro" | "fcall" | "fcall_ro")
@@ -107,7 +110,7 @@ pub(super) fn is_run_by(spec: &Spec) -> bool {
 /// `EVAL script numkeys [key …] [argument …]`
 pub(super) fn eval(call: &mut CommandCall<'_, '_>) -> CommandOutcome {
     let text = call.word(1);
-    carry_out(call, digest(text), Some(text.into())).unwrap_or_else(CommandOutcome::from)
+    carry_out(call, of_script(text), Some(text.into())).unwrap_or_else(CommandOutcome::from)
 }
 
 /// `EVALSHA digest numkeys [key …] [argument …]`
@@ -144,10 +147,7 @@ fn carry_out(
 }
 
 fn unknown(release: Release) -> CommandError {
-    CommandError::fixed(match release {
-        Release::Valkey(..) => "NOSCRIPT No matching script.",
-        Release::Redis(..) => "NOSCRIPT No matching script. Please use EVAL.",
-    })
+    CommandError::fixed(NO_SCRIPT.get(release))
 }
 
 /// Checks that a script fits into the script cache, and that its syntax is valid.
@@ -164,10 +164,12 @@ pub(super) fn script(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let subcommand = text(call.word(1)).to_ascii_lowercase();
     match (subcommand.as_str(), call.args.len()) {
         _ if call.comes_later() => Err(call.unknown_subcommand()),
-        ("help", 2) => Ok(help::script(call.release())),
+        ("help", 2) => Ok(call.help()),
         ("load", 3) => load(call),
         ("exists", 3..) => Ok(exists(call)),
-        ("exists", 2) if call.release().is_before_7() => Ok(Reply::Array(Vec::new())),
+        ("exists", 2) if !EXISTS_NEEDS_A_DIGEST.is_in(call.release()) => {
+            Ok(Reply::Array(Vec::new()))
+        }
         ("flush", _) => flush(call),
         ("kill", 2) => kill(call),
         ("show", 3) => {
@@ -188,7 +190,7 @@ fn load(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let text = call.word(2);
     shebang::read(text, call.release())?;
     compile(call, text)?;
-    let digest = digest(text);
+    let digest = of_script(text);
     call.node.clients.scripts.texts.insert(digest.clone(), text.into());
     tell_replicas(call);
     Ok(Reply::bulk(digest))
@@ -211,7 +213,7 @@ fn flush(call: &mut CommandCall<'_, '_>) -> CommandResult {
 
 /// Replicas of Redis 6.2 know the scripts of their master.
 fn tell_replicas(call: &mut CommandCall<'_, '_>) {
-    if call.release().is_before_7() && call.node.replication.master.is_none() {
+    if !SCRIPT_CACHE_IS_LOCAL.is_in(call.release()) && call.node.replication.master.is_none() {
         call.node.propagate(call.ctx, call.args.to_vec());
     }
 }

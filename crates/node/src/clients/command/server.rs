@@ -3,15 +3,21 @@
 
 use crate::clients::command::error::{CommandResult, text};
 use crate::clients::command::spec::Traits;
-use crate::clients::command::{CommandCall, CommandError, Spec, catalog, help, table};
+use crate::clients::command::{CommandCall, CommandError, Spec, catalog, lookup};
 use crate::clients::info;
 use crate::clients::stats::ServerCounters;
 use crate::config::{self, ConfigError, setting::Mismatch};
 use crate::persistence::child::Started;
-use sim_store::resp::Reply;
+use sim_store::resp3::Reply;
 use sim_store::rules::Since;
 use sim_store::rules::version::Release;
 use sim_store::text::log::Level;
+
+const INFO_TAKES_SEVERAL_SECTIONS: Since = Since::redis(7, 0);
+const REWORDED_CONFIG_ERRORS: Since = Since::redis(7, 0);
+const GETKEYS_ACCEPTS_BARE_COMMAND: Since = Since::redis(7, 2);
+const SLOT_STATS_TRACK_MEMORY: Since = Since::redis(8, 4);
+const HAS_ARRAYS: Since = Since::redis(8, 8);
 
 /// The smallest size to which CONFIG SET brings the backlog, in bytes.
 const SMALLEST_BACKLOG: u64 = 16 << 10;
@@ -26,12 +32,12 @@ pub(super) fn time(call: &mut CommandCall<'_, '_>) -> CommandResult {
 /// `INFO [section]`
 pub(super) fn info(call: &mut CommandCall<'_, '_>) -> CommandResult {
     match call.args {
-        [_] => Ok(Reply::bulk(info::text(call.node, call.ctx, "default"))),
-        [_, section] => Ok(Reply::bulk(info::text(call.node, call.ctx, &text(section)))),
-        [_, sections @ ..] if !call.release().is_before_7() => {
+        [_] => Ok(Reply::verbatim(info::text(call.node, call.ctx, "default"))),
+        [_, section] => Ok(Reply::verbatim(info::text(call.node, call.ctx, &text(section)))),
+        [_, sections @ ..] if INFO_TAKES_SEVERAL_SECTIONS.is_in(call.release()) => {
             let sections: Vec<_> = sections.iter().map(|section| text(section)).collect();
             let sections: Vec<&str> = sections.iter().map(AsRef::as_ref).collect();
-            Ok(Reply::bulk(info::text_of(call.node, call.ctx, &sections)))
+            Ok(Reply::verbatim(info::text_of(call.node, call.ctx, &sections)))
         }
         _ => Err(CommandError::SYNTAX),
     }
@@ -40,7 +46,7 @@ pub(super) fn info(call: &mut CommandCall<'_, '_>) -> CommandResult {
 /// CONFIG GET|SET|RESETSTAT|REWRITE
 pub(super) fn config(call: &mut CommandCall<'_, '_>) -> CommandResult {
     match call.args {
-        [_, _] if call.is(1, "help") => Ok(help::config(call.release())),
+        [_, _] if call.is(1, "help") => Ok(call.help()),
         [_, _, pattern] if call.is(1, "get") => Ok(config_get(call, pattern)),
         [_, _, name, value] if call.is(1, "set") => config_set(call, &text(name), &text(value)),
         [_, _] if call.is(1, "resetstat") => {
@@ -70,7 +76,7 @@ fn config_get(call: &CommandCall<'_, '_>, pattern: &[u8]) -> Reply {
         let value = master.map_or(value, |to| format!("{} {}", to.ip_text(), to.port));
         [Reply::bulk(name), Reply::bulk(value)]
     });
-    Reply::Array(pairs.collect())
+    Reply::Map(pairs.collect())
 }
 
 fn config_set(call: &mut CommandCall<'_, '_>, name: &str, value: &str) -> CommandResult {
@@ -78,17 +84,17 @@ fn config_set(call: &mut CommandCall<'_, '_>, name: &str, value: &str) -> Comman
     let later = config::later(name).filter(|later| later.since.is_in(release)).map(|it| it.name);
     let known = config::find(name).filter(|it| !it.fixed).map(|it| it.name);
     let Some(directive) = known.or(later) else {
-        return Err(CommandError::err(match release.is_before_7() {
-            true => format!("Unsupported CONFIG parameter: {name}"),
-            false => format!("Unknown option or number of arguments for CONFIG SET - '{name}'"),
+        return Err(CommandError::err(match REWORDED_CONFIG_ERRORS.is_in(release) {
+            true => format!("Unknown option or number of arguments for CONFIG SET - '{name}'"),
+            false => format!("Unsupported CONFIG parameter: {name}"),
         }));
     };
     let invalid = |reason: &str| {
-        CommandError::err(match release.is_before_7() {
-            true => format!("Invalid argument '{value}' for CONFIG SET '{name}'{reason}"),
-            false => {
+        CommandError::err(match REWORDED_CONFIG_ERRORS.is_in(release) {
+            true => {
                 format!("CONFIG SET failed (possibly related to argument '{name}'){reason}")
             }
+            false => format!("Invalid argument '{value}' for CONFIG SET '{name}'{reason}"),
         })
     };
     let mut changed = call.node.config.clone();
@@ -102,7 +108,7 @@ fn config_set(call: &mut CommandCall<'_, '_>, name: &str, value: &str) -> Comman
         return Err(CommandError::fixed("ERR Changing directory: No such file or directory"));
     }
     let wants_memory = directive == "cluster-slot-stats-enabled" && value == "yes";
-    if wants_memory && matches!(release, Release::Redis(8, 4.., _)) {
+    if wants_memory && SLOT_STATS_TRACK_MEMORY.is_in(release) {
         return Err(invalid(" - memory tracking cannot be enabled at runtime"));
     }
     if changed.port != call.node.config.port {
@@ -131,13 +137,16 @@ fn config_set(call: &mut CommandCall<'_, '_>, name: &str, value: &str) -> Comman
 pub(super) fn command(call: &mut CommandCall<'_, '_>) -> CommandResult {
     match call.args {
         [_] => Ok(catalog::all(call.release())),
-        [_, _] if call.is(1, "help") => Ok(help::command(call.release())),
+        [_, _] if call.is(1, "help") => Ok(call.help()),
         [_, _] if call.is(1, "count") => Ok(catalog::count(call.release())),
         _ if call.comes_later() => Err(call.unknown_subcommand()),
         [_, _, ..] if call.is(1, "list") => catalog::list(call),
         [_, _, ..] if call.is(1, "info") => Ok(catalog::info(call)),
         [_, _, ..] if call.is(1, "docs") => Ok(catalog::docs(call)),
-        [_, _, _] if call.is(1, "getkeysandflags") && call.release().is_before_7_2() => {
+        [_, _, _]
+            if call.is(1, "getkeysandflags")
+                && !GETKEYS_ACCEPTS_BARE_COMMAND.is_in(call.release()) =>
+        {
             Err(CommandError::arity("command|getkeysandflags"))
         }
         [_, _, command @ ..] if call.is(1, "getkeysandflags") && !command.is_empty() => {
@@ -155,11 +164,11 @@ pub(super) fn describe(spec: &Spec) -> Reply {
     Reply::Array(vec![
         Reply::bulk(spec.name),
         Reply::Int(spec.arity.into()),
-        Reply::Array(flags.collect()),
+        Reply::Set(flags.collect()),
         Reply::Int(keys.first.into()),
         Reply::Int(keys.last.into()),
         Reply::Int(keys.step.into()),
-        Reply::Array(categories(spec)),
+        Reply::Set(categories(spec)),
     ])
 }
 
@@ -191,7 +200,7 @@ const CATEGORIES: [&str; 21] = [
 /// The names of all ACL categories of a release.
 pub(super) fn categories_of(release: Release) -> impl Iterator<Item = &'static str> {
     let (before, after) = CATEGORIES.split_at(8);
-    let has_arrays = Since::redis(8, 8).is_in(release);
+    let has_arrays = HAS_ARRAYS.is_in(release);
     before.iter().copied().chain(has_arrays.then_some("array")).chain(after.iter().copied())
 }
 
@@ -217,7 +226,7 @@ fn categories(spec: &Spec) -> Vec<Reply> {
 
 pub(super) fn keys_of(command: &[Vec<u8>]) -> CommandResult {
     let spec =
-        table::find(&command[0]).ok_or(CommandError::fixed("ERR Invalid command specified"))?;
+        lookup::find(&command[0]).ok_or(CommandError::fixed("ERR Invalid command specified"))?;
     if !spec.may_have_keys() {
         return Err(CommandError::fixed("ERR The command has no key arguments"));
     }

@@ -6,8 +6,8 @@ use crate::Node;
 use crate::clients::command::publish::{confirmed, published};
 use crate::clients::command::{CommandCall, CommandError, CommandOutcome, Spec, state};
 use crate::clients::pubsub;
-use crate::effect::{Ctx, Effect, LinkId};
-use sim_store::resp::Reply;
+use crate::effect::{Ctx, LinkId};
+use sim_store::resp3::Reply;
 use sim_store::slot::Slot;
 
 /// Whether a command names channels of a shard in the place of keys.
@@ -89,7 +89,7 @@ impl Node {
             let listeners = self.clients.subscriptions.shard_channels.get(&channel).cloned();
             for link in listeners.into_iter().flatten() {
                 let told = self.leave_channel(link, &channel);
-                ctx.out.effects.push(Effect::Reply(link, told));
+                self.clients.push(ctx, link, told);
             }
         }
     }

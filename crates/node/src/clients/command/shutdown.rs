@@ -5,6 +5,10 @@ use crate::effect::{Effect, Exit};
 use crate::persistence::storage::WhatToSave;
 use sim_store::rules::Since;
 
+/// SHUTDOWN takes several options, including NOW, FORCE and ABORT.
+const WAITS_FOR_REPLICAS: Since = Since::redis(7, 0);
+const HAS_SAFE_AND_FAILOVER: Since = Since::valkey(9, 0);
+
 /// What SHUTDOWN is told.
 #[derive(Default)]
 struct ShutdownWords {
@@ -55,18 +59,18 @@ fn read(call: &CommandCall<'_, '_>) -> Option<ShutdownWords> {
         let word = match () {
             () if call.is(at, "nosave") => &mut words.nosave,
             () if call.is(at, "save") => &mut words.save,
-            () if call.is(at, "abort") && has(Since::redis(7, 0)) => &mut words.abort,
-            () if (call.is(at, "now") || call.is(at, "force")) && has(Since::redis(7, 0)) => {
+            () if call.is(at, "abort") && has(WAITS_FOR_REPLICAS) => &mut words.abort,
+            () if (call.is(at, "now") || call.is(at, "force")) && has(WAITS_FOR_REPLICAS) => {
                 &mut words.others
             }
-            () if call.is(at, "safe") && has(Since::valkey(9, 0)) => &mut words.safe,
-            () if call.is(at, "failover") && has(Since::valkey(9, 0)) => &mut words.failover,
+            () if call.is(at, "safe") && has(HAS_SAFE_AND_FAILOVER) => &mut words.safe,
+            () if call.is(at, "failover") && has(HAS_SAFE_AND_FAILOVER) => &mut words.failover,
             () => return None,
         };
         *word = true;
     }
     let aborts_more = words.abort && call.args.len() > 2;
-    let is_old_and_long = call.args.len() > 2 && !has(Since::redis(7, 0));
+    let is_old_and_long = call.args.len() > 2 && !has(WAITS_FOR_REPLICAS);
     let is_wrong = aborts_more || is_old_and_long || (words.save && words.nosave);
     (!is_wrong).then_some(words)
 }

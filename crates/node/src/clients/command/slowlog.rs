@@ -5,9 +5,9 @@ use std::collections::VecDeque;
 
 use crate::Node;
 use crate::clients::command::error::{CommandResult, text};
-use crate::clients::command::{CommandCall, Spec, Traits, client_list, help};
+use crate::clients::command::{CommandCall, Spec, Traits, client_list};
 use crate::effect::{Ctx, Effect, LinkId};
-use sim_store::resp::Reply;
+use sim_store::resp3::Reply;
 use sim_store::time::{Span, Wall};
 
 /// How many words of a command are kept.
@@ -106,7 +106,7 @@ fn shortened_word(word: &[u8]) -> Vec<u8> {
 pub(super) fn slowlog(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let log = &mut call.node.server.slowlog;
     match (text(&call.args[1]).to_ascii_lowercase().as_str(), call.args.len()) {
-        ("help", 2) => Ok(help::slowlog(call.release())),
+        ("help", 2) => Ok(call.help()),
         ("len", 2) => Ok(Reply::Int(log.entries.len() as i64)),
         ("reset", 2) => {
             log.entries.clear();
@@ -130,7 +130,7 @@ fn get(log: &Slowlog, count: usize) -> Reply {
 mod tests {
     use super::*;
     use crate::lab::{CLIENT, Lab, OPENING};
-    use sim_store::resp::args;
+    use sim_store::resp::{Reply, args};
 
     fn entries(lab: &mut Lab, how: &str) -> Vec<Vec<Reply>> {
         let Reply::Array(entries) = lab.ask(0, &format!("SLOWLOG GET{how}")) else { panic!() };

@@ -1,5 +1,4 @@
-//! What is known of a command before it is carried out: its name, how many arguments it takes, what it
-//! may do, and where its keys are.
+//! A row of the command table: name, arity, flags, key positions and subcommands.
 
 use std::iter::StepBy;
 use std::ops::Range;
@@ -7,55 +6,60 @@ use std::ops::Range;
 use crate::clients::command::CommandOutcome;
 use crate::clients::command::call::CommandCall;
 use crate::clients::command::error::CommandResult;
+use sim_store::commands::Db;
+use sim_store::commands::blocking::BlockingResult;
 use sim_store::rules::Since;
 use sim_store::rules::version::Release;
 use sim_store::text::number;
 
-/// Properties of a command, as COMMAND shows them.
+/// The oldest release that is modelled.
+pub(super) const V6_2: Since = Since::redis(6, 2);
+
+/// The flags of a command.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Traits(pub(crate) u32);
 
+/// Defines each flag as a [`Traits`] constant and as a bit, which the table can combine in a constant expression.
+macro_rules! flags {
+    ($($(#[$doc:meta])* $flag:ident = $bit:literal $(as $name:literal)?,)+) => {
+        pub(super) mod bits {
+            $(pub(crate) const $flag: u32 = 1 << $bit;)+
+        }
+
+        impl Traits {
+            $($(#[$doc])* pub(crate) const $flag: Traits = Traits(bits::$flag);)+
+            /// The flags that COMMAND shows, in its order.
+            pub(crate) const NAMES: &[(Traits, &str)] = &[$($((Traits::$flag, $name),)?)+];
+        }
+    };
+}
+
+flags! {
+    WRITE = 0 as "write",
+    READONLY = 1 as "readonly",
+    DENYOOM = 2 as "denyoom",
+    ADMIN = 3 as "admin",
+    PUBSUB = 4 as "pubsub",
+    NOSCRIPT = 5 as "noscript",
+    RANDOM = 6 as "random",
+    SORT_FOR_SCRIPT = 7 as "sort_for_script",
+    LOADING = 8 as "loading",
+    STALE = 9 as "stale",
+    SKIP_MONITOR = 10 as "skip_monitor",
+    SKIP_SLOWLOG = 11 as "skip_slowlog",
+    ASKING = 12 as "asking",
+    FAST = 13 as "fast",
+    NO_AUTH = 14 as "no_auth",
+    MAY_REPLICATE = 15 as "may_replicate",
+    MOVABLEKEYS = 16 as "movablekeys",
+    /// The command has no keys and changes nothing but its own connection.
+    QUERY = 17,
+    /// CLIENT LIST shows the subcommand as the last command.
+    LISTS_SUBCOMMAND = 18,
+}
+
 impl Traits {
-    pub(crate) const WRITE: Traits = Traits(1);
-    pub(crate) const READONLY: Traits = Traits(1 << 1);
-    pub(crate) const DENYOOM: Traits = Traits(1 << 2);
-    pub(crate) const ADMIN: Traits = Traits(1 << 3);
-    pub(crate) const PUBSUB: Traits = Traits(1 << 4);
-    pub(crate) const NOSCRIPT: Traits = Traits(1 << 5);
-    pub(crate) const RANDOM: Traits = Traits(1 << 6);
-    pub(crate) const SORT_FOR_SCRIPT: Traits = Traits(1 << 7);
-    pub(crate) const LOADING: Traits = Traits(1 << 8);
-    pub(crate) const STALE: Traits = Traits(1 << 9);
-    pub(crate) const SKIP_MONITOR: Traits = Traits(1 << 10);
-    pub(crate) const SKIP_SLOWLOG: Traits = Traits(1 << 11);
-    pub(crate) const ASKING: Traits = Traits(1 << 12);
-    pub(crate) const FAST: Traits = Traits(1 << 13);
-    pub(crate) const NO_AUTH: Traits = Traits(1 << 14);
-    pub(crate) const MAY_REPLICATE: Traits = Traits(1 << 15);
-    pub(crate) const MOVABLEKEYS: Traits = Traits(1 << 16);
-
-    /// Names in the order in which COMMAND shows them.
-    pub(crate) const NAMES: [(Traits, &'static str); 17] = [
-        (Traits::WRITE, "write"),
-        (Traits::READONLY, "readonly"),
-        (Traits::DENYOOM, "denyoom"),
-        (Traits::ADMIN, "admin"),
-        (Traits::PUBSUB, "pubsub"),
-        (Traits::NOSCRIPT, "noscript"),
-        (Traits::RANDOM, "random"),
-        (Traits::SORT_FOR_SCRIPT, "sort_for_script"),
-        (Traits::LOADING, "loading"),
-        (Traits::STALE, "stale"),
-        (Traits::SKIP_MONITOR, "skip_monitor"),
-        (Traits::SKIP_SLOWLOG, "skip_slowlog"),
-        (Traits::ASKING, "asking"),
-        (Traits::FAST, "fast"),
-        (Traits::NO_AUTH, "no_auth"),
-        (Traits::MAY_REPLICATE, "may_replicate"),
-        (Traits::MOVABLEKEYS, "movablekeys"),
-    ];
-
-    /// Whether any of `traits` is there.
+    /// Returns true if any of `traits` is set.
     pub(crate) const fn any(self, traits: Traits) -> bool {
         self.0 & traits.0 != 0
     }
@@ -68,8 +72,8 @@ impl std::ops::BitOr for Traits {
     }
 }
 
-/// Where a command's keys are: the index of the first, of the last (from the end, if negative), and
-/// from one to the next. All zero: it has none.
+/// The indices of the first and the last key (from the end, if negative), and the step between keys. All are zero if
+/// no key has a fixed position.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct KeyPositions {
     pub first: u8,
@@ -77,41 +81,114 @@ pub struct KeyPositions {
     pub(crate) step: u8,
 }
 
-/// How a command is carried out.
+/// How to find the keys that [`KeyPositions`] does not cover.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum KeySearch {
+    /// There are none.
+    Fixed,
+    /// They follow the `numkeys` argument at this index.
+    Counted(usize),
+    /// `destination numkeys key [key …]`
+    DestinationAndCounted,
+    /// An optional destination follows one of these keywords, at or after this index.
+    Destination(usize, &'static [&'static str]),
+    MemoryUsage,
+    Migrate,
+    Stralgo,
+    Streams,
+}
+
+/// The handler of a command.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Action {
-    /// It answers at once.
+    /// A data-type command, which sees only the database.
+    Data(fn(&mut Db<'_>) -> CommandResult),
+    /// A data-type command that may block on keys.
+    Blocking(fn(&mut Db<'_>) -> BlockingResult),
+    /// Replies at once.
     Answer(fn(&mut CommandCall<'_, '_>) -> CommandResult),
-    /// It may also not answer, answer later, or several times.
+    /// May reply later, several times or not at all.
     Control(fn(&mut CommandCall<'_, '_>) -> CommandOutcome),
-    /// It answers at once, in cluster mode only.
+    /// Replies at once, in cluster mode only.
     InCluster(fn(&mut CommandCall<'_, '_>) -> CommandResult),
-    /// Redis has it, a virtual node does not.
+    /// Not modelled. Arity and ACL are still checked as in Redis.
     NotModelled,
+    /// Not modelled, and only the name and the first release are known.
+    NameOnly,
+}
+
+/// The subcommands that one release added to a command. Redis 7 treats each as a command, named like `client|id`.
+#[derive(Debug)]
+pub(super) struct Subcommands {
+    pub(super) since: Since,
+    pub(super) is_modelled: bool,
+    pub(super) names: &'static [&'static str],
+}
+
+pub(super) const fn modelled(since: Since, names: &'static [&'static str]) -> Subcommands {
+    Subcommands { since, is_modelled: true, names }
+}
+
+pub(super) const fn not_modelled(since: Since, names: &'static [&'static str]) -> Subcommands {
+    Subcommands { since, is_modelled: false, names }
 }
 
 /// A command.
 #[derive(Debug)]
 pub struct Spec {
-    /// Its place in the table of commands.
+    /// The index in the table.
     pub(crate) number: usize,
     pub name: &'static str,
-    /// How many words it has; at least as many, if negative.
+    pub(crate) since: Since,
+    /// The number of arguments, including the name. A negative arity is a minimum.
     pub(crate) arity: i8,
+    /// The releases that accept options beyond a fixed arity.
+    options: Option<Since>,
     pub(crate) traits: Traits,
     pub keys: KeyPositions,
-    /// Its ACL categories, other than those that follow from its traits.
+    key_search: KeySearch,
+    /// The ACL categories that do not follow from the flags.
     pub(crate) categories: &'static [&'static str],
     pub(crate) action: Action,
-    /// The first releases that have it.
-    pub(crate) since: Since,
+    pub(super) subcommands: &'static [Subcommands],
+    /// The first arguments with which the command counts as a [query](Traits::QUERY).
+    pub(super) queries: &'static [&'static str],
+}
+
+pub(super) const fn command(
+    name: &'static str,
+    since: Since,
+    arity: i8,
+    traits: u32,
+    [first, last, step]: [i8; 3],
+    categories: &'static [&'static str],
+    action: Action,
+) -> Spec {
+    Spec {
+        number: 0,
+        name,
+        since,
+        arity,
+        options: None,
+        traits: Traits(traits),
+        keys: KeyPositions { first: first as u8, last, step: step as u8 },
+        key_search: KeySearch::Fixed,
+        categories,
+        action,
+        subcommands: &[],
+        queries: &[],
+    }
+}
+
+pub(super) const fn name_only(name: &'static str, since: Since) -> Spec {
+    command(name, since, -1, 0, [0, 0, 0], &[], Action::NameOnly)
 }
 
 /// The indices of a command's keys among its words.
 #[derive(Debug, Clone)]
 pub(crate) struct Positions {
     row: StepBy<Range<usize>>,
-    /// The key that takes the result, where that is not in a row with the others.
+    /// The destination key, if it is not in the row.
     target: Option<usize>,
 }
 
@@ -138,32 +215,59 @@ fn every(step: u8, words: Range<usize>) -> Positions {
 const NONE: Range<usize> = 0..0;
 
 impl Spec {
-    /// Whether it takes this many words, its name included.
+    pub(super) const fn with_options(self, since: Since) -> Spec {
+        Spec { options: Some(since), ..self }
+    }
+
+    pub(super) const fn with_keys(self, key_search: KeySearch) -> Spec {
+        Spec { key_search, ..self }
+    }
+
+    pub(super) const fn with_subcommands(self, subcommands: &'static [Subcommands]) -> Spec {
+        Spec { subcommands, ..self }
+    }
+
+    pub(super) const fn with_queries(self, queries: &'static [&'static str]) -> Spec {
+        Spec { queries, ..self }
+    }
+
+    /// Returns true if the arity allows this many arguments, including the name.
     pub(crate) fn takes(&self, words: usize) -> bool {
         let arity = usize::from(self.arity.unsigned_abs());
         if self.arity < 0 { words >= arity } else { words == arity }
     }
 
-    /// Whether it takes this many words since it has further options, which it has in this release.
-    pub(crate) fn takes_since(&self, release: Release, words: usize) -> bool {
-        let has_options = match self.name {
-            "zrank" | "zrevrank" => !release.is_before_7_2(),
-            "xsetid" | "expire" | "pexpire" | "expireat" | "pexpireat" => !release.is_before_7(),
-            _ => false,
-        };
-        has_options && words > usize::from(self.arity.unsigned_abs())
+    /// Returns true if `release` accepts the arguments beyond the arity as options.
+    pub(crate) fn takes_options(&self, release: Release, words: usize) -> bool {
+        self.options.is_some_and(|since| since.is_in(release))
+            && words > usize::from(self.arity.unsigned_abs())
     }
 
-    /// Whether it can have keys at all.
+    /// Returns the full name of the subcommand in `args`, if `release` has it.
+    pub(super) fn subcommand(&self, args: &[Vec<u8>], release: Release) -> Option<&'static str> {
+        let (group, name) = self.find_subcommand(args.get(1)?)?;
+        group.since.is_in(release).then_some(name)
+    }
+
+    /// Finds a subcommand of any release, ignoring case.
+    pub(super) fn find_subcommand(
+        &self,
+        word: &[u8],
+    ) -> Option<(&'static Subcommands, &'static str)> {
+        let matches =
+            |name: &&&str| name.as_bytes()[self.name.len() + 1..].eq_ignore_ascii_case(word);
+        self.subcommands.iter().find_map(|group| Some((group, *group.names.iter().find(matches)?)))
+    }
+
     pub(crate) fn may_have_keys(&self) -> bool {
         self.keys.first != 0 || self.traits.any(Traits::MOVABLEKEYS)
     }
 
-    /// The indices of its keys among its words.
+    /// Returns the indices of the keys in `args`.
     #[inline]
     pub(crate) fn key_positions(&self, args: &[Vec<u8>]) -> Positions {
         if self.keys.first == 0 {
-            return every(1, self.keys_behind_a_keyword(args));
+            return every(1, self.movable_keys(args));
         }
         let last = match usize::try_from(self.keys.last) {
             Ok(last) => last,
@@ -174,35 +278,27 @@ impl Spec {
             return every(1, NONE);
         }
         let row = every(self.keys.step, usize::from(self.keys.first)..last + 1);
-        if self.traits.any(Traits::MOVABLEKEYS) { self.keys_of_store(args, row) } else { row }
-    }
-
-    /// The keys of a command whose first key is at a fixed place, and which may have others. `row` is the first one.
-    fn keys_of_store(&self, args: &[Vec<u8>], row: Positions) -> Positions {
-        match self.name {
-            "zunionstore" | "zinterstore" | "zdiffstore" => {
+        match self.key_search {
+            KeySearch::DestinationAndCounted => {
                 Positions { target: Some(1), ..every(1, counted_keys(args, 2)) }
             }
-            "sort" => Positions { target: behind(args, 2, &["store"]), ..row },
-            "georadius" | "georadiusbymember" => {
-                Positions { target: behind(args, 5, &["store", "storedist"]), ..row }
+            KeySearch::Destination(first, keywords) => {
+                Positions { target: behind(args, first, keywords), ..row }
             }
             _ => row,
         }
     }
 
-    /// Where the keys of a command are that does not name them at fixed places.
-    fn keys_behind_a_keyword(&self, args: &[Vec<u8>]) -> Range<usize> {
-        match self.name {
-            "migrate" => migrate_keys(args),
-            "xread" | "xreadgroup" => xread_keys(args),
-            "lmpop" | "sintercard" | "zdiff" | "zinter" | "zintercard" | "zmpop" | "zunion" => {
-                counted_keys(args, 1)
+    /// Finds the keys of a command that has none at a fixed position.
+    fn movable_keys(&self, args: &[Vec<u8>]) -> Range<usize> {
+        match self.key_search {
+            KeySearch::Counted(at) => counted_keys(args, at),
+            KeySearch::Migrate => migrate_keys(args),
+            KeySearch::Streams => xread_keys(args),
+            KeySearch::MemoryUsage if args.len() > 2 && args[1].eq_ignore_ascii_case(b"usage") => {
+                2..3
             }
-            "memory" if args.len() > 2 && args[1].eq_ignore_ascii_case(b"usage") => 2..3,
-            "blmpop" | "bzmpop" | "eval" | "evalsha" | "eval_ro" | "evalsha_ro" | "fcall"
-            | "fcall_ro" => counted_keys(args, 2),
-            "stralgo" => behind(args, 2, &["keys"])
+            KeySearch::Stralgo => behind(args, 2, &["keys"])
                 .filter(|at| at + 1 < args.len())
                 .map_or(NONE, |at| at..at + 2),
             _ => NONE,
@@ -210,14 +306,14 @@ impl Spec {
     }
 }
 
-/// Some commands say first how many keys they name: with the word at `at`.
+/// Returns the keys that follow the `numkeys` argument at `at`.
 fn counted_keys(args: &[Vec<u8>], at: usize) -> Range<usize> {
     let count = args.get(at).and_then(|count| number::parse(count));
     let end = count.and_then(|count| usize::try_from(count).ok()?.checked_add(at + 1));
     end.filter(|&end| end <= args.len()).map_or(NONE, |end| at + 1..end)
 }
 
-/// The place behind the last of these keywords, if there is a word.
+/// Returns the index of the argument after the last of these keywords.
 fn behind(args: &[Vec<u8>], first: usize, keywords: &[&str]) -> Option<usize> {
     let is_keyword =
         |at: &usize| keywords.iter().any(|word| args[*at].eq_ignore_ascii_case(word.as_bytes()));

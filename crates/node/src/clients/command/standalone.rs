@@ -5,7 +5,7 @@ use crate::clients::command::client_list::own_line;
 use crate::clients::command::error::{self, CommandResult, integer, text};
 use crate::clients::command::{CommandCall, CommandError};
 use sim_store::id::Endpoint;
-use sim_store::resp::Reply;
+use sim_store::resp3::Reply;
 use sim_store::text::log::Level;
 
 /// `REPLICAOF host port` and `REPLICAOF NO ONE`; SLAVEOF is the same.
@@ -55,7 +55,7 @@ pub(super) fn failover(call: &mut CommandCall<'_, '_>) -> CommandResult {
             "ERR FAILOVER not allowed in cluster mode. Use CLUSTER FAILOVER command instead.",
         ));
     }
-    Err(CommandError::not_modelled(call.spec))
+    Err(CommandError::not_modelled(call.spec.name))
 }
 
 /// MOVE key database
@@ -66,7 +66,8 @@ pub(super) fn move_key(call: &mut CommandCall<'_, '_>) -> CommandResult {
     if error::is_first_database(error::database(call.word(2))?)? {
         return Err(CommandError::SAME_OBJECT);
     }
-    match call.exists(call.word(1)) {
+    let key = call.word(1);
+    match call.db().exists(key) {
         true => Err(CommandError::OTHER_DATABASE),
         false => Ok(Reply::Int(0)),
     }

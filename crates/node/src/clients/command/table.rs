@@ -1,49 +1,445 @@
-//! All commands of Redis 6.2, sorted by name.
+//! The command table: every command and subcommand of every release, by subject.
 //!
-//! Arity, traits and positions of keys are those that COMMAND shows. Commands that a virtual node does
-//! not model are here, too, so that a wrong number of arguments is told as in Redis.
+//! The columns are name, first release, arity, flags, key positions, ACL categories and handler. For a command of
+//! Redis 6.2 they match that release's COMMAND reply. Later releases reply from recordings, in `catalog`.
 
-use crate::clients::command::call::CommandCall;
-use crate::clients::command::error::CommandResult;
-use crate::clients::command::spec::{Action, KeyPositions, Spec, Traits};
-use crate::clients::command::{
-    CommandOutcome, acl, bitfield, bits, blocking, cluster, connection, debug, diagnostics,
-    float_increment, geo, hash, hyperloglog, key, lcs, list, migrate, monitor, publish, recent,
-    replicate, scan, script, server, set, shutdown, slowlog, sort, sorted_set, standalone, stream,
-    string, transaction, wait,
+use crate::clients::command::spec::Action::{
+    Answer, Blocking, Control, Data, InCluster, NotModelled,
 };
-
+use crate::clients::command::spec::KeySearch::{
+    Counted, Destination, DestinationAndCounted, MemoryUsage, Migrate, Stralgo, Streams,
+};
+use crate::clients::command::spec::bits::*;
+use crate::clients::command::spec::{Spec, V6_2, command, modelled, name_only, not_modelled};
+use crate::clients::command::{
+    acl, cluster, connection, debug, diagnostics, flush, function, migrate, monitor, publish,
+    replicate, script, server, shard_channels, shutdown, slowlog, standalone, transaction, wait,
+};
+use sim_store::commands::{
+    bitfield, bits, float_increment, geo, hash, hash_expiry, hyperloglog, key, lcs, list, list_pop,
+    scan, set, sort, sorted_set, stream, string,
+};
 use sim_store::rules::Since;
-use sim_store::rules::version::Release;
 
-use Action::NotModelled;
+const V7_0: Since = Since::redis(7, 0);
+const V7_2: Since = Since::redis(7, 2);
+const V7_4: Since = Since::redis(7, 4);
+const V8_0: Since = Since::redis(8, 0);
+const V8_2: Since = Since::redis(8, 2);
+const V8_4: Since = Since::redis(8, 4);
+const V8_6: Since = Since::redis(8, 6);
+const V8_8: Since = Since::redis(8, 8);
+const V8_10: Since = Since::redis(8, 10);
+const VALKEY_8_0: Since = Since::valkey(8, 0);
+const VALKEY_8_1: Since = Since::valkey(8, 1);
+const VALKEY_9_0: Since = Since::valkey(9, 0);
+const VALKEY_9_1: Since = Since::valkey(9, 1);
 
-pub(super) const fn answer(command: fn(&mut CommandCall<'_, '_>) -> CommandResult) -> Action {
-    Action::Answer(command)
-}
+#[rustfmt::skip]
+pub(super) static COMMANDS: [Spec; 306] = numbered([
+    // Strings
+    command("append", V6_2, 3, WRITE | DENYOOM | FAST, [1, 1, 1], &["string"], Data(string::append)),
+    command("decr", V6_2, 2, WRITE | DENYOOM | FAST, [1, 1, 1], &["string"], Data(string::decr)),
+    command("decrby", V6_2, 3, WRITE | DENYOOM | FAST, [1, 1, 1], &["string"], Data(string::decrby)),
+    command("get", V6_2, 2, READONLY | FAST, [1, 1, 1], &["string"], Data(string::get)),
+    command("getdel", V6_2, 2, WRITE | FAST, [1, 1, 1], &["string"], Data(string::getdel)),
+    command("getex", V6_2, -2, WRITE | FAST, [1, 1, 1], &["string"], Data(string::getex)),
+    command("getrange", V6_2, 4, READONLY, [1, 1, 1], &["string"], Data(string::getrange)),
+    command("getset", V6_2, 3, WRITE | DENYOOM | FAST, [1, 1, 1], &["string"], Data(string::getset)),
+    command("incr", V6_2, 2, WRITE | DENYOOM | FAST, [1, 1, 1], &["string"], Data(string::incr)),
+    command("incrby", V6_2, 3, WRITE | DENYOOM | FAST, [1, 1, 1], &["string"], Data(string::incrby)),
+    command("incrbyfloat", V6_2, 3, WRITE | DENYOOM | FAST, [1, 1, 1], &["string"], Data(float_increment::incrbyfloat)),
+    command("lcs", V7_0, -3, READONLY, [1, 2, 1], &["string"], Data(lcs::lcs)),
+    command("mget", V6_2, -2, READONLY | FAST, [1, -1, 1], &["string"], Data(string::mget)),
+    command("mset", V6_2, -3, WRITE | DENYOOM, [1, -1, 2], &["string"], Data(string::mset)),
+    command("msetnx", V6_2, -3, WRITE | DENYOOM, [1, -1, 2], &["string"], Data(string::msetnx)),
+    command("psetex", V6_2, 4, WRITE | DENYOOM, [1, 1, 1], &["string"], Data(string::psetex)),
+    command("set", V6_2, -3, WRITE | DENYOOM, [1, 1, 1], &["string"], Data(string::set)),
+    command("setex", V6_2, 4, WRITE | DENYOOM, [1, 1, 1], &["string"], Data(string::setex)),
+    command("setnx", V6_2, 3, WRITE | DENYOOM | FAST, [1, 1, 1], &["string"], Data(string::setnx)),
+    command("setrange", V6_2, 4, WRITE | DENYOOM, [1, 1, 1], &["string"], Data(string::setrange)),
+    command("stralgo", V6_2, -2, READONLY | MOVABLEKEYS, [0, 0, 0], &["string"], Data(lcs::stralgo)).with_keys(Stralgo),
+    command("strlen", V6_2, 2, READONLY | FAST, [1, 1, 1], &["string"], Data(string::strlen)),
+    command("substr", V6_2, 4, READONLY, [1, 1, 1], &["string"], Data(string::getrange)),
+    name_only("delex", V8_4), name_only("digest", V8_4), name_only("msetex", V8_4.and_valkey(9, 1)),
+    name_only("increx", V8_8), name_only("delifeq", VALKEY_9_0),
 
-const fn in_cluster(command: fn(&mut CommandCall<'_, '_>) -> CommandResult) -> Action {
-    Action::InCluster(command)
-}
+    // Bitmaps
+    command("bitcount", V6_2, -2, READONLY, [1, 1, 1], &["bitmap"], Data(bits::bitcount)),
+    command("bitfield", V6_2, -2, WRITE | DENYOOM, [1, 1, 1], &["bitmap"], Data(bitfield::bitfield)),
+    command("bitfield_ro", V6_2, -2, READONLY | FAST, [1, 1, 1], &["bitmap"], Data(bitfield::bitfield_ro)),
+    command("bitop", V6_2, -4, WRITE | DENYOOM, [2, -1, 1], &["bitmap"], Data(bits::bitop)),
+    command("bitpos", V6_2, -3, READONLY, [1, 1, 1], &["bitmap"], Data(bits::bitpos)),
+    command("getbit", V6_2, 3, READONLY | FAST, [1, 1, 1], &["bitmap"], Data(bits::getbit)),
+    command("setbit", V6_2, 4, WRITE | DENYOOM, [1, 1, 1], &["bitmap"], Data(bits::setbit)),
 
-pub(super) const fn control(command: fn(&mut CommandCall<'_, '_>) -> CommandOutcome) -> Action {
-    Action::Control(command)
-}
+    // HyperLogLogs
+    command("pfadd", V6_2, -2, WRITE | DENYOOM | FAST, [1, 1, 1], &["hyperloglog"], Data(hyperloglog::pfadd)),
+    command("pfcount", V6_2, -2, READONLY | MAY_REPLICATE, [1, -1, 1], &["hyperloglog"], Data(hyperloglog::pfcount)),
+    command("pfdebug", V6_2, -3, WRITE | DENYOOM | ADMIN, [2, 2, 1], &["hyperloglog"], NotModelled),
+    command("pfmerge", V6_2, -2, WRITE | DENYOOM, [1, -1, 1], &["hyperloglog"], Data(hyperloglog::pfmerge)),
+    command("pfselftest", V6_2, 1, ADMIN, [0, 0, 0], &["hyperloglog"], NotModelled),
 
-pub(super) const fn command(
-    name: &'static str,
-    arity: i8,
-    traits: u32,
-    [first, last, step]: [i8; 3],
-    categories: &'static [&'static str],
-    action: Action,
-) -> Spec {
-    let keys = KeyPositions { first: first as u8, last, step: step as u8 };
-    let since = Since::redis(6, 2);
-    Spec { number: 0, name, arity, traits: Traits(traits), keys, categories, action, since }
-}
+    // Hashes
+    command("hdel", V6_2, -3, WRITE | FAST, [1, 1, 1], &["hash"], Data(hash::hdel)),
+    command("hexists", V6_2, 3, READONLY | FAST, [1, 1, 1], &["hash"], Data(hash::hexists)),
+    command("hexpire", V7_4.and_valkey(9, 0), -6, WRITE | FAST, [1, 1, 1], &["hash"], Data(hash_expiry::hexpire)),
+    command("hexpireat", V7_4.and_valkey(9, 0), -6, WRITE | FAST, [1, 1, 1], &["hash"], Data(hash_expiry::hexpireat)),
+    command("hexpiretime", V7_4.and_valkey(9, 0), -5, READONLY | FAST, [1, 1, 1], &["hash"], Data(hash_expiry::hexpiretime)),
+    command("hget", V6_2, 3, READONLY | FAST, [1, 1, 1], &["hash"], Data(hash::hget)),
+    command("hgetall", V6_2, 2, READONLY | RANDOM, [1, 1, 1], &["hash"], Data(hash::hgetall)),
+    command("hgetdel", V8_0.and_valkey(9, 1), -5, WRITE | FAST, [1, 1, 1], &["hash"], Data(hash_expiry::hgetdel)),
+    command("hgetex", V8_0.and_valkey(9, 0), -5, WRITE | FAST, [1, 1, 1], &["hash"], Data(hash_expiry::hgetex)),
+    command("hincrby", V6_2, 4, WRITE | DENYOOM | FAST, [1, 1, 1], &["hash"], Data(hash::hincrby)),
+    command("hincrbyfloat", V6_2, 4, WRITE | DENYOOM | FAST, [1, 1, 1], &["hash"], Data(float_increment::hincrbyfloat)),
+    command("hkeys", V6_2, 2, READONLY | SORT_FOR_SCRIPT, [1, 1, 1], &["hash"], Data(hash::hkeys)),
+    command("hlen", V6_2, 2, READONLY | FAST, [1, 1, 1], &["hash"], Data(hash::hlen)),
+    command("hmget", V6_2, -3, READONLY | FAST, [1, 1, 1], &["hash"], Data(hash::hmget)),
+    command("hmset", V6_2, -4, WRITE | DENYOOM | FAST, [1, 1, 1], &["hash"], Data(hash::hmset)),
+    command("hpersist", V7_4.and_valkey(9, 0), -5, WRITE | FAST, [1, 1, 1], &["hash"], Data(hash_expiry::hpersist)),
+    command("hpexpire", V7_4.and_valkey(9, 0), -6, WRITE | FAST, [1, 1, 1], &["hash"], Data(hash_expiry::hpexpire)),
+    command("hpexpireat", V7_4.and_valkey(9, 0), -6, WRITE | FAST, [1, 1, 1], &["hash"], Data(hash_expiry::hpexpireat)),
+    command("hpexpiretime", V7_4.and_valkey(9, 0), -5, READONLY | FAST, [1, 1, 1], &["hash"], Data(hash_expiry::hpexpiretime)),
+    command("hpttl", V7_4.and_valkey(9, 0), -5, READONLY | FAST, [1, 1, 1], &["hash"], Data(hash_expiry::hpttl)),
+    command("hrandfield", V6_2, -2, READONLY | RANDOM, [1, 1, 1], &["hash"], Data(hash::hrandfield)),
+    command("hscan", V6_2, -3, READONLY | RANDOM, [1, 1, 1], &["hash"], Data(scan::hscan)),
+    command("hset", V6_2, -4, WRITE | DENYOOM | FAST, [1, 1, 1], &["hash"], Data(hash::hset)),
+    command("hsetex", V8_0.and_valkey(9, 0), -6, WRITE | FAST | DENYOOM, [1, 1, 1], &["hash"], Data(hash_expiry::hsetex)),
+    command("hsetnx", V6_2, 4, WRITE | DENYOOM | FAST, [1, 1, 1], &["hash"], Data(hash::hsetnx)),
+    command("hstrlen", V6_2, 3, READONLY | FAST, [1, 1, 1], &["hash"], Data(hash::hstrlen)),
+    command("httl", V7_4.and_valkey(9, 0), -5, READONLY | FAST, [1, 1, 1], &["hash"], Data(hash_expiry::httl)),
+    command("hvals", V6_2, 2, READONLY | SORT_FOR_SCRIPT, [1, 1, 1], &["hash"], Data(hash::hvals)),
+    name_only("himport", V8_10),
 
-/// Gives each command its number.
+    // Lists
+    command("blmove", V6_2, 6, WRITE | DENYOOM | NOSCRIPT, [1, 2, 1], &["list", "blocking"], Blocking(list_pop::blmove)),
+    command("blmpop", V7_0, -5, WRITE | NOSCRIPT | MOVABLEKEYS, [0, 0, 0], &["list", "blocking"], Blocking(list_pop::blmpop)).with_keys(Counted(2)),
+    command("blpop", V6_2, -3, WRITE | NOSCRIPT, [1, -2, 1], &["list", "blocking"], Blocking(list_pop::blpop)),
+    command("brpop", V6_2, -3, WRITE | NOSCRIPT, [1, -2, 1], &["list", "blocking"], Blocking(list_pop::brpop)),
+    command("brpoplpush", V6_2, 4, WRITE | DENYOOM | NOSCRIPT, [1, 2, 1], &["list", "blocking"], Blocking(list_pop::brpoplpush)),
+    command("lindex", V6_2, 3, READONLY, [1, 1, 1], &["list"], Data(list::lindex)),
+    command("linsert", V6_2, 5, WRITE | DENYOOM, [1, 1, 1], &["list"], Data(list::linsert)),
+    command("llen", V6_2, 2, READONLY | FAST, [1, 1, 1], &["list"], Data(list::llen)),
+    command("lmove", V6_2, 5, WRITE | DENYOOM, [1, 2, 1], &["list"], Data(list::lmove)),
+    command("lmpop", V7_0, -4, WRITE | MOVABLEKEYS, [0, 0, 0], &["list"], Data(list_pop::lmpop)).with_keys(Counted(1)),
+    command("lpop", V6_2, -2, WRITE | FAST, [1, 1, 1], &["list"], Data(list::lpop)),
+    command("lpos", V6_2, -3, READONLY, [1, 1, 1], &["list"], Data(list::lpos)),
+    command("lpush", V6_2, -3, WRITE | DENYOOM | FAST, [1, 1, 1], &["list"], Data(list::lpush)),
+    command("lpushx", V6_2, -3, WRITE | DENYOOM | FAST, [1, 1, 1], &["list"], Data(list::lpushx)),
+    command("lrange", V6_2, 4, READONLY, [1, 1, 1], &["list"], Data(list::lrange)),
+    command("lrem", V6_2, 4, WRITE, [1, 1, 1], &["list"], Data(list::lrem)),
+    command("lset", V6_2, 4, WRITE | DENYOOM, [1, 1, 1], &["list"], Data(list::lset)),
+    command("ltrim", V6_2, 4, WRITE, [1, 1, 1], &["list"], Data(list::ltrim)),
+    command("rpop", V6_2, -2, WRITE | FAST, [1, 1, 1], &["list"], Data(list::rpop)),
+    command("rpoplpush", V6_2, 3, WRITE | DENYOOM, [1, 2, 1], &["list"], Data(list::rpoplpush)),
+    command("rpush", V6_2, -3, WRITE | DENYOOM | FAST, [1, 1, 1], &["list"], Data(list::rpush)),
+    command("rpushx", V6_2, -3, WRITE | DENYOOM | FAST, [1, 1, 1], &["list"], Data(list::rpushx)),
+    name_only("blmovem", V8_10), name_only("lmovem", V8_10),
+
+    // Sets
+    command("sadd", V6_2, -3, WRITE | DENYOOM | FAST, [1, 1, 1], &["set"], Data(set::sadd)),
+    command("scard", V6_2, 2, READONLY | FAST, [1, 1, 1], &["set"], Data(set::scard)),
+    command("sdiff", V6_2, -2, READONLY | SORT_FOR_SCRIPT, [1, -1, 1], &["set"], Data(set::sdiff)),
+    command("sdiffstore", V6_2, -3, WRITE | DENYOOM, [1, -1, 1], &["set"], Data(set::sdiffstore)),
+    command("sinter", V6_2, -2, READONLY | SORT_FOR_SCRIPT, [1, -1, 1], &["set"], Data(set::sinter)),
+    command("sintercard", V7_0, -3, READONLY | MOVABLEKEYS, [0, 0, 0], &["set"], Data(set::sintercard)).with_keys(Counted(1)),
+    command("sinterstore", V6_2, -3, WRITE | DENYOOM, [1, -1, 1], &["set"], Data(set::sinterstore)),
+    command("sismember", V6_2, 3, READONLY | FAST, [1, 1, 1], &["set"], Data(set::sismember)),
+    command("smembers", V6_2, 2, READONLY | SORT_FOR_SCRIPT, [1, 1, 1], &["set"], Data(set::smembers)),
+    command("smismember", V6_2, -3, READONLY | FAST, [1, 1, 1], &["set"], Data(set::smismember)),
+    command("smove", V6_2, 4, WRITE | FAST, [1, 2, 1], &["set"], Data(set::smove)),
+    command("spop", V6_2, -2, WRITE | RANDOM | FAST, [1, 1, 1], &["set"], Data(set::spop)),
+    command("srandmember", V6_2, -2, READONLY | RANDOM, [1, 1, 1], &["set"], Data(set::srandmember)),
+    command("srem", V6_2, -3, WRITE | FAST, [1, 1, 1], &["set"], Data(set::srem)),
+    command("sscan", V6_2, -3, READONLY | RANDOM, [1, 1, 1], &["set"], Data(scan::sscan)),
+    command("sunion", V6_2, -2, READONLY | SORT_FOR_SCRIPT, [1, -1, 1], &["set"], Data(set::sunion)),
+    command("sunionstore", V6_2, -3, WRITE | DENYOOM, [1, -1, 1], &["set"], Data(set::sunionstore)),
+    name_only("sdiffcard", V8_10), name_only("sunioncard", V8_10),
+
+    // Sorted sets
+    command("bzmpop", V7_0, -5, WRITE | NOSCRIPT | MOVABLEKEYS, [0, 0, 0], &["sortedset", "blocking"], Blocking(sorted_set::bzmpop)).with_keys(Counted(2)),
+    command("bzpopmax", V6_2, -3, WRITE | NOSCRIPT | FAST, [1, -2, 1], &["sortedset", "blocking"], Blocking(sorted_set::bzpopmax)),
+    command("bzpopmin", V6_2, -3, WRITE | NOSCRIPT | FAST, [1, -2, 1], &["sortedset", "blocking"], Blocking(sorted_set::bzpopmin)),
+    command("zadd", V6_2, -4, WRITE | DENYOOM | FAST, [1, 1, 1], &["sortedset"], Data(sorted_set::zadd)),
+    command("zcard", V6_2, 2, READONLY | FAST, [1, 1, 1], &["sortedset"], Data(sorted_set::zcard)),
+    command("zcount", V6_2, 4, READONLY | FAST, [1, 1, 1], &["sortedset"], Data(sorted_set::zcount)),
+    command("zdiff", V6_2, -3, READONLY | MOVABLEKEYS, [0, 0, 0], &["sortedset"], Data(sorted_set::zdiff)).with_keys(Counted(1)),
+    command("zdiffstore", V6_2, -4, WRITE | DENYOOM | MOVABLEKEYS, [1, 1, 1], &["sortedset"], Data(sorted_set::zdiffstore)).with_keys(DestinationAndCounted),
+    command("zincrby", V6_2, 4, WRITE | DENYOOM | FAST, [1, 1, 1], &["sortedset"], Data(sorted_set::zincrby)),
+    command("zinter", V6_2, -3, READONLY | MOVABLEKEYS, [0, 0, 0], &["sortedset"], Data(sorted_set::zinter)).with_keys(Counted(1)),
+    command("zintercard", V7_0, -3, READONLY | MOVABLEKEYS, [0, 0, 0], &["sortedset"], Data(sorted_set::zintercard)).with_keys(Counted(1)),
+    command("zinterstore", V6_2, -4, WRITE | DENYOOM | MOVABLEKEYS, [1, 1, 1], &["sortedset"], Data(sorted_set::zinterstore)).with_keys(DestinationAndCounted),
+    command("zlexcount", V6_2, 4, READONLY | FAST, [1, 1, 1], &["sortedset"], Data(sorted_set::zlexcount)),
+    command("zmpop", V7_0, -4, WRITE | MOVABLEKEYS, [0, 0, 0], &["sortedset"], Data(sorted_set::zmpop)).with_keys(Counted(1)),
+    command("zmscore", V6_2, -3, READONLY | FAST, [1, 1, 1], &["sortedset"], Data(sorted_set::zmscore)),
+    command("zpopmax", V6_2, -2, WRITE | FAST, [1, 1, 1], &["sortedset"], Data(sorted_set::zpopmax)),
+    command("zpopmin", V6_2, -2, WRITE | FAST, [1, 1, 1], &["sortedset"], Data(sorted_set::zpopmin)),
+    command("zrandmember", V6_2, -2, READONLY | RANDOM, [1, 1, 1], &["sortedset"], Data(sorted_set::zrandmember)),
+    command("zrange", V6_2, -4, READONLY, [1, 1, 1], &["sortedset"], Data(sorted_set::zrange)),
+    command("zrangebylex", V6_2, -4, READONLY, [1, 1, 1], &["sortedset"], Data(sorted_set::zrangebylex)),
+    command("zrangebyscore", V6_2, -4, READONLY, [1, 1, 1], &["sortedset"], Data(sorted_set::zrangebyscore)),
+    command("zrangestore", V6_2, -5, WRITE | DENYOOM, [1, 2, 1], &["sortedset"], Data(sorted_set::zrangestore)),
+    command("zrank", V6_2, 3, READONLY | FAST, [1, 1, 1], &["sortedset"], Data(sorted_set::zrank)).with_options(V7_2),
+    command("zrem", V6_2, -3, WRITE | FAST, [1, 1, 1], &["sortedset"], Data(sorted_set::zrem)),
+    command("zremrangebylex", V6_2, 4, WRITE, [1, 1, 1], &["sortedset"], Data(sorted_set::zremrangebylex)),
+    command("zremrangebyrank", V6_2, 4, WRITE, [1, 1, 1], &["sortedset"], Data(sorted_set::zremrangebyrank)),
+    command("zremrangebyscore", V6_2, 4, WRITE, [1, 1, 1], &["sortedset"], Data(sorted_set::zremrangebyscore)),
+    command("zrevrange", V6_2, -4, READONLY, [1, 1, 1], &["sortedset"], Data(sorted_set::zrevrange)),
+    command("zrevrangebylex", V6_2, -4, READONLY, [1, 1, 1], &["sortedset"], Data(sorted_set::zrevrangebylex)),
+    command("zrevrangebyscore", V6_2, -4, READONLY, [1, 1, 1], &["sortedset"], Data(sorted_set::zrevrangebyscore)),
+    command("zrevrank", V6_2, 3, READONLY | FAST, [1, 1, 1], &["sortedset"], Data(sorted_set::zrevrank)).with_options(V7_2),
+    command("zscan", V6_2, -3, READONLY | RANDOM, [1, 1, 1], &["sortedset"], Data(scan::zscan)),
+    command("zscore", V6_2, 3, READONLY | FAST, [1, 1, 1], &["sortedset"], Data(sorted_set::zscore)),
+    command("zunion", V6_2, -3, READONLY | MOVABLEKEYS, [0, 0, 0], &["sortedset"], Data(sorted_set::zunion)).with_keys(Counted(1)),
+    command("zunionstore", V6_2, -4, WRITE | DENYOOM | MOVABLEKEYS, [1, 1, 1], &["sortedset"], Data(sorted_set::zunionstore)).with_keys(DestinationAndCounted),
+
+    // Geospatial indexes
+    command("geoadd", V6_2, -5, WRITE | DENYOOM, [1, 1, 1], &["geo"], Data(geo::geoadd)),
+    command("geodist", V6_2, -4, READONLY, [1, 1, 1], &["geo"], Data(geo::geodist)),
+    command("geohash", V6_2, -2, READONLY, [1, 1, 1], &["geo"], Data(geo::geohash)),
+    command("geopos", V6_2, -2, READONLY, [1, 1, 1], &["geo"], Data(geo::geopos)),
+    command("georadius", V6_2, -6, WRITE | DENYOOM | MOVABLEKEYS, [1, 1, 1], &["geo"], Data(geo::georadius)).with_keys(Destination(5, &["store", "storedist"])),
+    command("georadius_ro", V6_2, -6, READONLY, [1, 1, 1], &["geo"], Data(geo::georadius)),
+    command("georadiusbymember", V6_2, -5, WRITE | DENYOOM | MOVABLEKEYS, [1, 1, 1], &["geo"], Data(geo::georadiusbymember)).with_keys(Destination(5, &["store", "storedist"])),
+    command("georadiusbymember_ro", V6_2, -5, READONLY, [1, 1, 1], &["geo"], Data(geo::georadiusbymember)),
+    command("geosearch", V6_2, -7, READONLY, [1, 1, 1], &["geo"], Data(geo::geosearch)),
+    command("geosearchstore", V6_2, -8, WRITE | DENYOOM, [1, 2, 1], &["geo"], Data(geo::geosearchstore)),
+
+    // Streams
+    command("xack", V6_2, -4, WRITE | RANDOM | FAST, [1, 1, 1], &["stream"], Data(stream::xack)),
+    command("xadd", V6_2, -5, WRITE | DENYOOM | RANDOM | FAST, [1, 1, 1], &["stream"], Data(stream::xadd)),
+    command("xautoclaim", V6_2, -6, WRITE | RANDOM | FAST, [1, 1, 1], &["stream"], Data(stream::xautoclaim)),
+    command("xclaim", V6_2, -6, WRITE | RANDOM | FAST, [1, 1, 1], &["stream"], Data(stream::xclaim)),
+    command("xdel", V6_2, -3, WRITE | FAST, [1, 1, 1], &["stream"], Data(stream::xdel)),
+    command("xgroup", V6_2, -2, WRITE | DENYOOM, [2, 2, 1], &["stream"], Data(stream::xgroup))
+        .with_subcommands(&[
+            modelled(V6_2, &[
+                "xgroup|create", "xgroup|createconsumer", "xgroup|delconsumer", "xgroup|destroy", "xgroup|help",
+                "xgroup|setid",
+            ]),
+        ]),
+    command("xinfo", V6_2, -2, READONLY | RANDOM, [2, 2, 1], &["stream"], Data(stream::xinfo))
+        .with_subcommands(&[modelled(V6_2, &["xinfo|consumers", "xinfo|groups", "xinfo|help", "xinfo|stream"])]),
+    command("xlen", V6_2, 2, READONLY | FAST, [1, 1, 1], &["stream"], Data(stream::xlen)),
+    command("xpending", V6_2, -3, READONLY | RANDOM, [1, 1, 1], &["stream"], Data(stream::xpending)),
+    command("xrange", V6_2, -4, READONLY, [1, 1, 1], &["stream"], Data(stream::xrange)),
+    command("xread", V6_2, -4, READONLY | MOVABLEKEYS, [0, 0, 0], &["stream", "blocking"], Blocking(stream::xread)).with_keys(Streams),
+    command("xreadgroup", V6_2, -7, WRITE | MOVABLEKEYS, [0, 0, 0], &["stream", "blocking"], Blocking(stream::xreadgroup)).with_keys(Streams),
+    command("xrevrange", V6_2, -4, READONLY, [1, 1, 1], &["stream"], Data(stream::xrevrange)),
+    command("xsetid", V6_2, 3, WRITE | DENYOOM | FAST, [1, 1, 1], &["stream"], Data(stream::xsetid)).with_options(V7_0),
+    command("xtrim", V6_2, -4, WRITE | RANDOM, [1, 1, 1], &["stream"], Data(stream::xtrim)),
+    name_only("xackdel", V8_2), name_only("xdelex", V8_2), name_only("xcfgset", V8_6), name_only("xidmprecord", V8_6),
+    name_only("xnack", V8_8),
+
+    // Arrays
+    name_only("arcount", V8_8), name_only("ardel", V8_8), name_only("ardelrange", V8_8), name_only("arget", V8_8),
+    name_only("argetrange", V8_8), name_only("argrep", V8_8), name_only("arinfo", V8_8), name_only("arinsert", V8_8),
+    name_only("arlastitems", V8_8), name_only("arlen", V8_8), name_only("armget", V8_8), name_only("armset", V8_8),
+    name_only("arnext", V8_8), name_only("arop", V8_8), name_only("arring", V8_8), name_only("arscan", V8_8),
+    name_only("arseek", V8_8), name_only("arset", V8_8),
+
+    // Vector sets
+    name_only("vadd", V8_0), name_only("vcard", V8_0), name_only("vdim", V8_0), name_only("vemb", V8_0),
+    name_only("vgetattr", V8_0), name_only("vinfo", V8_0), name_only("vlinks", V8_0), name_only("vrandmember", V8_0),
+    name_only("vrem", V8_0), name_only("vsetattr", V8_0), name_only("vsim", V8_0), name_only("vismember", V8_2),
+    name_only("vrange", V8_4),
+
+    // Keys of any type
+    command("copy", V6_2, -3, WRITE | DENYOOM, [1, 2, 1], &["keyspace"], Data(key::copy)),
+    command("del", V6_2, -2, WRITE, [1, -1, 1], &["keyspace"], Data(key::del)),
+    command("dump", V6_2, 2, READONLY | RANDOM, [1, 1, 1], &["keyspace"], Answer(migrate::dump)),
+    command("exists", V6_2, -2, READONLY | FAST, [1, -1, 1], &["keyspace"], Data(key::exists)),
+    command("expire", V6_2, 3, WRITE | FAST, [1, 1, 1], &["keyspace"], Data(key::expire)).with_options(V7_0),
+    command("expireat", V6_2, 3, WRITE | FAST, [1, 1, 1], &["keyspace"], Data(key::expireat)).with_options(V7_0),
+    command("expiretime", V7_0, 2, READONLY | FAST, [1, 1, 1], &["keyspace"], Data(key::expiretime)),
+    command("keys", V6_2, 2, READONLY | SORT_FOR_SCRIPT, [0, 0, 0], &["keyspace", "dangerous"], Data(key::keys)),
+    command("migrate", V6_2, -6, WRITE | RANDOM | MOVABLEKEYS, [0, 0, 0], &["keyspace", "dangerous"], Control(migrate::migrate)).with_keys(Migrate),
+    command("move", V6_2, 3, WRITE | FAST, [1, 1, 1], &["keyspace"], Answer(standalone::move_key)),
+    command("object", V6_2, -2, READONLY | RANDOM | LISTS_SUBCOMMAND, [2, 2, 1], &["keyspace"], Data(key::object))
+        .with_subcommands(&[
+            modelled(V6_2, &["object|encoding", "object|freq", "object|help", "object|idletime", "object|refcount"]),
+        ]),
+    command("persist", V6_2, 2, WRITE | FAST, [1, 1, 1], &["keyspace"], Data(key::persist)),
+    command("pexpire", V6_2, 3, WRITE | FAST, [1, 1, 1], &["keyspace"], Data(key::pexpire)).with_options(V7_0),
+    command("pexpireat", V6_2, 3, WRITE | FAST, [1, 1, 1], &["keyspace"], Data(key::pexpireat)).with_options(V7_0),
+    command("pexpiretime", V7_0, 2, READONLY | FAST, [1, 1, 1], &["keyspace"], Data(key::pexpiretime)),
+    command("pttl", V6_2, 2, READONLY | RANDOM | FAST, [1, 1, 1], &["keyspace"], Data(key::pttl)),
+    command("randomkey", V6_2, 1, READONLY | RANDOM, [0, 0, 0], &["keyspace"], Data(key::randomkey)),
+    command("rename", V6_2, 3, WRITE, [1, 2, 1], &["keyspace"], Data(key::rename)),
+    command("renamenx", V6_2, 3, WRITE | FAST, [1, 2, 1], &["keyspace"], Data(key::renamenx)),
+    command("restore", V6_2, -4, WRITE | DENYOOM, [1, 1, 1], &["keyspace", "dangerous"], Answer(migrate::restore)),
+    command("restore-asking", V6_2, -4, WRITE | DENYOOM | ASKING, [1, 1, 1], &["keyspace", "dangerous"], Answer(migrate::restore)),
+    command("scan", V6_2, -2, READONLY | RANDOM, [0, 0, 0], &["keyspace"], Data(scan::scan)),
+    command("sort", V6_2, -2, WRITE | DENYOOM | MOVABLEKEYS, [1, 1, 1], &["set", "sortedset", "list", "dangerous"], Data(sort::sort)).with_keys(Destination(2, &["store"])),
+    command("sort_ro", V7_0, -2, READONLY | MOVABLEKEYS, [1, 1, 1], &["set", "sortedset", "list", "dangerous"], Data(sort::sort)),
+    command("touch", V6_2, -2, READONLY | FAST, [1, -1, 1], &["keyspace"], Data(key::exists)),
+    command("ttl", V6_2, 2, READONLY | RANDOM | FAST, [1, 1, 1], &["keyspace"], Data(key::ttl)),
+    command("type", V6_2, 2, READONLY | FAST, [1, 1, 1], &["keyspace"], Data(key::type_of)),
+    command("unlink", V6_2, -2, WRITE | FAST, [1, -1, 1], &["keyspace"], Data(key::del)),
+
+    // Connections
+    command("auth", V6_2, -2, NOSCRIPT | LOADING | STALE | FAST | NO_AUTH | QUERY, [0, 0, 0], &["connection"], Answer(acl::auth)),
+    command("client", V6_2, -2, ADMIN | NOSCRIPT | RANDOM | LOADING | STALE | LISTS_SUBCOMMAND, [0, 0, 0], &["connection"], Control(connection::client))
+        .with_queries(&["getname", "help", "id", "info", "list"])
+        .with_subcommands(&[
+            modelled(V6_2, &[
+                "client|caching", "client|getname", "client|getredir", "client|help", "client|id", "client|info",
+                "client|kill", "client|list", "client|pause", "client|reply", "client|setname", "client|tracking",
+                "client|trackinginfo", "client|unblock", "client|unpause",
+            ]),
+            modelled(V7_0, &["client|no-evict"]),
+            modelled(V7_2, &["client|no-touch", "client|setinfo"]),
+            modelled(VALKEY_8_0, &["client|capa"]),
+            not_modelled(VALKEY_8_1, &["client|import-source"]),
+        ]),
+    command("echo", V6_2, 2, FAST | QUERY, [0, 0, 0], &["connection"], Answer(connection::echo)),
+    command("hello", V6_2, -1, NOSCRIPT | LOADING | STALE | FAST | NO_AUTH | QUERY, [0, 0, 0], &["connection"], Answer(connection::hello)),
+    command("ping", V6_2, -1, STALE | FAST | QUERY, [0, 0, 0], &["connection"], Answer(connection::ping)),
+    command("reset", V6_2, 1, NOSCRIPT | LOADING | STALE | FAST, [0, 0, 0], &["connection"], Control(connection::reset)),
+    command("select", V6_2, 2, LOADING | STALE | FAST | QUERY, [0, 0, 0], &["keyspace"], Answer(connection::select)),
+
+    // Transactions
+    command("discard", V6_2, 1, NOSCRIPT | LOADING | STALE | FAST, [0, 0, 0], &["transaction"], Answer(transaction::discard_command)),
+    command("exec", V6_2, 1, NOSCRIPT | LOADING | STALE | SKIP_SLOWLOG, [0, 0, 0], &["transaction"], Control(transaction::exec)),
+    command("multi", V6_2, 1, NOSCRIPT | LOADING | STALE | FAST, [0, 0, 0], &["transaction"], Answer(transaction::multi)),
+    command("unwatch", V6_2, 1, NOSCRIPT | LOADING | STALE | FAST, [0, 0, 0], &["transaction"], Answer(transaction::unwatch)),
+    command("watch", V6_2, -2, NOSCRIPT | LOADING | STALE | FAST, [1, -1, 1], &["transaction"], Answer(transaction::watch)),
+
+    // Pub/sub
+    command("psubscribe", V6_2, -2, PUBSUB | NOSCRIPT | LOADING | STALE, [0, 0, 0], &[], Control(publish::psubscribe)),
+    command("publish", V6_2, 3, PUBSUB | LOADING | STALE | FAST | MAY_REPLICATE, [0, 0, 0], &[], Control(publish::publish)),
+    command("pubsub", V6_2, -2, PUBSUB | RANDOM | LOADING | STALE | QUERY | LISTS_SUBCOMMAND, [0, 0, 0], &[], Answer(publish::pubsub))
+        .with_subcommands(&[
+            modelled(V6_2, &["pubsub|channels", "pubsub|help", "pubsub|numpat", "pubsub|numsub"]),
+            modelled(V7_0, &["pubsub|shardchannels", "pubsub|shardnumsub"]),
+        ]),
+    command("punsubscribe", V6_2, -1, PUBSUB | NOSCRIPT | LOADING | STALE, [0, 0, 0], &[], Control(publish::punsubscribe)),
+    command("spublish", V7_0, 3, PUBSUB | LOADING | STALE | FAST | MAY_REPLICATE, [1, 1, 1], &[], Control(shard_channels::spublish)),
+    command("ssubscribe", V7_0, -2, PUBSUB | NOSCRIPT | LOADING | STALE, [1, -1, 1], &[], Control(shard_channels::ssubscribe)),
+    command("subscribe", V6_2, -2, PUBSUB | NOSCRIPT | LOADING | STALE, [0, 0, 0], &[], Control(publish::subscribe)),
+    command("sunsubscribe", V7_0, -1, PUBSUB | NOSCRIPT | LOADING | STALE, [1, -1, 1], &[], Control(shard_channels::sunsubscribe)),
+    command("unsubscribe", V6_2, -1, PUBSUB | NOSCRIPT | LOADING | STALE, [0, 0, 0], &[], Control(publish::unsubscribe)),
+
+    // Scripts and functions
+    command("eval", V6_2, -3, NOSCRIPT | SKIP_MONITOR | MAY_REPLICATE | MOVABLEKEYS, [0, 0, 0], &["scripting"], Control(script::eval)).with_keys(Counted(2)),
+    command("eval_ro", V7_0, -3, READONLY | NOSCRIPT | SKIP_MONITOR | MOVABLEKEYS, [0, 0, 0], &["scripting"], Control(script::eval)).with_keys(Counted(2)),
+    command("evalsha", V6_2, -3, NOSCRIPT | SKIP_MONITOR | MAY_REPLICATE | MOVABLEKEYS, [0, 0, 0], &["scripting"], Control(script::evalsha)).with_keys(Counted(2)),
+    command("evalsha_ro", V7_0, -3, READONLY | NOSCRIPT | SKIP_MONITOR | MOVABLEKEYS, [0, 0, 0], &["scripting"], Control(script::evalsha)).with_keys(Counted(2)),
+    command("fcall", V7_0, -3, NOSCRIPT | SKIP_MONITOR | MAY_REPLICATE | MOVABLEKEYS, [0, 0, 0], &["scripting"], Control(script::fcall)).with_keys(Counted(2)),
+    command("fcall_ro", V7_0, -3, READONLY | NOSCRIPT | SKIP_MONITOR | MOVABLEKEYS, [0, 0, 0], &["scripting"], Control(script::fcall)).with_keys(Counted(2)),
+    command("function", V7_0, -2, NOSCRIPT, [0, 0, 0], &["scripting"], Answer(function::function))
+        .with_subcommands(&[
+            modelled(V7_0, &[
+                "function|delete", "function|dump", "function|flush", "function|help", "function|kill", "function|list",
+                "function|load", "function|restore", "function|stats",
+            ]),
+        ]),
+    command("script", V6_2, -2, NOSCRIPT | MAY_REPLICATE, [0, 0, 0], &["scripting"], Answer(script::script))
+        .with_subcommands(&[
+            modelled(V6_2, &[
+                "script|debug", "script|exists", "script|flush", "script|help", "script|kill", "script|load",
+            ]),
+            not_modelled(VALKEY_8_0, &["script|show"]),
+        ]),
+
+    // Cluster
+    command("asking", V6_2, 1, FAST | QUERY, [0, 0, 0], &["keyspace"], InCluster(connection::asking)),
+    command("cluster", V6_2, -2, ADMIN | RANDOM | STALE | LISTS_SUBCOMMAND, [0, 0, 0], &[], InCluster(cluster::cluster))
+        .with_queries(&[
+            "count-failure-reports", "countkeysinslot", "getkeysinslot", "help", "info", "keyslot", "links", "myid",
+            "myshardid", "nodes", "replicas", "shards", "slaves", "slot-stats", "slots",
+        ])
+        .with_subcommands(&[
+            modelled(V6_2, &[
+                "cluster|addslots", "cluster|bumpepoch", "cluster|count-failure-reports", "cluster|countkeysinslot",
+                "cluster|delslots", "cluster|failover", "cluster|flushslots", "cluster|forget", "cluster|getkeysinslot",
+                "cluster|help", "cluster|info", "cluster|keyslot", "cluster|meet", "cluster|myid", "cluster|nodes",
+                "cluster|replicas", "cluster|replicate", "cluster|reset", "cluster|saveconfig",
+                "cluster|set-config-epoch", "cluster|setslot", "cluster|slaves", "cluster|slots",
+            ]),
+            modelled(V7_0, &["cluster|addslotsrange", "cluster|delslotsrange", "cluster|links", "cluster|shards"]),
+            modelled(V7_2, &["cluster|myshardid"]),
+            modelled(V8_2.and_valkey(8, 0), &["cluster|slot-stats"]),
+            modelled(V8_4, &["cluster|migration"]),
+            modelled(V8_4.and_valkey(9, 0), &["cluster|syncslots"]),
+            modelled(VALKEY_9_0, &[
+                "cluster|cancelslotmigrations", "cluster|flushslot", "cluster|getslotmigrations",
+                "cluster|migrateslots",
+            ]),
+        ]),
+    command("readonly", V6_2, 1, FAST | QUERY, [0, 0, 0], &["keyspace"], InCluster(connection::readonly)),
+    command("readwrite", V6_2, 1, FAST | QUERY, [0, 0, 0], &["keyspace"], Answer(connection::readwrite)),
+    name_only("trimslots", V8_4), name_only("clusterscan", VALKEY_9_1),
+
+    // Server
+    command("acl", V6_2, -2, ADMIN | NOSCRIPT | LOADING | STALE, [0, 0, 0], &[], Answer(acl::acl))
+        .with_subcommands(&[
+            modelled(V6_2, &[
+                "acl|cat", "acl|deluser", "acl|genpass", "acl|getuser", "acl|help", "acl|list", "acl|load", "acl|log",
+                "acl|save", "acl|setuser", "acl|users", "acl|whoami",
+            ]),
+            not_modelled(V7_0, &["acl|dryrun"]),
+        ]),
+    command("bgrewriteaof", V6_2, 1, ADMIN | NOSCRIPT, [0, 0, 0], &[], Answer(server::bgrewriteaof)),
+    command("bgsave", V6_2, -1, ADMIN | NOSCRIPT, [0, 0, 0], &[], Answer(server::bgsave)),
+    command("command", V6_2, -1, RANDOM | LOADING | STALE | QUERY | LISTS_SUBCOMMAND, [0, 0, 0], &["connection"], Answer(server::command))
+        .with_subcommands(&[
+            modelled(V6_2, &["command|count", "command|getkeys", "command|help", "command|info"]),
+            modelled(V7_0, &["command|docs", "command|getkeysandflags", "command|list"]),
+        ]),
+    command("config", V6_2, -2, ADMIN | NOSCRIPT | LOADING | STALE | LISTS_SUBCOMMAND, [0, 0, 0], &[], Answer(server::config))
+        .with_queries(&["get", "help"])
+        .with_subcommands(&[
+            modelled(V6_2, &["config|get", "config|help", "config|resetstat", "config|rewrite", "config|set"]),
+        ]),
+    command("dbsize", V6_2, 1, READONLY | FAST, [0, 0, 0], &["keyspace"], Data(key::dbsize)),
+    command("debug", V6_2, -2, ADMIN | NOSCRIPT | LOADING | STALE, [0, 0, 0], &[], Control(debug::debug))
+        .with_queries(&["digest", "digest-value", "help", "object"]),
+    command("failover", V6_2, -1, ADMIN | NOSCRIPT | STALE, [0, 0, 0], &[], Answer(standalone::failover)),
+    command("flushall", V6_2, -1, WRITE, [0, 0, 0], &["keyspace", "dangerous"], Answer(flush::flushall)),
+    command("flushdb", V6_2, -1, WRITE, [0, 0, 0], &["keyspace", "dangerous"], Answer(flush::flushdb)),
+    command("host:", V6_2, -1, READONLY | LOADING | STALE, [0, 0, 0], &[], NotModelled),
+    command("info", V6_2, -1, RANDOM | LOADING | STALE | QUERY, [0, 0, 0], &["dangerous"], Answer(server::info)),
+    command("lastsave", V6_2, 1, RANDOM | LOADING | STALE | FAST | QUERY, [0, 0, 0], &["admin", "dangerous"], Answer(server::lastsave)),
+    command("latency", V6_2, -2, ADMIN | NOSCRIPT | LOADING | STALE, [0, 0, 0], &[], Answer(diagnostics::latency))
+        .with_subcommands(&[
+            modelled(V6_2, &[
+                "latency|doctor", "latency|graph", "latency|help", "latency|history", "latency|latest", "latency|reset",
+            ]),
+            not_modelled(V7_0, &["latency|histogram"]),
+        ]),
+    command("lolwut", V6_2, -1, READONLY | FAST, [0, 0, 0], &[], Answer(diagnostics::lolwut)),
+    command("memory", V6_2, -2, READONLY | RANDOM | MOVABLEKEYS, [0, 0, 0], &[], Answer(diagnostics::memory)).with_keys(MemoryUsage)
+        .with_subcommands(&[
+            modelled(V6_2, &[
+                "memory|doctor", "memory|help", "memory|malloc-stats", "memory|purge", "memory|stats", "memory|usage",
+            ]),
+        ]),
+    command("module", V6_2, -2, ADMIN | NOSCRIPT, [0, 0, 0], &[], NotModelled)
+        .with_subcommands(&[
+            modelled(V6_2, &["module|help", "module|list", "module|load", "module|unload"]),
+            not_modelled(V7_0, &["module|loadex"]),
+        ]),
+    command("monitor", V6_2, 1, ADMIN | NOSCRIPT | LOADING | STALE, [0, 0, 0], &[], Answer(monitor::monitor)),
+    command("post", V6_2, -1, READONLY | LOADING | STALE, [0, 0, 0], &[], NotModelled),
+    command("psync", V6_2, -3, ADMIN | NOSCRIPT, [0, 0, 0], &[], Answer(replicate::psync)),
+    command("replconf", V6_2, -1, ADMIN | NOSCRIPT | LOADING | STALE, [0, 0, 0], &[], Control(replicate::replconf)),
+    command("replicaof", V6_2, 3, ADMIN | NOSCRIPT | STALE, [0, 0, 0], &[], Answer(standalone::replicaof)),
+    command("role", V6_2, 1, NOSCRIPT | LOADING | STALE | FAST | QUERY, [0, 0, 0], &["dangerous"], Answer(replicate::role)),
+    command("save", V6_2, 1, ADMIN | NOSCRIPT, [0, 0, 0], &[], Answer(server::save)),
+    command("shutdown", V6_2, -1, ADMIN | NOSCRIPT | LOADING | STALE, [0, 0, 0], &[], Control(shutdown::shutdown)),
+    command("slaveof", V6_2, 3, ADMIN | NOSCRIPT | STALE, [0, 0, 0], &[], Answer(standalone::replicaof)),
+    command("slowlog", V6_2, -2, ADMIN | RANDOM | LOADING | STALE | LISTS_SUBCOMMAND, [0, 0, 0], &[], Answer(slowlog::slowlog))
+        .with_queries(&["get", "help", "len"])
+        .with_subcommands(&[modelled(V6_2, &["slowlog|get", "slowlog|help", "slowlog|len", "slowlog|reset"])]),
+    command("swapdb", V6_2, 3, WRITE | FAST, [0, 0, 0], &["keyspace", "dangerous"], Answer(standalone::swapdb)),
+    command("sync", V6_2, 1, ADMIN | NOSCRIPT, [0, 0, 0], &[], Control(replicate::sync)),
+    command("time", V6_2, 1, RANDOM | LOADING | STALE | FAST | QUERY, [0, 0, 0], &[], Answer(server::time)),
+    command("wait", V6_2, 3, NOSCRIPT | QUERY, [0, 0, 0], &["keyspace"], Control(wait::wait)),
+    name_only("waitaof", V7_2), name_only("hotkeys", V8_6), name_only("backup", V8_10),
+    name_only("commandlog", VALKEY_8_1),
+]);
+
 const fn numbered<const COUNT: usize>(mut specs: [Spec; COUNT]) -> [Spec; COUNT] {
     let mut at = 0;
     while at < COUNT {
@@ -51,314 +447,4 @@ const fn numbered<const COUNT: usize>(mut specs: [Spec; COUNT]) -> [Spec; COUNT]
         at += 1;
     }
     specs
-}
-
-const WRITE: u32 = Traits::WRITE.0;
-const READONLY: u32 = Traits::READONLY.0;
-const DENYOOM: u32 = Traits::DENYOOM.0;
-const ADMIN: u32 = Traits::ADMIN.0;
-const PUBSUB: u32 = Traits::PUBSUB.0;
-const NOSCRIPT: u32 = Traits::NOSCRIPT.0;
-const RANDOM: u32 = Traits::RANDOM.0;
-const SORT_FOR_SCRIPT: u32 = Traits::SORT_FOR_SCRIPT.0;
-const LOADING: u32 = Traits::LOADING.0;
-const STALE: u32 = Traits::STALE.0;
-const SKIP_MONITOR: u32 = Traits::SKIP_MONITOR.0;
-const SKIP_SLOWLOG: u32 = Traits::SKIP_SLOWLOG.0;
-const ASKING: u32 = Traits::ASKING.0;
-const FAST: u32 = Traits::FAST.0;
-const NO_AUTH: u32 = Traits::NO_AUTH.0;
-const MAY_REPLICATE: u32 = Traits::MAY_REPLICATE.0;
-const MOVABLEKEYS: u32 = Traits::MOVABLEKEYS.0;
-
-/// The commands, sorted by name.
-#[rustfmt::skip]
-pub(crate) static COMMANDS: [Spec; 224] = numbered([
-    command("acl", -2, ADMIN | NOSCRIPT | LOADING | STALE, [0, 0, 0], &[], answer(acl::acl)),
-    command("append", 3, WRITE | DENYOOM | FAST, [1, 1, 1], &["string"], answer(string::append)),
-    command("asking", 1, FAST, [0, 0, 0], &["keyspace"], in_cluster(connection::asking)),
-    command("auth", -2, NOSCRIPT | LOADING | STALE | FAST | NO_AUTH, [0, 0, 0], &["connection"], answer(acl::auth)),
-    command("bgrewriteaof", 1, ADMIN | NOSCRIPT, [0, 0, 0], &[], answer(server::bgrewriteaof)),
-    command("bgsave", -1, ADMIN | NOSCRIPT, [0, 0, 0], &[], answer(server::bgsave)),
-    command("bitcount", -2, READONLY, [1, 1, 1], &["bitmap"], answer(bits::bitcount)),
-    command("bitfield", -2, WRITE | DENYOOM, [1, 1, 1], &["bitmap"], answer(bitfield::bitfield)),
-    command("bitfield_ro", -2, READONLY | FAST, [1, 1, 1], &["bitmap"], answer(bitfield::bitfield_ro)),
-    command("bitop", -4, WRITE | DENYOOM, [2, -1, 1], &["bitmap"], answer(bits::bitop)),
-    command("bitpos", -3, READONLY, [1, 1, 1], &["bitmap"], answer(bits::bitpos)),
-    command("blmove", 6, WRITE | DENYOOM | NOSCRIPT, [1, 2, 1], &["list", "blocking"], control(blocking::blmove)),
-    command("blpop", -3, WRITE | NOSCRIPT, [1, -2, 1], &["list", "blocking"], control(blocking::blpop)),
-    command("brpop", -3, WRITE | NOSCRIPT, [1, -2, 1], &["list", "blocking"], control(blocking::brpop)),
-    command("brpoplpush", 4, WRITE | DENYOOM | NOSCRIPT, [1, 2, 1], &["list", "blocking"], control(blocking::brpoplpush)),
-    command("bzpopmax", -3, WRITE | NOSCRIPT | FAST, [1, -2, 1], &["sortedset", "blocking"], control(sorted_set::bzpopmax)),
-    command("bzpopmin", -3, WRITE | NOSCRIPT | FAST, [1, -2, 1], &["sortedset", "blocking"], control(sorted_set::bzpopmin)),
-    command("client", -2, ADMIN | NOSCRIPT | RANDOM | LOADING | STALE, [0, 0, 0], &["connection"], control(connection::client)),
-    command("cluster", -2, ADMIN | RANDOM | STALE, [0, 0, 0], &[], in_cluster(cluster::cluster)),
-    command("command", -1, RANDOM | LOADING | STALE, [0, 0, 0], &["connection"], answer(server::command)),
-    command("config", -2, ADMIN | NOSCRIPT | LOADING | STALE, [0, 0, 0], &[], answer(server::config)),
-    command("copy", -3, WRITE | DENYOOM, [1, 2, 1], &["keyspace"], answer(key::copy)),
-    command("dbsize", 1, READONLY | FAST, [0, 0, 0], &["keyspace"], answer(key::dbsize)),
-    command("debug", -2, ADMIN | NOSCRIPT | LOADING | STALE, [0, 0, 0], &[], control(debug::debug)),
-    command("decr", 2, WRITE | DENYOOM | FAST, [1, 1, 1], &["string"], answer(string::decr)),
-    command("decrby", 3, WRITE | DENYOOM | FAST, [1, 1, 1], &["string"], answer(string::decrby)),
-    command("del", -2, WRITE, [1, -1, 1], &["keyspace"], answer(key::del)),
-    command("discard", 1, NOSCRIPT | LOADING | STALE | FAST, [0, 0, 0], &["transaction"], answer(transaction::discard_command)),
-    command("dump", 2, READONLY | RANDOM, [1, 1, 1], &["keyspace"], answer(migrate::dump)),
-    command("echo", 2, FAST, [0, 0, 0], &["connection"], answer(connection::echo)),
-    command("eval", -3, NOSCRIPT | SKIP_MONITOR | MAY_REPLICATE | MOVABLEKEYS, [0, 0, 0], &["scripting"], control(script::eval)),
-    command("evalsha", -3, NOSCRIPT | SKIP_MONITOR | MAY_REPLICATE | MOVABLEKEYS, [0, 0, 0], &["scripting"], control(script::evalsha)),
-    command("exec", 1, NOSCRIPT | LOADING | STALE | SKIP_SLOWLOG, [0, 0, 0], &["transaction"], control(transaction::exec)),
-    command("exists", -2, READONLY | FAST, [1, -1, 1], &["keyspace"], answer(key::exists)),
-    command("expire", 3, WRITE | FAST, [1, 1, 1], &["keyspace"], answer(key::expire)),
-    command("expireat", 3, WRITE | FAST, [1, 1, 1], &["keyspace"], answer(key::expireat)),
-    command("failover", -1, ADMIN | NOSCRIPT | STALE, [0, 0, 0], &[], answer(standalone::failover)),
-    command("flushall", -1, WRITE, [0, 0, 0], &["keyspace", "dangerous"], answer(key::flushall)),
-    command("flushdb", -1, WRITE, [0, 0, 0], &["keyspace", "dangerous"], answer(key::flushdb)),
-    command("geoadd", -5, WRITE | DENYOOM, [1, 1, 1], &["geo"], answer(geo::geoadd)),
-    command("geodist", -4, READONLY, [1, 1, 1], &["geo"], answer(geo::geodist)),
-    command("geohash", -2, READONLY, [1, 1, 1], &["geo"], answer(geo::geohash)),
-    command("geopos", -2, READONLY, [1, 1, 1], &["geo"], answer(geo::geopos)),
-    command("georadius", -6, WRITE | DENYOOM | MOVABLEKEYS, [1, 1, 1], &["geo"], answer(geo::georadius)),
-    command("georadius_ro", -6, READONLY, [1, 1, 1], &["geo"], answer(geo::georadius)),
-    command("georadiusbymember", -5, WRITE | DENYOOM | MOVABLEKEYS, [1, 1, 1], &["geo"], answer(geo::georadiusbymember)),
-    command("georadiusbymember_ro", -5, READONLY, [1, 1, 1], &["geo"], answer(geo::georadiusbymember)),
-    command("geosearch", -7, READONLY, [1, 1, 1], &["geo"], answer(geo::geosearch)),
-    command("geosearchstore", -8, WRITE | DENYOOM, [1, 2, 1], &["geo"], answer(geo::geosearchstore)),
-    command("get", 2, READONLY | FAST, [1, 1, 1], &["string"], answer(string::get)),
-    command("getbit", 3, READONLY | FAST, [1, 1, 1], &["bitmap"], answer(bits::getbit)),
-    command("getdel", 2, WRITE | FAST, [1, 1, 1], &["string"], answer(string::getdel)),
-    command("getex", -2, WRITE | FAST, [1, 1, 1], &["string"], answer(string::getex)),
-    command("getrange", 4, READONLY, [1, 1, 1], &["string"], answer(string::getrange)),
-    command("getset", 3, WRITE | DENYOOM | FAST, [1, 1, 1], &["string"], answer(string::getset)),
-    command("hdel", -3, WRITE | FAST, [1, 1, 1], &["hash"], answer(hash::hdel)),
-    command("hello", -1, NOSCRIPT | LOADING | STALE | FAST | NO_AUTH, [0, 0, 0], &["connection"], answer(connection::hello)),
-    command("hexists", 3, READONLY | FAST, [1, 1, 1], &["hash"], answer(hash::hexists)),
-    command("hget", 3, READONLY | FAST, [1, 1, 1], &["hash"], answer(hash::hget)),
-    command("hgetall", 2, READONLY | RANDOM, [1, 1, 1], &["hash"], answer(hash::hgetall)),
-    command("hincrby", 4, WRITE | DENYOOM | FAST, [1, 1, 1], &["hash"], answer(hash::hincrby)),
-    command("hincrbyfloat", 4, WRITE | DENYOOM | FAST, [1, 1, 1], &["hash"], answer(float_increment::hincrbyfloat)),
-    command("hkeys", 2, READONLY | SORT_FOR_SCRIPT, [1, 1, 1], &["hash"], answer(hash::hkeys)),
-    command("hlen", 2, READONLY | FAST, [1, 1, 1], &["hash"], answer(hash::hlen)),
-    command("hmget", -3, READONLY | FAST, [1, 1, 1], &["hash"], answer(hash::hmget)),
-    command("hmset", -4, WRITE | DENYOOM | FAST, [1, 1, 1], &["hash"], answer(hash::hmset)),
-    command("host:", -1, READONLY | LOADING | STALE, [0, 0, 0], &[], NotModelled),
-    command("hrandfield", -2, READONLY | RANDOM, [1, 1, 1], &["hash"], answer(hash::hrandfield)),
-    command("hscan", -3, READONLY | RANDOM, [1, 1, 1], &["hash"], answer(scan::hscan)),
-    command("hset", -4, WRITE | DENYOOM | FAST, [1, 1, 1], &["hash"], answer(hash::hset)),
-    command("hsetnx", 4, WRITE | DENYOOM | FAST, [1, 1, 1], &["hash"], answer(hash::hsetnx)),
-    command("hstrlen", 3, READONLY | FAST, [1, 1, 1], &["hash"], answer(hash::hstrlen)),
-    command("hvals", 2, READONLY | SORT_FOR_SCRIPT, [1, 1, 1], &["hash"], answer(hash::hvals)),
-    command("incr", 2, WRITE | DENYOOM | FAST, [1, 1, 1], &["string"], answer(string::incr)),
-    command("incrby", 3, WRITE | DENYOOM | FAST, [1, 1, 1], &["string"], answer(string::incrby)),
-    command("incrbyfloat", 3, WRITE | DENYOOM | FAST, [1, 1, 1], &["string"], answer(float_increment::incrbyfloat)),
-    command("info", -1, RANDOM | LOADING | STALE, [0, 0, 0], &["dangerous"], answer(server::info)),
-    command("keys", 2, READONLY | SORT_FOR_SCRIPT, [0, 0, 0], &["keyspace", "dangerous"], answer(key::keys)),
-    command("lastsave", 1, RANDOM | LOADING | STALE | FAST, [0, 0, 0], &["admin", "dangerous"], answer(server::lastsave)),
-    command("latency", -2, ADMIN | NOSCRIPT | LOADING | STALE, [0, 0, 0], &[], answer(diagnostics::latency)),
-    command("lindex", 3, READONLY, [1, 1, 1], &["list"], answer(list::lindex)),
-    command("linsert", 5, WRITE | DENYOOM, [1, 1, 1], &["list"], answer(list::linsert)),
-    command("llen", 2, READONLY | FAST, [1, 1, 1], &["list"], answer(list::llen)),
-    command("lmove", 5, WRITE | DENYOOM, [1, 2, 1], &["list"], answer(list::lmove)),
-    command("lolwut", -1, READONLY | FAST, [0, 0, 0], &[], answer(diagnostics::lolwut)),
-    command("lpop", -2, WRITE | FAST, [1, 1, 1], &["list"], answer(list::lpop)),
-    command("lpos", -3, READONLY, [1, 1, 1], &["list"], answer(list::lpos)),
-    command("lpush", -3, WRITE | DENYOOM | FAST, [1, 1, 1], &["list"], answer(list::lpush)),
-    command("lpushx", -3, WRITE | DENYOOM | FAST, [1, 1, 1], &["list"], answer(list::lpushx)),
-    command("lrange", 4, READONLY, [1, 1, 1], &["list"], answer(list::lrange)),
-    command("lrem", 4, WRITE, [1, 1, 1], &["list"], answer(list::lrem)),
-    command("lset", 4, WRITE | DENYOOM, [1, 1, 1], &["list"], answer(list::lset)),
-    command("ltrim", 4, WRITE, [1, 1, 1], &["list"], answer(list::ltrim)),
-    command("memory", -2, READONLY | RANDOM | MOVABLEKEYS, [0, 0, 0], &[], answer(diagnostics::memory)),
-    command("mget", -2, READONLY | FAST, [1, -1, 1], &["string"], answer(string::mget)),
-    command("migrate", -6, WRITE | RANDOM | MOVABLEKEYS, [0, 0, 0], &["keyspace", "dangerous"], control(migrate::migrate)),
-    command("module", -2, ADMIN | NOSCRIPT, [0, 0, 0], &[], NotModelled),
-    command("monitor", 1, ADMIN | NOSCRIPT | LOADING | STALE, [0, 0, 0], &[], answer(monitor::monitor)),
-    command("move", 3, WRITE | FAST, [1, 1, 1], &["keyspace"], answer(standalone::move_key)),
-    command("mset", -3, WRITE | DENYOOM, [1, -1, 2], &["string"], answer(string::mset)),
-    command("msetnx", -3, WRITE | DENYOOM, [1, -1, 2], &["string"], answer(string::msetnx)),
-    command("multi", 1, NOSCRIPT | LOADING | STALE | FAST, [0, 0, 0], &["transaction"], answer(transaction::multi)),
-    command("object", -2, READONLY | RANDOM, [2, 2, 1], &["keyspace"], answer(key::object)),
-    command("persist", 2, WRITE | FAST, [1, 1, 1], &["keyspace"], answer(key::persist)),
-    command("pexpire", 3, WRITE | FAST, [1, 1, 1], &["keyspace"], answer(key::pexpire)),
-    command("pexpireat", 3, WRITE | FAST, [1, 1, 1], &["keyspace"], answer(key::pexpireat)),
-    command("pfadd", -2, WRITE | DENYOOM | FAST, [1, 1, 1], &["hyperloglog"], answer(hyperloglog::pfadd)),
-    command("pfcount", -2, READONLY | MAY_REPLICATE, [1, -1, 1], &["hyperloglog"], answer(hyperloglog::pfcount)),
-    command("pfdebug", -3, WRITE | DENYOOM | ADMIN, [2, 2, 1], &["hyperloglog"], NotModelled),
-    command("pfmerge", -2, WRITE | DENYOOM, [1, -1, 1], &["hyperloglog"], answer(hyperloglog::pfmerge)),
-    command("pfselftest", 1, ADMIN, [0, 0, 0], &["hyperloglog"], NotModelled),
-    command("ping", -1, STALE | FAST, [0, 0, 0], &["connection"], answer(connection::ping)),
-    command("post", -1, READONLY | LOADING | STALE, [0, 0, 0], &[], NotModelled),
-    command("psetex", 4, WRITE | DENYOOM, [1, 1, 1], &["string"], answer(string::psetex)),
-    command("psubscribe", -2, PUBSUB | NOSCRIPT | LOADING | STALE, [0, 0, 0], &[], control(publish::psubscribe)),
-    command("psync", -3, ADMIN | NOSCRIPT, [0, 0, 0], &[], answer(replicate::psync)),
-    command("pttl", 2, READONLY | RANDOM | FAST, [1, 1, 1], &["keyspace"], answer(key::pttl)),
-    command("publish", 3, PUBSUB | LOADING | STALE | FAST | MAY_REPLICATE, [0, 0, 0], &[], control(publish::publish)),
-    command("pubsub", -2, PUBSUB | RANDOM | LOADING | STALE, [0, 0, 0], &[], answer(publish::pubsub)),
-    command("punsubscribe", -1, PUBSUB | NOSCRIPT | LOADING | STALE, [0, 0, 0], &[], control(publish::punsubscribe)),
-    command("randomkey", 1, READONLY | RANDOM, [0, 0, 0], &["keyspace"], answer(key::randomkey)),
-    command("readonly", 1, FAST, [0, 0, 0], &["keyspace"], in_cluster(connection::readonly)),
-    command("readwrite", 1, FAST, [0, 0, 0], &["keyspace"], answer(connection::readwrite)),
-    command("rename", 3, WRITE, [1, 2, 1], &["keyspace"], answer(key::rename)),
-    command("renamenx", 3, WRITE | FAST, [1, 2, 1], &["keyspace"], answer(key::renamenx)),
-    command("replconf", -1, ADMIN | NOSCRIPT | LOADING | STALE, [0, 0, 0], &[], control(replicate::replconf)),
-    command("replicaof", 3, ADMIN | NOSCRIPT | STALE, [0, 0, 0], &[], answer(standalone::replicaof)),
-    command("reset", 1, NOSCRIPT | LOADING | STALE | FAST, [0, 0, 0], &["connection"], control(connection::reset)),
-    command("restore", -4, WRITE | DENYOOM, [1, 1, 1], &["keyspace", "dangerous"], answer(migrate::restore)),
-    command("restore-asking", -4, WRITE | DENYOOM | ASKING, [1, 1, 1], &["keyspace", "dangerous"], answer(migrate::restore)),
-    command("role", 1, NOSCRIPT | LOADING | STALE | FAST, [0, 0, 0], &["dangerous"], answer(replicate::role)),
-    command("rpop", -2, WRITE | FAST, [1, 1, 1], &["list"], answer(list::rpop)),
-    command("rpoplpush", 3, WRITE | DENYOOM, [1, 2, 1], &["list"], answer(list::rpoplpush)),
-    command("rpush", -3, WRITE | DENYOOM | FAST, [1, 1, 1], &["list"], answer(list::rpush)),
-    command("rpushx", -3, WRITE | DENYOOM | FAST, [1, 1, 1], &["list"], answer(list::rpushx)),
-    command("sadd", -3, WRITE | DENYOOM | FAST, [1, 1, 1], &["set"], answer(set::sadd)),
-    command("save", 1, ADMIN | NOSCRIPT, [0, 0, 0], &[], answer(server::save)),
-    command("scan", -2, READONLY | RANDOM, [0, 0, 0], &["keyspace"], answer(scan::scan)),
-    command("scard", 2, READONLY | FAST, [1, 1, 1], &["set"], answer(set::scard)),
-    command("script", -2, NOSCRIPT | MAY_REPLICATE, [0, 0, 0], &["scripting"], answer(script::script)),
-    command("sdiff", -2, READONLY | SORT_FOR_SCRIPT, [1, -1, 1], &["set"], answer(set::sdiff)),
-    command("sdiffstore", -3, WRITE | DENYOOM, [1, -1, 1], &["set"], answer(set::sdiffstore)),
-    command("select", 2, LOADING | STALE | FAST, [0, 0, 0], &["keyspace"], answer(connection::select)),
-    command("set", -3, WRITE | DENYOOM, [1, 1, 1], &["string"], answer(string::set)),
-    command("setbit", 4, WRITE | DENYOOM, [1, 1, 1], &["bitmap"], answer(bits::setbit)),
-    command("setex", 4, WRITE | DENYOOM, [1, 1, 1], &["string"], answer(string::setex)),
-    command("setnx", 3, WRITE | DENYOOM | FAST, [1, 1, 1], &["string"], answer(string::setnx)),
-    command("setrange", 4, WRITE | DENYOOM, [1, 1, 1], &["string"], answer(string::setrange)),
-    command("shutdown", -1, ADMIN | NOSCRIPT | LOADING | STALE, [0, 0, 0], &[], control(shutdown::shutdown)),
-    command("sinter", -2, READONLY | SORT_FOR_SCRIPT, [1, -1, 1], &["set"], answer(set::sinter)),
-    command("sinterstore", -3, WRITE | DENYOOM, [1, -1, 1], &["set"], answer(set::sinterstore)),
-    command("sismember", 3, READONLY | FAST, [1, 1, 1], &["set"], answer(set::sismember)),
-    command("slaveof", 3, ADMIN | NOSCRIPT | STALE, [0, 0, 0], &[], answer(standalone::replicaof)),
-    command("slowlog", -2, ADMIN | RANDOM | LOADING | STALE, [0, 0, 0], &[], answer(slowlog::slowlog)),
-    command("smembers", 2, READONLY | SORT_FOR_SCRIPT, [1, 1, 1], &["set"], answer(set::smembers)),
-    command("smismember", -3, READONLY | FAST, [1, 1, 1], &["set"], answer(set::smismember)),
-    command("smove", 4, WRITE | FAST, [1, 2, 1], &["set"], answer(set::smove)),
-    command("sort", -2, WRITE | DENYOOM | MOVABLEKEYS, [1, 1, 1], &["set", "sortedset", "list", "dangerous"], answer(sort::sort)),
-    command("spop", -2, WRITE | RANDOM | FAST, [1, 1, 1], &["set"], answer(set::spop)),
-    command("srandmember", -2, READONLY | RANDOM, [1, 1, 1], &["set"], answer(set::srandmember)),
-    command("srem", -3, WRITE | FAST, [1, 1, 1], &["set"], answer(set::srem)),
-    command("sscan", -3, READONLY | RANDOM, [1, 1, 1], &["set"], answer(scan::sscan)),
-    command("stralgo", -2, READONLY | MOVABLEKEYS, [0, 0, 0], &["string"], answer(lcs::stralgo)),
-    command("strlen", 2, READONLY | FAST, [1, 1, 1], &["string"], answer(string::strlen)),
-    command("subscribe", -2, PUBSUB | NOSCRIPT | LOADING | STALE, [0, 0, 0], &[], control(publish::subscribe)),
-    command("substr", 4, READONLY, [1, 1, 1], &["string"], answer(string::getrange)),
-    command("sunion", -2, READONLY | SORT_FOR_SCRIPT, [1, -1, 1], &["set"], answer(set::sunion)),
-    command("sunionstore", -3, WRITE | DENYOOM, [1, -1, 1], &["set"], answer(set::sunionstore)),
-    command("swapdb", 3, WRITE | FAST, [0, 0, 0], &["keyspace", "dangerous"], answer(standalone::swapdb)),
-    command("sync", 1, ADMIN | NOSCRIPT, [0, 0, 0], &[], control(replicate::sync)),
-    command("time", 1, RANDOM | LOADING | STALE | FAST, [0, 0, 0], &[], answer(server::time)),
-    command("touch", -2, READONLY | FAST, [1, -1, 1], &["keyspace"], answer(key::exists)),
-    command("ttl", 2, READONLY | RANDOM | FAST, [1, 1, 1], &["keyspace"], answer(key::ttl)),
-    command("type", 2, READONLY | FAST, [1, 1, 1], &["keyspace"], answer(key::type_of)),
-    command("unlink", -2, WRITE | FAST, [1, -1, 1], &["keyspace"], answer(key::del)),
-    command("unsubscribe", -1, PUBSUB | NOSCRIPT | LOADING | STALE, [0, 0, 0], &[], control(publish::unsubscribe)),
-    command("unwatch", 1, NOSCRIPT | LOADING | STALE | FAST, [0, 0, 0], &["transaction"], answer(transaction::unwatch)),
-    command("wait", 3, NOSCRIPT, [0, 0, 0], &["keyspace"], control(wait::wait)),
-    command("watch", -2, NOSCRIPT | LOADING | STALE | FAST, [1, -1, 1], &["transaction"], answer(transaction::watch)),
-    command("xack", -4, WRITE | RANDOM | FAST, [1, 1, 1], &["stream"], answer(stream::xack)),
-    command("xadd", -5, WRITE | DENYOOM | RANDOM | FAST, [1, 1, 1], &["stream"], answer(stream::xadd)),
-    command("xautoclaim", -6, WRITE | RANDOM | FAST, [1, 1, 1], &["stream"], answer(stream::xautoclaim)),
-    command("xclaim", -6, WRITE | RANDOM | FAST, [1, 1, 1], &["stream"], answer(stream::xclaim)),
-    command("xdel", -3, WRITE | FAST, [1, 1, 1], &["stream"], answer(stream::xdel)),
-    command("xgroup", -2, WRITE | DENYOOM, [2, 2, 1], &["stream"], answer(stream::xgroup)),
-    command("xinfo", -2, READONLY | RANDOM, [2, 2, 1], &["stream"], answer(stream::xinfo)),
-    command("xlen", 2, READONLY | FAST, [1, 1, 1], &["stream"], answer(stream::xlen)),
-    command("xpending", -3, READONLY | RANDOM, [1, 1, 1], &["stream"], answer(stream::xpending)),
-    command("xrange", -4, READONLY, [1, 1, 1], &["stream"], answer(stream::xrange)),
-    command("xread", -4, READONLY | MOVABLEKEYS, [0, 0, 0], &["stream", "blocking"], control(stream::xread)),
-    command("xreadgroup", -7, WRITE | MOVABLEKEYS, [0, 0, 0], &["stream", "blocking"], control(stream::xreadgroup)),
-    command("xrevrange", -4, READONLY, [1, 1, 1], &["stream"], answer(stream::xrevrange)),
-    command("xsetid", 3, WRITE | DENYOOM | FAST, [1, 1, 1], &["stream"], answer(stream::xsetid)),
-    command("xtrim", -4, WRITE | RANDOM, [1, 1, 1], &["stream"], answer(stream::xtrim)),
-    command("zadd", -4, WRITE | DENYOOM | FAST, [1, 1, 1], &["sortedset"], answer(sorted_set::zadd)),
-    command("zcard", 2, READONLY | FAST, [1, 1, 1], &["sortedset"], answer(sorted_set::zcard)),
-    command("zcount", 4, READONLY | FAST, [1, 1, 1], &["sortedset"], answer(sorted_set::zcount)),
-    command("zdiff", -3, READONLY | MOVABLEKEYS, [0, 0, 0], &["sortedset"], answer(sorted_set::zdiff)),
-    command("zdiffstore", -4, WRITE | DENYOOM | MOVABLEKEYS, [1, 1, 1], &["sortedset"], answer(sorted_set::zdiffstore)),
-    command("zincrby", 4, WRITE | DENYOOM | FAST, [1, 1, 1], &["sortedset"], answer(sorted_set::zincrby)),
-    command("zinter", -3, READONLY | MOVABLEKEYS, [0, 0, 0], &["sortedset"], answer(sorted_set::zinter)),
-    command("zinterstore", -4, WRITE | DENYOOM | MOVABLEKEYS, [1, 1, 1], &["sortedset"], answer(sorted_set::zinterstore)),
-    command("zlexcount", 4, READONLY | FAST, [1, 1, 1], &["sortedset"], answer(sorted_set::zlexcount)),
-    command("zmscore", -3, READONLY | FAST, [1, 1, 1], &["sortedset"], answer(sorted_set::zmscore)),
-    command("zpopmax", -2, WRITE | FAST, [1, 1, 1], &["sortedset"], answer(sorted_set::zpopmax)),
-    command("zpopmin", -2, WRITE | FAST, [1, 1, 1], &["sortedset"], answer(sorted_set::zpopmin)),
-    command("zrandmember", -2, READONLY | RANDOM, [1, 1, 1], &["sortedset"], answer(sorted_set::zrandmember)),
-    command("zrange", -4, READONLY, [1, 1, 1], &["sortedset"], answer(sorted_set::zrange)),
-    command("zrangebylex", -4, READONLY, [1, 1, 1], &["sortedset"], answer(sorted_set::zrangebylex)),
-    command("zrangebyscore", -4, READONLY, [1, 1, 1], &["sortedset"], answer(sorted_set::zrangebyscore)),
-    command("zrangestore", -5, WRITE | DENYOOM, [1, 2, 1], &["sortedset"], answer(sorted_set::zrangestore)),
-    command("zrank", 3, READONLY | FAST, [1, 1, 1], &["sortedset"], answer(sorted_set::zrank)),
-    command("zrem", -3, WRITE | FAST, [1, 1, 1], &["sortedset"], answer(sorted_set::zrem)),
-    command("zremrangebylex", 4, WRITE, [1, 1, 1], &["sortedset"], answer(sorted_set::zremrangebylex)),
-    command("zremrangebyrank", 4, WRITE, [1, 1, 1], &["sortedset"], answer(sorted_set::zremrangebyrank)),
-    command("zremrangebyscore", 4, WRITE, [1, 1, 1], &["sortedset"], answer(sorted_set::zremrangebyscore)),
-    command("zrevrange", -4, READONLY, [1, 1, 1], &["sortedset"], answer(sorted_set::zrevrange)),
-    command("zrevrangebylex", -4, READONLY, [1, 1, 1], &["sortedset"], answer(sorted_set::zrevrangebylex)),
-    command("zrevrangebyscore", -4, READONLY, [1, 1, 1], &["sortedset"], answer(sorted_set::zrevrangebyscore)),
-    command("zrevrank", 3, READONLY | FAST, [1, 1, 1], &["sortedset"], answer(sorted_set::zrevrank)),
-    command("zscan", -3, READONLY | RANDOM, [1, 1, 1], &["sortedset"], answer(scan::zscan)),
-    command("zscore", 3, READONLY | FAST, [1, 1, 1], &["sortedset"], answer(sorted_set::zscore)),
-    command("zunion", -3, READONLY | MOVABLEKEYS, [0, 0, 0], &["sortedset"], answer(sorted_set::zunion)),
-    command("zunionstore", -4, WRITE | DENYOOM | MOVABLEKEYS, [1, 1, 1], &["sortedset"], answer(sorted_set::zunionstore)),
-]);
-
-/// The longest name.
-const LONGEST: usize = 24;
-
-/// Where the first command is whose name has this first letter and this length; behind the last one if
-/// there is none.
-static PLACES: [[u8; LONGEST + 1]; 26] = {
-    let mut places = [[COMMANDS.len() as u8; LONGEST + 1]; 26];
-    let mut at = COMMANDS.len();
-    while at > 0 {
-        at -= 1;
-        let name = COMMANDS[at].name.as_bytes();
-        places[(name[0] - b'a') as usize][name.len()] = at as u8;
-    }
-    places
-};
-
-/// All commands of a release that are known here.
-pub(super) fn all(release: Release) -> impl Iterator<Item = &'static Spec> {
-    COMMANDS.iter().chain(&recent::COMMANDS).filter(move |spec| spec.since.is_in(release))
-}
-
-/// The command of this name, in any case, and whichever release has it.
-pub(crate) fn find(name: &[u8]) -> Option<&'static Spec> {
-    let is_it = |spec: &&Spec| is_name(spec.name, name);
-    find_old(name).or_else(|| recent::COMMANDS.iter().find(is_it))
-}
-
-/// The command of Redis 6.2 of this name.
-pub(super) fn find_old(name: &[u8]) -> Option<&'static Spec> {
-    let letter = name.first()?.to_ascii_lowercase().checked_sub(b'a')?;
-    let place = PLACES.get(usize::from(letter))?.get(name.len())?;
-    COMMANDS[usize::from(*place)..].iter().find(|spec| is_name(spec.name, name))
-}
-
-/// Whether a word is this name, which has no capitals.
-fn is_name(name: &str, word: &[u8]) -> bool {
-    let lower = word.iter().map(u8::to_ascii_lowercase);
-    name.len() == word.len() && name.bytes().zip(lower).all(|(known, said)| known == said)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn commands_are_sorted_and_know_their_numbers() {
-        assert!(COMMANDS.is_sorted_by(|a, b| a.name < b.name));
-        assert!(COMMANDS.iter().enumerate().all(|(number, spec)| spec.number == number));
-    }
-
-    #[test]
-    fn a_command_is_found_in_any_case() {
-        assert_eq!(find(b"GeT").map(|spec| spec.name), Some("get"));
-        for spec in &COMMANDS {
-            assert_eq!(find(spec.name.as_bytes()).map(|found| found.name), Some(spec.name));
-        }
-        for nobody in ["gett", "", "zz", "0", "{", "~~~"] {
-            assert!(find(nobody.as_bytes()).is_none(), "{nobody}");
-        }
-        assert!(find(&[b'x'; 100]).is_none());
-    }
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use crate::clients::command::error::{CommandResult, text};
 use crate::clients::command::{CommandCall, CommandError, state};
 use crate::clients::tracking::{ClientTracking, TrackedReads};
-use sim_store::resp::Reply;
+use sim_store::resp3::Reply;
 
 /// `CLIENT TRACKING ON|OFF [REDIRECT id] [PREFIX prefix …] [BCAST] [OPTIN] [OPTOUT] [NOLOOP]`
 pub(super) fn tracking(call: &mut CommandCall<'_, '_>) -> CommandResult {
@@ -193,9 +193,9 @@ pub(super) fn info(call: &mut CommandCall<'_, '_>) -> Reply {
         prefixes = tracking.prefixes.clone().unwrap_or_default();
     }
     let fields = [
-        ("flags", Reply::Array(flags.iter().map(Reply::bulk).collect())),
+        ("flags", Reply::Set(flags.iter().map(Reply::bulk).collect())),
         ("redirect", redirect),
         ("prefixes", Reply::Array(prefixes.iter().map(Reply::bulk).collect())),
     ];
-    Reply::Array(fields.into_iter().flat_map(|(name, value)| [Reply::bulk(name), value]).collect())
+    Reply::map(fields)
 }

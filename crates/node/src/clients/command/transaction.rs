@@ -7,11 +7,12 @@ use crate::Node;
 use crate::clients::client::Transaction;
 use crate::clients::command::error::CommandResult;
 use crate::clients::command::{
-    CommandCall, CommandError, CommandOutcome, Spec, Traits, call, propagate, state, table,
+    CommandCall, CommandError, CommandOutcome, Spec, Traits, call, lookup, propagate, state,
 };
 use crate::effect::{Ctx, LinkId};
 use sim_store::keys::footprint::Footprint;
-use sim_store::resp::{Args, Reply};
+use sim_store::resp::Args;
+use sim_store::resp3::Reply;
 
 /// A transaction that is being carried out, and that has stopped at a command that waits for another
 /// server.
@@ -50,7 +51,7 @@ pub(super) fn all_have(node: &Node, client: LinkId, spec: &Spec, wanted: Traits)
 fn queued(node: &Node, client: LinkId) -> impl Iterator<Item = (&'static Spec, &Arc<Args>)> {
     let transaction = node.clients.get(client).and_then(|state| state.transaction.as_ref());
     let queue = transaction.map(|transaction| transaction.queue.as_slice()).unwrap_or_default();
-    queue.iter().filter_map(|args| table::find(&args[0]).map(|spec| (spec, args)))
+    queue.iter().filter_map(|args| lookup::find(&args[0]).map(|spec| (spec, args)))
 }
 
 /// A copy of a client's queued commands.
@@ -185,7 +186,7 @@ fn run(
     propagate::begin(node);
     while let Some(args) = execution.rest.pop_front() {
         // It was found when it was queued.
-        let Some(spec) = table::find(&args[0]) else { continue };
+        let Some(spec) = lookup::find(&args[0]) else { continue };
         match call(node, client, spec, &args, None, true, ctx) {
             CommandOutcome::Reply(reply) | CommandOutcome::Farewell(reply) => {
                 execution.push(node, ctx, reply)

@@ -1,12 +1,12 @@
 //! Clients that wait, and letting them go on (§0.2, §8.5.3).
 
 use crate::Node;
-use crate::clients::client::{Acknowledgements, Block, Pause, Popping, Reading, ScorePopping};
+use crate::clients::client::{Acknowledgements, Block, Pause};
 use crate::clients::command::outcome::{CommandOutcome, conclude};
 use crate::clients::command::{CommandCall, CommandError, Traits, process, state};
 use crate::effect::{Ctx, LinkId};
-use sim_store::resp::Reply;
-use sim_store::text::number;
+use sim_store::commands::blocking::{Popping, Reading, ScorePopping, deadline_in_millis};
+use sim_store::resp3::Reply;
 use sim_store::time::Millis;
 
 impl Node {
@@ -91,33 +91,12 @@ pub(crate) fn catch_up(node: &mut Node, link: LinkId, ctx: &mut Ctx<'_>) {
     }
 }
 
-/// When a wait ends whose limit is given in milliseconds.
+/// Parses an argument that is a timeout in milliseconds, and returns its deadline.
 pub(crate) fn limit_in_millis(
     call: &CommandCall<'_, '_>,
     at: usize,
 ) -> Result<Option<Millis>, CommandError> {
-    let limit = number::parse(call.word(at))
-        .ok_or(CommandError::fixed("ERR timeout is not an integer or out of range"))?;
-    limit_from_now(call, limit)
-}
-
-/// When a wait ends whose limit is given in seconds.
-pub(crate) fn limit_in_seconds(
-    call: &CommandCall<'_, '_>,
-    at: usize,
-) -> Result<Option<Millis>, CommandError> {
-    let limit = number::millis_of_seconds(call.word(at))
-        .ok_or(CommandError::fixed("ERR timeout is not a float or out of range"))?;
-    limit_from_now(call, limit)
-}
-
-/// When so many milliseconds are over; 0 is no limit.
-fn limit_from_now(call: &CommandCall<'_, '_>, millis: i64) -> Result<Option<Millis>, CommandError> {
-    match millis {
-        ..0 => Err(CommandError::fixed("ERR timeout is negative")),
-        0 => Ok(None),
-        _ => Ok(Some(call.now() + Millis(millis))),
-    }
+    deadline_in_millis(call.word(at), call.now())
 }
 
 /// WAIT replicas timeout

@@ -7,6 +7,8 @@ use crate::clients::client::Client;
 use crate::clients::info::memory;
 use sim_store::rules::Since;
 
+const RENAMES_SERVER_FIELDS: Since = Since::VALKEY;
+
 const SEVEN: Since = Since::redis(7, 0);
 const EIGHT: Since = Since::redis(7, 4).and_valkey(8, 0);
 const REDIS_8: Since = Since::redis(7, 4);
@@ -182,7 +184,7 @@ pub(super) fn add(node: &Node, section: &str) -> String {
     for line in section.split_inclusive("\r\n") {
         let name = line.split(':').next().unwrap_or_default();
         whole.push_str(&write(name));
-        match node.config.version.is_valkey() {
+        match RENAMES_SERVER_FIELDS.is_in(node.config.version.release()) {
             true if name == "atomicvar_api" => {}
             true if name == "redis_mode" => {
                 whole.push_str(&line.replace("redis_mode", "server_mode"))

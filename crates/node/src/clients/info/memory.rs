@@ -6,6 +6,9 @@ use std::fmt::{self, Write as _};
 use crate::Node;
 use crate::clients::info::lines;
 use crate::effect::Ctx;
+use sim_store::rules::Since;
+
+const LISTS_SCRIPT_COUNT_FIRST: Since = Since::redis(7, 0);
 
 /// How many bytes of memory a process seems to use.
 pub(crate) const USED_MEMORY: u64 = 2_624_000;
@@ -35,7 +38,7 @@ pub(super) fn human(bytes: u64) -> String {
 pub(super) fn memory(out: &mut String, node: &Node, _: &Ctx<'_>) -> fmt::Result {
     let limit = node.config.get("maxmemory").unwrap_or_default();
     let scripts = node.clients.scripts.count();
-    let is_old = node.config.version.release().is_before_7();
+    let count_first = LISTS_SCRIPT_COUNT_FIRST.is_in(node.config.version.release());
     lines!(out,
         "used_memory": USED_MEMORY,
         "used_memory_human": human(USED_MEMORY),
@@ -56,14 +59,14 @@ pub(super) fn memory(out: &mut String, node: &Node, _: &Ctx<'_>) -> fmt::Result 
         "used_memory_lua": INTERPRETER,
         "used_memory_lua_human": human(INTERPRETER as u64),
     )?;
-    if !is_old {
+    if count_first {
         write!(out, "number_of_cached_scripts:{scripts}\r\n")?;
     }
     lines!(out,
         "used_memory_scripts": 0,
         "used_memory_scripts_human": "0B",
     )?;
-    if is_old {
+    if !count_first {
         write!(out, "number_of_cached_scripts:{scripts}\r\n")?;
     }
     lines!(out,

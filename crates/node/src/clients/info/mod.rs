@@ -7,12 +7,13 @@ mod fields;
 mod memory;
 mod sections;
 
+pub(crate) use sections::{BUILTIN_MODULE, BuiltinModule};
+
 use std::fmt::{self, Write as _};
 
 use crate::Node;
 use crate::effect::Ctx;
 use crate::persistence::child::ChildTask;
-use sim_store::rules::Since;
 use sim_store::text::number::percentage;
 use sim_store::text::written;
 
@@ -67,7 +68,7 @@ pub(crate) fn text_of(node: &Node, ctx: &Ctx<'_>, sections: &[&str]) -> String {
             }
             let separator = if out.is_empty() { "" } else { "\r\n" };
             write!(out, "{separator}# {title}\r\n")?;
-            if release.is_before_7() {
+            if !HAS_LATER_FIELDS.is_in(release) {
                 write_section(out, node, ctx)?;
             } else {
                 let mut lines = String::new();
@@ -96,6 +97,12 @@ macro_rules! lines {
     }};
 }
 use lines;
+use sim_store::rules::Since;
+
+/// Sections have fields that Redis 6.2 lacks, which `fields` adds.
+const HAS_LATER_FIELDS: Since = Since::redis(7, 0);
+const SHOWS_SUBEXPIRY: Since = Since::redis(7, 4);
+const SHOWS_VOLATILE_ITEMS: Since = Since::valkey(9, 0);
 
 fn nothing(_: &mut String, _: &Node, _: &Ctx<'_>) -> fmt::Result {
     Ok(())
@@ -268,10 +275,10 @@ fn keyspace(out: &mut String, node: &Node, _: &Ctx<'_>) -> fmt::Result {
     }
     let mean = node.server.storage.mean_ttl;
     write!(out, "db0:keys={},expires={},avg_ttl={mean}", keys.len(), keys.expiring())?;
-    if Since::redis(7, 4).is_in(node.config.version.release()) {
+    if SHOWS_SUBEXPIRY.is_in(node.config.version.release()) {
         write!(out, ",subexpiry={}", keys.hashes_with_deadlines())?;
     }
-    if Since::valkey(9, 0).is_in(node.config.version.release()) {
+    if SHOWS_VOLATILE_ITEMS.is_in(node.config.version.release()) {
         write!(out, ",keys_with_volatile_items={}", keys.hashes_with_deadlines())?;
     }
     write!(out, "\r\n")

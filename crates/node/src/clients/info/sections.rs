@@ -6,8 +6,21 @@ use crate::Node;
 use crate::clients::info::lines;
 use crate::effect::Ctx;
 use sim_store::keys::keyspace::Value;
-use sim_store::rules::Since;
-use sim_store::rules::version::Release;
+use sim_store::rules::{ByRelease, Since};
+
+/// A module that is compiled into the server.
+#[derive(Clone, Copy)]
+pub(crate) struct BuiltinModule {
+    pub(crate) name: &'static str,
+    pub(crate) path: &'static str,
+    options: &'static str,
+}
+
+#[rustfmt::skip]
+pub(crate) const BUILTIN_MODULE: ByRelease<Option<BuiltinModule>> = ByRelease(None, &[
+    (Since::redis(8, 0), Some(BuiltinModule { name: "vectorset", path: "", options: "handle-io-errors|handle-repl-async-load" })),
+    (Since::valkey(9, 1), Some(BuiltinModule { name: "lua", path: "lua", options: "handle-repl-async-load|handle-atomic-slot-migration" })),
+]);
 
 /// There is no encryption here.
 pub(super) fn tls(out: &mut String, _: &Node, _: &Ctx<'_>) -> fmt::Result {
@@ -26,12 +39,8 @@ pub(super) fn threads(out: &mut String, node: &Node, _: &Ctx<'_>) -> fmt::Result
 /// What is part of the server and calls itself a module.
 pub(super) fn modules(out: &mut String, node: &Node, _: &Ctx<'_>) -> fmt::Result {
     let release = node.config.version.release();
-    let (name, options) = match release {
-        Release::Valkey(..) if Since::valkey(9, 1).is_in(release) => {
-            ("lua", "handle-repl-async-load|handle-atomic-slot-migration")
-        }
-        Release::Redis(8.., ..) => ("vectorset", "handle-io-errors|handle-repl-async-load"),
-        _ => return Ok(()),
+    let Some(BuiltinModule { name, options, .. }) = BUILTIN_MODULE.get(release) else {
+        return Ok(());
     };
     write!(
         out,

@@ -321,13 +321,13 @@ fn info_has_its_fields_in_order_a2() {
 #[test]
 fn role_tells_how_far_the_link_has_come_a1() {
     let mut lab = calm();
-    let Reply::Array(role) = lab.node(3).role_reply() else { panic!("an array") };
+    let Reply::Array(role) = lab.node(3).role_reply().into_resp2() else { panic!("an array") };
     assert_eq!(role[0], Reply::bulk("slave"));
     assert_eq!(role[3..], [Reply::bulk("connected"), Reply::Int(0)]);
     lab.kill(0);
-    let Reply::Array(role) = lab.node(3).role_reply() else { panic!("an array") };
+    let Reply::Array(role) = lab.node(3).role_reply().into_resp2() else { panic!("an array") };
     assert_eq!(role[3..], [Reply::bulk("connect"), Reply::Int(-1)]);
-    let Reply::Array(role) = lab.node(1).role_reply() else { panic!("an array") };
+    let Reply::Array(role) = lab.node(1).role_reply().into_resp2() else { panic!("an array") };
     assert_eq!(role[0], Reply::bulk("master"));
 }
 

@@ -2,9 +2,12 @@
 
 use std::collections::VecDeque;
 
-use sim_store::resp::Reply;
+use sim_store::resp3::Reply;
+use sim_store::rules::Since;
 use sim_store::rules::version::Release;
 use sim_store::time::Millis;
+
+const HAS_ENTRY_IDS: Since = Since::redis(7, 2);
 
 /// What a client lacked.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -94,18 +97,17 @@ impl AclLog {
                 ("context", Reply::bulk("toplevel")),
                 ("object", Reply::bulk(&entry.object)),
                 ("username", Reply::bulk(&entry.user)),
-                ("age-seconds", Reply::bulk(format!("{}.{:03}", age / 1_000, age % 1_000))),
+                ("age-seconds", Reply::Double(format!("{}.{:03}", age / 1_000, age % 1_000))),
                 ("client-info", Reply::bulk(entry.client.trim_end())),
             ];
-            if !release.is_before_7_2() {
+            if HAS_ENTRY_IDS.is_in(release) {
                 fields.extend([
                     ("entry-id", Reply::Int(entry.number as i64)),
                     ("timestamp-created", Reply::Int(entry.created.0)),
                     ("timestamp-last-updated", Reply::Int(entry.updated.0)),
                 ]);
             }
-            let fields = fields.into_iter().flat_map(|(name, value)| [Reply::bulk(name), value]);
-            Reply::Array(fields.collect())
+            Reply::map(fields)
         });
         Reply::Array(entries.collect())
     }

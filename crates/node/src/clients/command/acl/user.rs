@@ -5,9 +5,18 @@ use std::fmt::Write as _;
 use sha2::{Digest as _, Sha256};
 
 use crate::clients::command::error::text;
-use crate::clients::command::{Spec, Traits, server, table};
+use crate::clients::command::{Spec, Traits, lookup, server};
+use sim_store::rules::Since;
 use sim_store::rules::version::Release;
 use sim_store::text::glob;
+
+const NEW_USERS_SANITIZE_PAYLOADS: Since = Since::redis(7, 2);
+const CHANNELS_DENIED_BY_DEFAULT: Since = Since::redis(7, 0);
+/// Key patterns can be limited to reads or writes: `%R~pattern`.
+const HAS_KEY_PERMISSIONS: Since = Since::redis(7, 0);
+/// ACL GETUSER no longer lists `allkeys`, `allchannels` and `allcommands`.
+const OMITS_ALL_FLAGS: Since = Since::redis(7, 0);
+const DROPS_SANITIZE_FLAG: Since = Since::valkey(9, 0);
 
 /// A password as it is kept.
 pub(super) fn hash(password: &[u8]) -> String {
@@ -106,14 +115,14 @@ impl AclUser {
         AclUser {
             is_on: false,
             needs_no_password: false,
-            checks_payloads: !release.is_before_7_2()
-                && !matches!(release, Release::Valkey(9.., ..)),
+            checks_payloads: NEW_USERS_SANITIZE_PAYLOADS.is_in(release)
+                && !DROPS_SANITIZE_FLAG.is_in(release),
             passwords: Vec::new(),
             allows_all_commands: false,
             commands: Vec::new(),
             allows_all_keys: false,
             keys: Vec::new(),
-            allows_all_channels: release.is_before_7(),
+            allows_all_channels: !CHANNELS_DENIED_BY_DEFAULT.is_in(release),
             channels: Vec::new(),
         }
     }
@@ -218,7 +227,7 @@ impl AclUser {
                 (self.allows_all_commands, self.commands) = (false, Vec::new());
             }
             ("reset", _) => {
-                let checks_payloads = !matches!(release, Release::Valkey(9.., ..));
+                let checks_payloads = !DROPS_SANITIZE_FLAG.is_in(release);
                 *self = AclUser { checks_payloads, ..AclUser::new(release) };
             }
             (_, [b'>', password @ ..]) => self.add_password(hash(password)),
@@ -226,7 +235,7 @@ impl AclUser {
             (_, [b'#', known @ ..]) => self.add_password(a_hash(known)?),
             (_, [b'!', known @ ..]) => self.remove_password(&a_hash(known)?)?,
             (_, [b'~', pattern @ ..]) => self.add_keys(true, true, pattern)?,
-            (_, [b'%', rest @ ..]) if !release.is_before_7() => {
+            (_, [b'%', rest @ ..]) if HAS_KEY_PERMISSIONS.is_in(release) => {
                 let at = rest.iter().position(|byte| *byte == b'~').ok_or(SYNTAX)?;
                 let (kinds, pattern) = (rest[..at].to_ascii_uppercase(), &rest[at + 1..]);
                 if kinds.is_empty() || !kinds.iter().all(|kind| b"RW".contains(kind)) {
@@ -289,7 +298,7 @@ impl AclUser {
     fn add_rule(&mut self, allows: bool, name: &str, release: Release) -> Result<(), &'static str> {
         const UNKNOWN: &str = "Unknown command or category name in ACL";
         let command = |name: &str| {
-            let spec = table::find(name.as_bytes()).filter(|spec| spec.since.is_in(release));
+            let spec = lookup::find_in(name.as_bytes(), release);
             spec.map(|spec| spec.name).ok_or(UNKNOWN)
         };
         let about = match (name.strip_prefix('@'), name.split_once('|')) {
@@ -335,7 +344,7 @@ impl AclUser {
     }
 
     pub(super) fn flags(&self, release: Release) -> Vec<&'static str> {
-        let has_all = release.is_before_7();
+        let has_all = !OMITS_ALL_FLAGS.is_in(release);
         let flags = [
             (self.is_on, "on"),
             (!self.is_on, "off"),

@@ -6,8 +6,11 @@
 
 use crate::clients::command::catalog::facts;
 use crate::clients::command::error::text;
-use sim_store::resp::Reply;
+use sim_store::resp3::Reply;
+use sim_store::rules::Since;
 use sim_store::rules::version::Release;
+
+const USES_LAST_COLUMN: Since = Since::VALKEY;
 
 const TABLE: &str = include_str!("docs.txt");
 
@@ -24,7 +27,7 @@ pub(super) fn docs(release: Release, wanted: &[Vec<u8>]) -> Reply {
             wanted.iter().filter_map(find).collect()
         }
     };
-    Reply::Array(described.into_iter().flat_map(|name| entry(release, name)).collect())
+    Reply::Map(described.into_iter().flat_map(|name| entry(release, name)).collect())
 }
 
 /// A name and what is told of it.
@@ -35,8 +38,7 @@ fn entry(release: Release, name: &str) -> [Reply; 2] {
     let mut told = Vec::new();
     if let Some(line) = TABLE.lines().find(is_it) {
         let fields: Vec<&str> = line.split(' ').collect();
-        let number =
-            if matches!(release, Release::Valkey(..)) { fields.last() } else { fields.get(2) };
+        let number = if USES_LAST_COLUMN.is_in(release) { fields.last() } else { fields.get(2) };
         let number = number.copied().unwrap_or_default();
         let summary = "Not described here.";
         told.extend(["summary", summary, "since", number, "group", fields[1]].map(Reply::bulk));
@@ -45,7 +47,7 @@ fn entry(release: Release, name: &str) -> [Reply; 2] {
     let own: Vec<Reply> =
         facts::names(release).filter(is_own).flat_map(|sub| entry(release, sub)).collect();
     if !own.is_empty() {
-        told.extend([Reply::bulk("subcommands"), Reply::Array(own)]);
+        told.extend([Reply::bulk("subcommands"), Reply::Map(own)]);
     }
-    [Reply::bulk(name), Reply::Array(told)]
+    [Reply::bulk(name), Reply::Map(told)]
 }

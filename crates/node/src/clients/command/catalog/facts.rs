@@ -7,25 +7,26 @@
 use std::iter::Peekable;
 use std::str::Chars;
 
-use sim_store::resp::Reply;
+use sim_store::resp3::Reply;
 use sim_store::rules::version::Release;
+use sim_store::rules::{ByRelease, Since};
+
+/// The letter of the recording that a release uses.
+const RECORDING: ByRelease<char> = ByRelease(
+    'a',
+    &[
+        (Since::redis(8, 0), 'b'),
+        (Since::redis(8, 4), 'c'),
+        (Since::VALKEY, 'v'),
+        (Since::valkey(9, 0), 'w'),
+    ],
+);
 
 const TABLE: &str = include_str!("facts.txt");
 
-/// The letter of the recorded version that has the commands of a release.
-fn letter(release: Release) -> char {
-    match release {
-        Release::Redis(..=7, ..) => 'a',
-        Release::Redis(8, ..=3, _) => 'b',
-        Release::Redis(..) => 'c',
-        Release::Valkey(..=8, ..) => 'v',
-        Release::Valkey(..) => 'w',
-    }
-}
-
 /// The names and fields of all commands and subcommands of a release.
 fn lines(release: Release) -> impl Iterator<Item = (&'static str, &'static str)> {
-    let letter = letter(release);
+    let letter = RECORDING.get(release);
     TABLE.lines().filter_map(move |line| {
         let (versions, rest) = line.split_once(' ')?;
         rest.split_once(' ').filter(|_| versions.contains(letter))
@@ -51,22 +52,27 @@ pub(super) fn describe_all(release: Release) -> Vec<Reply> {
 
 fn description(release: Release, name: &str, fields: &str) -> Reply {
     let mut elements = vec![Reply::bulk(name)];
-    elements.extend(list(&mut fields.chars().peekable()));
+    elements.extend(list(&mut fields.chars().peekable(), false));
     let is_own = |sub: &&str| sub.split_once('|').is_some_and(|(command, _)| command == name);
     let own = lines(release).filter(|(sub, _)| is_own(sub));
-    elements
-        .push(Reply::Array(own.map(|(sub, fields)| description(release, sub, fields)).collect()));
+    let own: Vec<Reply> = own.map(|(sub, fields)| description(release, sub, fields)).collect();
+    let is_set = own.is_empty() && !Since::valkey(9, 0).is_in(release);
+    elements.push(if is_set { Reply::Set(own) } else { Reply::Array(own) });
     Reply::Array(elements)
 }
 
 /// The elements up to the end of a list.
-fn list(text: &mut Peekable<Chars<'_>>) -> Vec<Reply> {
+fn list(text: &mut Peekable<Chars<'_>>, is_nested: bool) -> Vec<Reply> {
     let mut elements = Vec::new();
     while let Some(character) = text.next() {
         match character {
             ' ' => {}
             ']' => break,
-            '[' => elements.push(Reply::Array(list(text))),
+            // A command's own lists are sets. Those within them are the maps of key specs, and their flags.
+            '[' if is_nested && elements.last() != Some(&Reply::bulk("flags")) => {
+                elements.push(Reply::Map(list(text, true)));
+            }
+            '[' => elements.push(Reply::Set(list(text, true))),
             '(' => elements.push(keys_at_a_place(text)),
             '"' => elements
                 .push(Reply::bulk(text.by_ref().take_while(|c| *c != '"').collect::<String>())),
@@ -90,22 +96,46 @@ fn list(text: &mut Peekable<Chars<'_>>) -> Vec<Reply> {
 fn keys_at_a_place(text: &mut Peekable<Chars<'_>>) -> Reply {
     let mut part = |end: char| text.by_ref().take_while(|c| *c != end).collect::<String>();
     let (flags, numbers) = (part(';'), part(')'));
-    let flags = list(&mut flags.chars().peekable());
-    let numbers = list(&mut numbers.chars().peekable());
-    let fields = |names: &[&str], values: Vec<Reply>| {
-        let fields = names.iter().zip(values).flat_map(|(name, value)| [Reply::bulk(name), value]);
-        Reply::Array(fields.collect())
-    };
+    let flags = list(&mut flags.chars().peekable(), true);
+    let numbers = list(&mut numbers.chars().peekable(), true);
+    let fields = |names: &[&str], values: Vec<Reply>| Reply::map(names.iter().copied().zip(values));
     let spec = |kind: &str, spec: Reply| fields(&["type", "spec"], vec![Reply::bulk(kind), spec]);
     let begin = fields(&["index"], numbers[..1].to_vec());
     let find = fields(&["lastkey", "keystep", "limit"], numbers[1..].to_vec());
-    let found = vec![Reply::Array(flags), spec("index", begin), spec("range", find)];
+    let found = vec![Reply::Set(flags), spec("index", begin), spec("range", find)];
     fields(&["flags", "begin_search", "find_keys"], found)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::clients::command::table::COMMANDS;
+    use sim_store::rules::Version;
+
+    #[test]
+    fn the_command_table_agrees_with_the_recordings() {
+        let mut differences = Vec::new();
+        // Redis 7.2 has no recording of its own.
+        let versions =
+            Version::ALL.into_iter().filter(|(name, _)| !["6.2.3", "redis-7.2"].contains(name));
+        for release in versions.map(|(_, version)| version.release()) {
+            let recorded: Vec<&str> = names(release).collect();
+            for spec in &COMMANDS {
+                let subcommands = spec.subcommands.iter();
+                let subcommands = subcommands
+                    .flat_map(|group| group.names.iter().map(|name| (*name, group.since)));
+                for (name, since) in subcommands.chain([(spec.name, spec.since)]) {
+                    // Redis 7 removed these from COMMAND.
+                    let is_removed = ["host:", "post", "stralgo"].contains(&name);
+                    let is_recorded = recorded.iter().any(|known| known.eq_ignore_ascii_case(name));
+                    if is_recorded != (since.is_in(release) && !is_removed) {
+                        differences.push((release, name));
+                    }
+                }
+            }
+        }
+        assert_eq!(differences, []);
+    }
 
     #[test]
     fn every_line_can_be_read() {

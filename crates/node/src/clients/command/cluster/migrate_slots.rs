@@ -5,7 +5,7 @@ use crate::clients::command::cluster::{find, slots};
 use crate::clients::command::error::{CommandResult, text};
 use crate::clients::command::{CommandCall, CommandError};
 use crate::table::PeerIx;
-use sim_store::resp::Reply;
+use sim_store::resp3::Reply;
 use sim_store::slot::{Slot, SlotSet};
 use sim_store::text::number;
 

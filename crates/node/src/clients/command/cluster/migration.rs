@@ -3,7 +3,7 @@
 use crate::clients::command::cluster::slots;
 use crate::clients::command::error::{CommandResult, text};
 use crate::clients::command::{CommandCall, CommandError};
-use sim_store::resp::Reply;
+use sim_store::resp3::Reply;
 use sim_store::slot::{Slot, SlotSet};
 
 const ARITY: CommandError =

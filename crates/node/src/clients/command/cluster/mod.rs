@@ -17,7 +17,7 @@ mod tests;
 pub(super) use set_slot::ask_replicas;
 
 use crate::clients::command::error::{CommandResult, text};
-use crate::clients::command::{CommandCall, CommandError, help};
+use crate::clients::command::{CommandCall, CommandError};
 use crate::effect::Notice;
 use crate::effect::notice::Order;
 use crate::table::PeerIx;
@@ -43,7 +43,7 @@ fn carry_out(call: &mut CommandCall<'_, '_>, subcommand: &str) -> CommandResult 
     let words = call.args.len();
     match (subcommand, words) {
         _ if call.comes_later() => Err(call.unknown_subcommand()),
-        ("help", 2) => Ok(help::cluster(call.release())),
+        ("help", 2) => Ok(call.help()),
         ("meet", 4 | 5) => nodes::meet(call),
         ("nodes", 2) => report::nodes(call),
         ("myid", 2) => report::my_id(call),

@@ -10,7 +10,7 @@ use crate::clients::command::error::{CommandResult, text};
 use crate::clients::command::{CommandCall, CommandError};
 use crate::wire::packet::Epoch;
 use sim_store::id::Endpoint;
-use sim_store::resp::Reply;
+use sim_store::resp3::Reply;
 use sim_store::rules::{Rule, Since};
 use sim_store::text::number;
 

@@ -7,17 +7,17 @@ use crate::clients::command::{CommandCall, CommandError};
 use crate::clients::endpoint::EndpointKind;
 use crate::table::PeerIx;
 use crate::wire::flags::Flags;
-use sim_store::resp::Reply;
+use sim_store::resp3::Reply;
 use sim_store::rules::Since;
 
 /// CLUSTER NODES (§10.2)
 pub(super) fn nodes(call: &mut CommandCall<'_, '_>) -> CommandResult {
-    Ok(Reply::bulk(call.node.bus.nodes_text(call.ctx.ids)))
+    Ok(Reply::verbatim(call.node.bus.nodes_text(call.ctx.ids)))
 }
 
 /// CLUSTER INFO (§10.1)
 pub(super) fn info(call: &mut CommandCall<'_, '_>) -> CommandResult {
-    Ok(Reply::bulk(call.node.cluster_info_text()))
+    Ok(Reply::verbatim(call.node.cluster_info_text()))
 }
 
 impl Node {
@@ -36,12 +36,6 @@ pub(super) fn my_id(call: &mut CommandCall<'_, '_>) -> CommandResult {
 
 pub(super) fn id(call: &CommandCall<'_, '_>, node: PeerIx) -> String {
     call.node.bus.id_of(call.ctx.ids, node).to_string()
-}
-
-/// Names with values, as a map looks in RESP2.
-pub(super) fn map(fields: Vec<(&str, Reply)>) -> Reply {
-    let fields = fields.into_iter().flat_map(|(name, value)| [Reply::bulk(name), value]);
-    Reply::Array(fields.collect())
 }
 
 /// CLUSTER SLOTS (§10.3)
@@ -80,7 +74,7 @@ fn address(call: &CommandCall<'_, '_>, node: PeerIx) -> Reply {
         {
             others.push(("hostname", Reply::bulk(name)));
         }
-        fields.push(map(others));
+        fields.push(Reply::map(others));
     }
     Reply::Array(fields)
 }
@@ -95,7 +89,7 @@ pub(super) fn links(call: &mut CommandCall<'_, '_>) -> CommandResult {
     // The links of a cluster that begins formed are as old as its processes.
     let started = call.node.process.started;
     let link = |node, way| {
-        map(vec![
+        Reply::map(vec![
             ("direction", Reply::bulk(way)),
             ("node", Reply::bulk(id(call, node))),
             ("create-time", Reply::Int(table.peer(node).link_ctime.max(started).0)),

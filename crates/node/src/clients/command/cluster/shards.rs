@@ -1,12 +1,12 @@
 //! CLUSTER SHARDS: the nodes that belong together, and their slots (since Redis 7.0).
 
 use crate::clients::command::CommandCall;
-use crate::clients::command::cluster::report::{id, map};
+use crate::clients::command::cluster::report::id;
 use crate::clients::command::error::CommandResult;
 use crate::clients::endpoint::EndpointKind;
 use crate::table::PeerIx;
 use crate::wire::flags::Flags;
-use sim_store::resp::Reply;
+use sim_store::resp3::Reply;
 use sim_store::rules::Since;
 
 /// CLUSTER SHARDS
@@ -61,7 +61,7 @@ fn shard(call: &CommandCall<'_, '_>, nodes: &[PeerIx]) -> Reply {
     if Since::valkey(9, 0).is_in(call.release()) {
         fields.push(("id", Reply::bulk(shard_id(call, master))));
     }
-    map(fields)
+    Reply::map(fields)
 }
 
 fn member(call: &CommandCall<'_, '_>, node: PeerIx) -> Reply {
@@ -86,7 +86,7 @@ fn member(call: &CommandCall<'_, '_>, node: PeerIx) -> Reply {
         ("replication-offset", Reply::Int(offset as i64)),
         ("health", Reply::bulk(health)),
     ]);
-    map(fields)
+    Reply::map(fields)
 }
 
 /// How far a node has come in the replication stream: what it has announced, or what I know of myself.

@@ -2,11 +2,10 @@
 
 use std::cmp::Reverse;
 
-use crate::clients::command::cluster::report::map;
 use crate::clients::command::cluster::slots;
 use crate::clients::command::error::{CommandResult, integer};
 use crate::clients::command::{CommandCall, CommandError, diagnostics};
-use sim_store::resp::Reply;
+use sim_store::resp3::Reply;
 use sim_store::rules::Since;
 use sim_store::slot::{SLOTS, Slot};
 
@@ -126,5 +125,5 @@ fn memory_of_slot(call: &CommandCall<'_, '_>, slot: Slot) -> u64 {
 fn describe(call: &CommandCall<'_, '_>, slot: Slot) -> Reply {
     let metrics = metrics(call).into_iter();
     let values = metrics.map(|name| (name, Reply::Int(value(call, slot, name) as i64)));
-    Reply::Array(vec![Reply::Int(slot.number().into()), map(values.collect())])
+    Reply::Array(vec![Reply::Int(slot.number().into()), Reply::map(values)])
 }

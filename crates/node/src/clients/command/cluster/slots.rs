@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use crate::bus::Todo;
 use crate::clients::command::error::CommandResult;
 use crate::clients::command::{CommandCall, CommandError};
-use sim_store::resp::Reply;
+use sim_store::resp3::Reply;
 use sim_store::rules::Rule;
 use sim_store::slot::Slot;
 use sim_store::text::number;
@@ -48,8 +48,8 @@ pub(super) fn delete_keys(call: &mut CommandCall<'_, '_>) -> CommandResult {
     }
     let keys: Vec<Vec<u8>> = call.node.keys.keys_in_slot(slot).map(<[u8]>::to_vec).collect();
     for key in keys {
-        call.delete(&key);
-        call.propagate_instead([b"DEL".as_slice(), &key]);
+        call.db().delete(&key);
+        call.db().propagate_instead([b"DEL".as_slice(), &key]);
     }
     Ok(Reply::ok())
 }

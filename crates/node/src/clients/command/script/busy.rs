@@ -7,10 +7,15 @@ use crate::clients::client::Block;
 use crate::clients::command::error::CommandResult;
 use crate::clients::command::{CommandCall, CommandError, CommandOutcome, Spec, wait};
 use crate::effect::{Effect, LinkId};
-use sim_store::resp::{Args, Reply};
-use sim_store::rules::version::Release;
+use sim_store::resp::Args;
+use sim_store::resp3::Reply;
+use sim_store::rules::{ByRelease, Since};
 use sim_store::text::log::Level;
 use sim_store::time::{Millis, Span};
+
+const SLOW_SCRIPT_WORDS: ByRelease<(&str, &str, &str)> =
+    ByRelease(("Lua slow", "SHA1", ""), &[(Since::redis(7, 0), ("Slow", "name", "."))]);
+const LUA_IS_A_MODULE: Since = Since::valkey(9, 0);
 
 /// A script that goes on for ever.
 #[derive(Debug, Clone)]
@@ -28,6 +33,7 @@ pub(crate) struct BusyScript {
 }
 
 /// Lets a client wait for a script that does not end by itself.
+#[cfg_attr(not(feature = "scripts"), allow(dead_code))]
 pub(super) fn begin(
     call: &mut CommandCall<'_, '_>,
     order: &ScriptOrder,
@@ -39,10 +45,7 @@ pub(super) fn begin(
     let limit = patience(call.node);
     let takes = if limit > 0 { Span::millis(limit as u64) } else { FOR_EVER };
     call.ctx.out.effects.push(Effect::Sleep(takes));
-    let (lua, name, end) = match call.release().is_before_7() {
-        true => ("Lua slow", "SHA1", ""),
-        false => ("Slow", "name", "."),
-    };
+    let (lua, name, end) = SLOW_SCRIPT_WORDS.get(call.release());
     let text = format_args!(
         "{lua} script detected: still in execution after {limit} milliseconds. You can try killing the \
          script using the {} command. Script {name} is: {}{end}",
@@ -87,10 +90,7 @@ pub(in super::super) fn refusal(
         "function" => busy.function.is_some() && (says("kill") || says("stats")),
         _ => false,
     };
-    let server = match node.config.version.release() {
-        Release::Redis(..) => "Redis",
-        Release::Valkey(..) => "Valkey",
-    };
+    let server = node.config.version.product();
     let kind = if busy.function.is_some() { "FUNCTION" } else { "SCRIPT" };
     let text = format_args!(
         "BUSY {server} is busy running a script. You can only call {kind} KILL or SHUTDOWN NOSAVE."
@@ -111,11 +111,9 @@ pub(in super::super) fn kill(call: &mut CommandCall<'_, '_>) -> CommandResult {
         ));
     }
     let kind = if busy.function.is_some() { "FUNCTION" } else { "SCRIPT" };
-    let (level, text) = match call.release() {
-        Release::Valkey(9.., ..) => {
-            (Level::Notice, format!("<module> Script killed by user with {kind} KILL."))
-        }
-        _ => (Level::Warning, "Lua script killed by user with SCRIPT KILL.".to_owned()),
+    let (level, text) = match LUA_IS_A_MODULE.is_in(call.release()) {
+        true => (Level::Notice, format!("<module> Script killed by user with {kind} KILL.")),
+        false => (Level::Warning, "Lua script killed by user with SCRIPT KILL.".to_owned()),
     };
     call.node.log(call.ctx, level, format_args!("{text}"));
     let is_waiting = call.node.clients.get(busy.client).is_some_and(|its| its.block.is_some());
@@ -129,12 +127,9 @@ pub(in super::super) fn kill(call: &mut CommandCall<'_, '_>) -> CommandResult {
 pub(in super::super) fn running(call: &CommandCall<'_, '_>) -> Reply {
     let Some(busy) = &call.node.clients.scripts.busy else { return Reply::Nil };
     let lasts = (call.now() - busy.since).0;
-    Reply::Array(vec![
-        Reply::bulk("name"),
-        Reply::bulk(busy.function.as_deref().unwrap_or_default()),
-        Reply::bulk("command"),
-        Reply::Array(busy.command.iter().map(Reply::bulk).collect()),
-        Reply::bulk("duration_ms"),
-        Reply::Int(lasts),
+    Reply::map([
+        ("name", Reply::bulk(busy.function.as_deref().unwrap_or_default())),
+        ("command", Reply::Array(busy.command.iter().map(Reply::bulk).collect())),
+        ("duration_ms", Reply::Int(lasts)),
     ])
 }

@@ -3,21 +3,57 @@
 use std::cell::Cell;
 use std::sync::Arc;
 
-use super::engine::{self, ScriptCall, ScriptEnding, ScriptHost, ScriptRandom, TextUse};
 use super::{ScriptOrder, busy, shebang};
 use crate::Node;
 use crate::clients::command::spec::Action;
 use crate::clients::command::{
-    CommandCall, CommandError, CommandOutcome, Spec, Traits, acl, call, demand, later, propagate,
-    table,
+    CommandCall, CommandError, CommandOutcome, Spec, Traits, acl, call, demand, lookup, propagate,
+    unknown,
 };
 use crate::clients::redirect::{self, Redirect};
 use crate::effect::{Ctx, LinkId};
 use sim_store::keys::library::LibraryFunction;
-use sim_store::resp::{Args, Reply};
+use sim_store::resp::Args;
+use sim_store::resp3::Reply;
 use sim_store::rules::version::Release;
+use sim_store::rules::{ByRelease, Since};
+use sim_store::script::{
+    self as engine, ScriptCall, ScriptEnding, ScriptHost, ScriptRandom, TextUse,
+};
 use sim_store::slot::Slot;
 use sim_store::text::log::Level;
+
+/// The first words of errors about slots.
+const SUBJECT: ByRelease<&str> = ByRelease("Lua script", &[(Since::redis(7, 0), "Script")]);
+/// `math.random` is not reseeded for each run.
+const KEEPS_RANDOM_STATE: Since = Since::redis(7, 0);
+/// Error statistics count only the reply of the script, not those of its commands.
+const COUNTS_ERRORS_ONCE: Since = Since::redis(7, 0);
+/// Blocking commands run as if their timeout had expired.
+const ALLOWS_BLOCKING_COMMANDS: Since = Since::redis(7, 2);
+const DETAILED_SLOT_ERRORS: Since = Since::redis(7, 2);
+const UNKNOWN_COMMAND: ByRelease<&str> = ByRelease(
+    "Unknown Redis command called from Lua script",
+    &[
+        (Since::redis(7, 0), "Unknown Redis command called from script"),
+        (Since::VALKEY, "Unknown command called from script"),
+    ],
+);
+const WRONG_ARITY: ByRelease<&str> = ByRelease(
+    "Wrong number of args calling Redis command From Lua script",
+    &[
+        (Since::redis(7, 0), "Wrong number of args calling Redis command from script"),
+        (Since::VALKEY, "Wrong number of args calling command from script"),
+    ],
+);
+const NOT_ALLOWED: ByRelease<&str> = ByRelease(
+    "This Redis command is not allowed from scripts",
+    &[
+        (Since::redis(7, 0), "This Redis command is not allowed from script"),
+        (Since::valkey(9, 0), "This Valkey command is not allowed from script"),
+    ],
+);
+const SLOT_ERRORS_OMIT_SUBJECT: Since = Since::valkey(9, 0);
 
 const READ_ONLY: &str = "-READONLY You can't write against a read only replica.";
 const NO_REPLICAS: &str = "-NOREPLICAS Not enough good replicas to write.";
@@ -29,10 +65,9 @@ pub(super) fn run(
 ) -> Result<CommandOutcome, CommandError> {
     let release = call.release();
     check_flags(call, order)?;
-    let random = Cell::new(match release.is_before_7() {
-        // It draws the same numbers in each run.
-        true => ScriptRandom::seeded(0),
-        false => ScriptRandom(call.node.clients.scripts.random),
+    let random = Cell::new(match KEEPS_RANDOM_STATE.is_in(release) {
+        true => ScriptRandom(call.node.clients.scripts.random),
+        false => ScriptRandom::seeded(0),
     });
     let (keys, arguments) = call.args[3..].split_at(order.keys);
     let goal = if order.is_function { TextUse::Function } else { TextUse::Script };
@@ -130,10 +165,10 @@ impl ScriptHost for NodeHost<'_, '_> {
     fn call(&mut self, command: Args) -> Result<Reply, String> {
         let release = self.node.config.version.release();
         let Some(spec) = self.find(&command)? else {
-            return Ok(later::unknown(&command, release).into());
+            return Ok(unknown::command(&command, release).into());
         };
         if matches!(spec.action, Action::NotModelled) || spec.name == "migrate" {
-            return Ok(CommandError::not_modelled(spec).into());
+            return Ok(CommandError::not_modelled(spec.name).into());
         }
         self.check(spec)?;
         acl::check_in_script(self.node, self.client, spec, &command)?;
@@ -148,7 +183,7 @@ impl ScriptHost for NodeHost<'_, '_> {
             CommandOutcome::Blocked(_) | CommandOutcome::Awaits(_) => Reply::NilArray,
         };
         self.processed_bytes += scanned + self.ctx.out.memory.work().wrapping_sub(charged);
-        if let Some(error) = reply.error().filter(|_| release.is_before_7()) {
+        if let Some(error) = reply.error().filter(|_| !COUNTS_ERRORS_ONCE.is_in(release)) {
             self.node.server.stats.count_error(error);
         }
         Ok(reply)
@@ -214,26 +249,14 @@ impl<'a, 'c> NodeHost<'a, 'c> {
     /// The command that these words are. None that virtual nodes lack.
     fn find(&self, command: &Args) -> Result<Option<&'static Spec>, String> {
         let release = self.node.config.version.release();
-        let Some(spec) = table::find(&command[0]).filter(|spec| spec.since.is_in(release)) else {
-            if later::is_later_and_not_modelled(&command[..1]) {
+        let Some(spec) = lookup::find_in(&command[0], release) else {
+            if lookup::is_later_and_not_modelled(&command[..1]) {
                 return Ok(None);
             }
-            return Err(match release {
-                Release::Redis(..7, ..) => "Unknown Redis command called from Lua script",
-                Release::Redis(..) => "Unknown Redis command called from script",
-                Release::Valkey(..) => "Unknown command called from script",
-            }
-            .to_owned());
+            return Err(UNKNOWN_COMMAND.get(release).to_owned());
         };
         if !spec.takes(command.len()) {
-            return Err(match release {
-                Release::Redis(..7, ..) => {
-                    "Wrong number of args calling Redis command From Lua script"
-                }
-                Release::Redis(..) => "Wrong number of args calling Redis command from script",
-                Release::Valkey(..) => "Wrong number of args calling command from script",
-            }
-            .to_owned());
+            return Err(WRONG_ARITY.get(release).to_owned());
         }
         Ok(Some(spec))
     }
@@ -241,15 +264,10 @@ impl<'a, 'c> NodeHost<'a, 'c> {
     /// Whether a script may say a command.
     fn check(&self, spec: &Spec) -> Result<(), String> {
         let release = self.node.config.version.release();
-        // Since Redis 7.2 commands that could wait find nothing instead.
-        let may_wait = !release.is_before_7_2() && spec.categories.contains(&"blocking");
+        let may_wait =
+            ALLOWS_BLOCKING_COMMANDS.is_in(release) && spec.categories.contains(&"blocking");
         if spec.traits.any(Traits::NOSCRIPT) && !may_wait {
-            return Err(match release {
-                Release::Redis(..7, ..) => "This Redis command is not allowed from scripts",
-                Release::Valkey(9.., ..) => "This Valkey command is not allowed from script",
-                _ => "This Redis command is not allowed from script",
-            }
-            .to_owned());
+            return Err(NOT_ALLOWED.get(release).to_owned());
         }
         let may_write = Traits::WRITE | Traits::MAY_REPLICATE;
         let refusal = match spec.traits {
@@ -284,7 +302,7 @@ impl<'a, 'c> NodeHost<'a, 'c> {
 
     fn refusal(&self, spec: &Spec, redirect: Redirect) -> String {
         let (release, name) = (self.node.config.version.release(), spec.name);
-        if let Release::Valkey(9.., ..) = release {
+        if SLOT_ERRORS_OMIT_SUBJECT.is_in(release) {
             return match redirect {
                 Redirect::Down => {
                     format!("Can not execute a command '{name}' while the cluster is down")
@@ -295,8 +313,8 @@ impl<'a, 'c> NodeHost<'a, 'c> {
                 _ => "Attempted to access a non local key in a cluster node".to_owned(),
             };
         }
-        let script = if release.is_before_7() { "Lua script" } else { "Script" };
-        let is_exact = !release.is_before_7_2();
+        let script = SUBJECT.get(release);
+        let is_exact = DETAILED_SLOT_ERRORS.is_in(release);
         match redirect {
             Redirect::Down => {
                 format!("{script} attempted to execute a command while the cluster is down")

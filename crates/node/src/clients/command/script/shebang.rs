@@ -3,7 +3,11 @@
 use crate::clients::command::CommandError;
 use crate::clients::command::error::text;
 use sim_store::keys::library::LibraryFunction;
+use sim_store::rules::Since;
 use sim_store::rules::version::Release;
+
+const HAS_SHEBANG: Since = Since::redis(7, 0);
+const HAS_PLUGGABLE_ENGINES: Since = Since::VALKEY;
 
 /// What a script may do.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -32,7 +36,7 @@ pub(super) fn of_function(function: &LibraryFunction) -> ScriptFlags {
 /// Reads the first line.
 pub(super) fn read(script: &[u8], release: Release) -> Result<ScriptFlags, CommandError> {
     let mut flags = ScriptFlags::default();
-    if release.is_before_7() || !script.starts_with(b"#!") {
+    if !HAS_SHEBANG.is_in(release) || !script.starts_with(b"#!") {
         return Ok(flags);
     }
     let end = script.iter().position(|byte| *byte == b'\n');
@@ -40,12 +44,12 @@ pub(super) fn read(script: &[u8], release: Release) -> Result<ScriptFlags, Comma
     let mut words = line.split_ascii_whitespace();
     let engine = words.next().unwrap_or_default();
     if !engine.eq_ignore_ascii_case("#!lua") {
-        return Err(match release {
-            Release::Valkey(..) => CommandError::err(format_args!(
+        return Err(match HAS_PLUGGABLE_ENGINES.is_in(release) {
+            true => CommandError::err(format_args!(
                 "Could not find scripting engine '{}'",
                 &engine[2..]
             )),
-            Release::Redis(..) => {
+            false => {
                 CommandError::err(format_args!("Unexpected engine in script shebang: {engine}"))
             }
         });
@@ -75,7 +79,7 @@ pub(super) fn read(script: &[u8], release: Release) -> Result<ScriptFlags, Comma
 
 /// A script as the interpreter can read it. Lines keep their numbers.
 pub(super) fn without(script: &[u8], release: Release) -> &[u8] {
-    if release.is_before_7() || !script.starts_with(b"#!") {
+    if !HAS_SHEBANG.is_in(release) || !script.starts_with(b"#!") {
         return script;
     }
     let end = script.iter().position(|byte| *byte == b'\n').unwrap_or(script.len());

@@ -1,0 +1,105 @@
+//! The node as the data-type commands of the store see it.
+
+use crate::clients::command::{CommandCall, CommandError};
+use crate::effect::end::Bug;
+use sim_store::commands::{Db, DbHost};
+use sim_store::keys::keyspace::{Key, Keyspace, StoredValue};
+use sim_store::resp::Args;
+use sim_store::resp3::Reply;
+use sim_store::rng::Stream;
+use sim_store::slot::SlotSet;
+
+impl CommandCall<'_, '_> {
+    #[inline]
+    pub(super) fn db(&mut self) -> Db<'_> {
+        let (now, release) = (self.now(), self.release());
+        Db { name: self.spec.name, args: self.args, slot: self.slot, now, release, server: self }
+    }
+}
+
+impl DbHost for CommandCall<'_, '_> {
+    fn keys(&self) -> &Keyspace {
+        &self.node.keys
+    }
+
+    fn keys_mut(&mut self) -> &mut Keyspace {
+        &mut self.node.keys
+    }
+
+    fn look_up(&mut self, key: Key<'_>) -> Option<&StoredValue> {
+        self.node.look_up(self.ctx, key)
+    }
+
+    fn expire_if_needed(&mut self, key: Key<'_>) -> bool {
+        self.node.expire_if_needed(self.ctx, key)
+    }
+
+    fn hidden_slots(&self) -> SlotSet {
+        self.node.incoming_slots()
+    }
+
+    fn touch(&mut self, key: &[u8], changes: usize) {
+        self.node.clients.touch(key);
+        self.also_changed(changes);
+    }
+
+    fn count_changes(&mut self, changes: usize) {
+        self.also_changed(changes);
+    }
+
+    fn propagate(&mut self, command: Args) {
+        self.node.propagate(self.ctx, command);
+    }
+
+    fn propagate_instead(&mut self, command: Args) {
+        self.instead.push(command);
+    }
+
+    fn reserve(&mut self, bytes: u64) -> Result<(), CommandError> {
+        CommandCall::reserve(self, bytes)
+    }
+
+    fn check_buffer(&mut self, bytes: u64) -> Result<(), CommandError> {
+        CommandCall::check_buffer(self, bytes)
+    }
+
+    fn note_work(&mut self, bytes: u64) {
+        self.ctx.out.memory.note_work(bytes);
+    }
+
+    fn draws(&mut self) -> &mut Stream {
+        &mut self.node.server.draws
+    }
+
+    fn fail_assertion(&mut self, condition: &'static str, location: &'static str) {
+        self.node.crash(self.ctx, Bug::Assertion(condition, location));
+    }
+
+    fn is_replica(&self) -> bool {
+        self.node.replication.master.is_some()
+    }
+
+    fn is_from_master(&self) -> bool {
+        CommandCall::is_from_master(self)
+    }
+
+    fn is_sharded(&self) -> bool {
+        self.node.in_cluster_mode()
+    }
+
+    fn may_block(&self) -> bool {
+        !self.in_exec
+    }
+
+    fn help(&self) -> Reply {
+        CommandCall::help(self)
+    }
+
+    fn unknown_subcommand(&self) -> CommandError {
+        CommandCall::unknown_subcommand(self)
+    }
+
+    fn wrong_words(&self) -> CommandError {
+        CommandCall::wrong_words(self)
+    }
+}

@@ -1,0 +1,39 @@
+//! FLUSHDB and FLUSHALL, which also affect slot migrations and the RDB file.
+
+use crate::clients::command::error::CommandResult;
+use crate::clients::command::{CommandCall, CommandError};
+use crate::effect::Notice;
+use sim_store::resp3::Reply;
+
+/// Reads the options of FLUSHALL and FLUSHDB: at most one of SYNC and ASYNC.
+fn check_flush(call: &CommandCall<'_, '_>) -> Result<(), CommandError> {
+    match call.args {
+        [_] => Ok(()),
+        [_, _] if call.is(1, "sync") || call.is(1, "async") => Ok(()),
+        _ => Err(CommandError::SYNTAX),
+    }
+}
+
+fn flush(call: &mut CommandCall<'_, '_>) {
+    call.node.flush_ends_migrations(call.ctx);
+    let flushed = call.node.empty_keys();
+    call.ctx.out.memory.note_bulk_change();
+    call.ctx.out.notice(Notice::Flushed);
+    call.also_changed(flushed);
+}
+
+/// `FLUSHDB [ASYNC|SYNC]`
+pub(super) fn flushdb(call: &mut CommandCall<'_, '_>) -> CommandResult {
+    check_flush(call)?;
+    flush(call);
+    Ok(Reply::ok())
+}
+
+/// `FLUSHALL [ASYNC|SYNC]`: with save points, the file on disk becomes empty at once, too.
+pub(super) fn flushall(call: &mut CommandCall<'_, '_>) -> CommandResult {
+    check_flush(call)?;
+    flush(call);
+    call.node.flush_file(call.ctx);
+    call.also_changed(1);
+    Ok(Reply::ok())
+}

@@ -1,0 +1,217 @@
+//! Lookups in the command table.
+
+use std::collections::BTreeMap;
+use std::sync::LazyLock;
+
+use crate::clients::command::spec::{Action, Spec, Traits, V6_2};
+use crate::clients::command::table::COMMANDS;
+use sim_store::rules::Since;
+use sim_store::rules::version::Release;
+
+const LONGEST_NAME: usize = 24;
+
+/// Chains of the commands whose names have the same initial and length. An index beyond the table ends a chain.
+struct NameIndex {
+    first: [[u16; LONGEST_NAME + 1]; 26],
+    next: [u16; COMMANDS.len()],
+}
+
+static INDEX: NameIndex = {
+    let mut index =
+        NameIndex { first: [[u16::MAX; LONGEST_NAME + 1]; 26], next: [0; COMMANDS.len()] };
+    let mut at = COMMANDS.len();
+    while at > 0 {
+        at -= 1;
+        let name = COMMANDS[at].name.as_bytes();
+        let first = &mut index.first[(name[0] - b'a') as usize][name.len()];
+        index.next[at] = *first;
+        *first = at as u16;
+    }
+    index
+};
+
+/// Finds any row of the table, ignoring case.
+#[inline]
+fn row(name: &[u8]) -> Option<&'static Spec> {
+    let letter = name.first()?.to_ascii_lowercase().checked_sub(b'a')?;
+    let mut at = usize::from(*INDEX.first.get(usize::from(letter))?.get(name.len())?);
+    loop {
+        let spec = COMMANDS.get(at)?;
+        if spec.name.bytes().zip(name).all(|(known, given)| known == given.to_ascii_lowercase()) {
+            return Some(spec);
+        }
+        at = usize::from(INDEX.next[at]);
+    }
+}
+
+/// Finds a command of any release, ignoring case. Commands of which only the name is known are left out.
+pub(crate) fn find(name: &[u8]) -> Option<&'static Spec> {
+    row(name).filter(|spec| !matches!(spec.action, Action::NameOnly))
+}
+
+/// Finds a command that `release` has.
+pub(super) fn find_in(name: &[u8], release: Release) -> Option<&'static Spec> {
+    find(name).filter(|spec| spec.since.is_in(release))
+}
+
+/// Returns the command that `args` invokes.
+pub fn spec_of(args: &[Vec<u8>]) -> Option<&'static Spec> {
+    find(args.first()?)
+}
+
+/// Returns the command for a literal name.
+pub(crate) fn known(name: &str) -> &'static Spec {
+    find(name.as_bytes()).expect("the name is in the command table")
+}
+
+/// Returns the commands in the order of listings: those of Redis 6.2 by name, then the later ones by name.
+pub(super) fn sorted() -> impl Iterator<Item = &'static Spec> {
+    static SORTED: LazyLock<Vec<&Spec>> = LazyLock::new(|| {
+        let specs = COMMANDS.iter().filter(|spec| !matches!(spec.action, Action::NameOnly));
+        let by_name: BTreeMap<_, _> =
+            specs.map(|spec| ((spec.since != V6_2, spec.name), spec)).collect();
+        by_name.into_values().collect()
+    });
+    SORTED.iter().copied()
+}
+
+/// Returns the commands of Redis 6.2, sorted by name.
+pub(crate) fn baseline() -> impl Iterator<Item = &'static Spec> {
+    sorted().take_while(|spec| spec.since == V6_2)
+}
+
+/// Returns the names of the commands of Redis 6.2, sorted.
+pub fn names() -> impl Iterator<Item = &'static str> {
+    baseline().map(|spec| spec.name)
+}
+
+/// Returns true if `name` is a command of Redis 6.2 that a virtual node executes for clients.
+#[must_use]
+pub fn is_modelled(name: &str) -> bool {
+    // Replication links are not client connections here.
+    let for_replicas = ["psync", "sync"];
+    find(name.as_bytes()).is_some_and(|spec| {
+        spec.since == V6_2
+            && !matches!(spec.action, Action::NotModelled)
+            && !for_replicas.contains(&spec.name)
+    })
+}
+
+/// Returns the first releases and the name of the command or subcommand in `words`, if Redis 6.2 lacks it.
+#[must_use]
+pub fn later<W: AsRef<[u8]>>(words: &[W]) -> Option<(Since, &'static str)> {
+    let spec = row(words.first()?.as_ref())?;
+    if spec.since != V6_2 {
+        return Some((spec.since, spec.name));
+    }
+    let (group, name) = spec.find_subcommand(words.get(1)?.as_ref())?;
+    (group.since != V6_2).then_some((group.since, name))
+}
+
+/// Returns true if the command or subcommand in `words` was added after Redis 6.2 and is not modelled.
+#[must_use]
+pub fn is_later_and_not_modelled<W: AsRef<[u8]>>(words: &[W]) -> bool {
+    let Some(spec) = words.first().and_then(|name| row(name.as_ref())) else { return false };
+    let subcommand = words.get(1).and_then(|word| spec.find_subcommand(word.as_ref()));
+    matches!(spec.action, Action::NameOnly)
+        || subcommand.is_some_and(|(group, _)| !group.is_modelled)
+}
+
+/// Returns true if a command changes nothing but its own connection.
+#[must_use]
+pub fn only_asks(args: &[Vec<u8>]) -> bool {
+    let Some(spec) = spec_of(args) else { return true };
+    let is_given =
+        |word: &&str| args.get(1).is_some_and(|arg| arg.eq_ignore_ascii_case(word.as_bytes()));
+    spec.traits.any(Traits::READONLY | Traits::QUERY) || spec.queries.iter().any(is_given)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use sim_store::resp::args;
+
+    #[test]
+    fn commands_are_sorted_and_know_their_numbers() {
+        assert!(names().is_sorted_by(|a, b| a < b));
+        assert_eq!(names().count(), 224);
+        assert!(COMMANDS.iter().enumerate().all(|(number, spec)| spec.number == number));
+    }
+
+    #[test]
+    fn later_commands_are_listed_after_those_of_redis_6_2() {
+        let later: Vec<&Spec> = sorted().skip(names().count()).collect();
+        assert!(later.is_sorted_by(|a, b| a.name < b.name));
+        assert!(!later.is_empty() && later.iter().all(|spec| spec.since != V6_2));
+    }
+
+    #[test]
+    fn a_command_is_found_in_any_case() {
+        assert_eq!(find(b"GeT").map(|spec| spec.name), Some("get"));
+        for unknown in ["gett", "", "zz", "0", "{", "~~~", "vadd"] {
+            assert!(find(unknown.as_bytes()).is_none(), "{unknown}");
+        }
+        assert!(find(&[b'x'; 100]).is_none());
+    }
+
+    #[test]
+    fn names_are_unique_and_lowercase() {
+        for spec in &COMMANDS {
+            assert_eq!(row(spec.name.as_bytes()).map(|found| found.number), Some(spec.number));
+            for group in spec.subcommands {
+                for name in group.names {
+                    let word = name.strip_prefix(&format!("{}|", spec.name)).expect(name);
+                    let (found, _) = spec.find_subcommand(word.as_bytes()).expect(name);
+                    assert!(std::ptr::eq(found, group) && name.to_lowercase() == *name, "{name}");
+                }
+            }
+        }
+    }
+
+    #[test]
+    fn a_subcommand_is_known_from_its_first_release_on() {
+        let find = |text: &str, release| {
+            let words = args(text.split(' '));
+            spec_of(&words)?.subcommand(&words, release)
+        };
+        let (old, new) = (Release::Redis(7, 0, 15), Release::Valkey(9, 1, 2));
+        assert_eq!(find("Cluster MYID", old), Some("cluster|myid"));
+        assert_eq!(find("cluster myshardid", old), None);
+        assert_eq!(find("cluster myshardid", new), Some("cluster|myshardid"));
+        assert_eq!(find("cluster migrateslots", new), Some("cluster|migrateslots"));
+        assert_eq!((find("get key", new), find("cluster", new)), (None, None));
+    }
+
+    #[test]
+    fn there_are_as_many_as_command_list_tells() {
+        let count = |release| -> usize {
+            let groups = COMMANDS.iter().flat_map(|spec| spec.subcommands);
+            groups.filter(|group| group.since.is_in(release)).map(|group| group.names.len()).sum()
+        };
+        assert_eq!(count(Release::Redis(7, 0, 15)), 126);
+        assert_eq!(count(Release::Valkey(8, 1, 8)), 137 - 4, "and those of COMMANDLOG");
+    }
+
+    #[test]
+    fn what_reads_only_asks_and_what_writes_or_administrates_does_not() {
+        let asks = |words: &str| only_asks(&args(words.split(' ')));
+        for question in
+            ["GET a", "info replication", "Cluster NODES", "config get port", "nonsense"]
+        {
+            assert!(asks(question), "{question}");
+        }
+        for deed in ["set a 1", "config set port 1", "cluster forget x", "publish a b", "client"] {
+            assert!(!asks(deed), "{deed}");
+        }
+    }
+
+    #[test]
+    fn no_query_writes() {
+        for spec in COMMANDS
+            .iter()
+            .filter(|spec| spec.traits.any(Traits::QUERY) || !spec.queries.is_empty())
+        {
+            assert!(!spec.traits.any(Traits::WRITE | Traits::MAY_REPLICATE), "{}", spec.name);
+        }
+    }
+}

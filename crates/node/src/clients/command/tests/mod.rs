@@ -1,0 +1,5 @@
+//! Tests of data-type commands that need a cluster.
+
+mod hash_expiry;
+mod replicated;
+mod stream;

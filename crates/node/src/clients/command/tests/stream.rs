@@ -1,0 +1,69 @@
+//! Stream commands in a cluster.
+
+use crate::effect::{Input, LinkId};
+use crate::lab::{Lab, slot};
+use sim_store::resp::{Reply, args};
+
+const READER: LinkId = LinkId(2_000_001);
+
+fn say(lab: &mut Lab, node: usize, words: &str) {
+    lab.input(node, Input::Command(READER, args(words.split(' ')).into()));
+}
+
+fn told(lab: &Lab) -> Vec<Reply> {
+    let own = lab.replies.iter().filter(|(_, to, _)| *to == READER);
+    own.filter_map(|(.., reply)| reply.clone()).collect()
+}
+
+/// Three masters and a replica of the first, with a client that waits there for `{b}`.
+fn waiting_at_replica() -> Lab {
+    let mut lab = Lab::formed(3, 1, 5_000);
+    lab.run(3_000);
+    say(&mut lab, 3, "READONLY");
+    say(&mut lab, 3, "XREAD BLOCK 0 STREAMS {b} 0");
+    lab.replies.clear();
+    lab
+}
+
+#[test]
+fn who_waits_at_a_replica_reads_what_the_master_writes_11_13() {
+    let mut lab = waiting_at_replica();
+    lab.run(2_000);
+    assert_eq!(told(&lab), [], "it may wait here");
+    let added = lab.ask(0, "XADD {b} * foo bar");
+    let item = Reply::Array(vec![
+        added.clone(),
+        Reply::Array(vec![Reply::bulk("foo"), Reply::bulk("bar")]),
+    ]);
+    let of_key = Reply::Array(vec![Reply::bulk("{b}"), Reply::Array(vec![item])]);
+    let Reply::Bulk(text) = added else { panic!("an id") };
+    assert_eq!(text, format!("{}-0", lab.now.millis().0).as_bytes());
+    lab.replies.retain(|(node, ..)| *node == 3);
+    assert_eq!(told(&lab), [Reply::Array(vec![of_key])]);
+    let keys = lab.node(0).keys.clone();
+    assert_eq!(keys, lab.node(3).keys, "with the id that the master gave");
+}
+
+#[test]
+fn who_waits_at_a_replica_is_sent_away_when_the_slot_leaves_its_master_11_13() {
+    let mut lab = waiting_at_replica();
+    let owner = lab.peer(3, 1);
+    lab.act(3, |node, _| {
+        node.bus.del_slot(slot(3_300));
+        node.bus.add_slot(slot(3_300), owner);
+    });
+    lab.run(1_100);
+    assert_eq!(told(&lab), [Reply::Error("MOVED 3300 10.0.0.2:7000".to_owned())]);
+}
+
+#[test]
+fn an_id_follows_the_clock_unless_that_went_back() {
+    let mut lab = Lab::formed(3, 1, 5_000);
+    lab.run(3_000);
+    let ahead = lab.now.millis().0 + 10_000;
+    lab.ask(0, &format!("XADD {{b}} {ahead}-5 f v"));
+    assert_eq!(lab.ask(0, "XADD {b} * f v"), Reply::bulk(format!("{ahead}-6")));
+    lab.run(10_500);
+    let now = lab.now.millis().0;
+    assert_eq!(lab.ask(0, "XADD {b} * f v"), Reply::bulk(format!("{now}-0")));
+}

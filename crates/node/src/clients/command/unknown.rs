@@ -1,0 +1,136 @@
+//! The errors for commands and subcommands that a release lacks, or that are not modelled.
+
+use crate::clients::command::error::{CommandError, text};
+use crate::clients::command::lookup::{is_later_and_not_modelled, later, spec_of};
+use sim_store::rules::Since;
+use sim_store::rules::version::Release;
+
+/// Subcommands have their own names, arities and errors.
+pub(super) const SUBCOMMANDS_ARE_COMMANDS: Since = Since::redis(7, 0);
+const QUOTES_WITH_APOSTROPHES: Since = Since::redis(7, 0);
+const OMITS_EMPTY_ARGUMENTS: Since = Since::redis(8, 2);
+
+/// Returns the error for an unknown command.
+pub(super) fn command(args: &[Vec<u8>], release: Release) -> CommandError {
+    /// How much of the arguments is shown.
+    const SHOWN: usize = 128;
+    if let Some(known) = not_modelled(args, release) {
+        return known;
+    }
+    let is_old = !QUOTES_WITH_APOSTROPHES.is_in(release);
+    let mut shown = String::new();
+    for arg in &args[1..] {
+        if shown.len() >= SHOWN {
+            break;
+        }
+        let rest = SHOWN - shown.len();
+        let arg = text(&arg[..arg.len().min(rest)]);
+        shown.push_str(&if is_old { format!("`{arg}`, ") } else { format!("'{arg}' ") });
+    }
+    let name = text(&args[0]);
+    match release {
+        _ if is_old => CommandError::err(format_args!(
+            "unknown command `{name}`, with args beginning with: {shown}"
+        )),
+        _ if args.len() == 1 && OMITS_EMPTY_ARGUMENTS.is_in(release) => {
+            CommandError::err(format_args!("unknown command '{name}'"))
+        }
+        _ => CommandError::err(format_args!(
+            "unknown command '{name}', with args beginning with: {shown}"
+        )),
+    }
+}
+
+/// Returns the error for an unknown subcommand, or one with the wrong number of arguments (§9.0.1).
+pub(super) fn subcommand(args: &[Vec<u8>], release: Release) -> CommandError {
+    if let Some(known) = not_modelled(args, release) {
+        return known;
+    }
+    if !SUBCOMMANDS_ARE_COMMANDS.is_in(release) {
+        return CommandError::subcommand(args);
+    }
+    match spec_of(args).and_then(|spec| spec.subcommand(args, release)) {
+        Some(name) => CommandError::arity(name),
+        None => CommandError::err(format_args!(
+            "unknown subcommand '{}'. Try {} HELP.",
+            text(&args[1]),
+            text(&args[0]).to_uppercase()
+        )),
+    }
+}
+
+/// Returns the error for a variadic subcommand with invalid arguments.
+pub(super) fn wrong_words(args: &[Vec<u8>], release: Release) -> CommandError {
+    if !SUBCOMMANDS_ARE_COMMANDS.is_in(release) {
+        return CommandError::subcommand(args);
+    }
+    CommandError::err(format_args!(
+        "unknown subcommand or wrong number of arguments for '{}'. Try {} HELP.",
+        text(&args[1]),
+        text(&args[0]).to_uppercase()
+    ))
+}
+
+/// Returns the error for a command that `release` has but that is not modelled.
+fn not_modelled(args: &[Vec<u8>], release: Release) -> Option<CommandError> {
+    let (since, name) = later(args).filter(|_| is_later_and_not_modelled(args))?;
+    since.is_in(release).then(|| {
+        CommandError::err(format_args!("'{}' is not modelled here", name.replace('|', " ")))
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn words(text: &str) -> Vec<Vec<u8>> {
+        text.split(' ').map(|word| word.as_bytes().to_vec()).collect()
+    }
+
+    const OLD: Release = Release::Redis(6, 2, 3);
+    const REDIS_7: Release = Release::Redis(7, 0, 15);
+    const REDIS_8: Release = Release::Redis(8, 10, 2);
+    const VALKEY: Release = Release::Valkey(9, 1, 2);
+
+    #[test]
+    fn an_unknown_command_is_refused_in_the_words_of_the_release() {
+        let said = |text, release| command(&words(text), release).as_str().to_owned();
+        let begins = "ERR unknown command";
+        assert_eq!(
+            said("frob a", OLD),
+            format!("{begins} `frob`, with args beginning with: `a`, ")
+        );
+        for release in [REDIS_7, REDIS_8, VALKEY] {
+            assert_eq!(
+                said("frob a b", release),
+                format!("{begins} 'frob', with args beginning with: 'a' 'b' ")
+            );
+        }
+        assert_eq!(said("frob", REDIS_7), format!("{begins} 'frob', with args beginning with: "));
+        assert_eq!(said("frob", REDIS_8), format!("{begins} 'frob'"));
+        assert_eq!(said("WAITAOF 1 0 0", REDIS_8), "ERR 'waitaof' is not modelled here");
+        assert!(said("WAITAOF 1 0 0", OLD).starts_with("ERR unknown command `WAITAOF`"));
+    }
+
+    #[test]
+    fn an_unknown_subcommand_is_refused_in_the_words_of_the_release_9_0_1() {
+        let said = |text, release| subcommand(&words(text), release).as_str().to_owned();
+        assert_eq!(
+            said("cluster shards", OLD),
+            "ERR Unknown subcommand or wrong number of arguments for 'shards'. Try CLUSTER HELP."
+        );
+        assert_eq!(said("acl dryrun", REDIS_8), "ERR 'acl dryrun' is not modelled here");
+        assert_eq!(
+            said("cluster shards 1", REDIS_7),
+            "ERR wrong number of arguments for 'cluster|shards' command"
+        );
+        assert_eq!(
+            said("cluster frob", VALKEY),
+            "ERR unknown subcommand 'frob'. Try CLUSTER HELP."
+        );
+        assert_eq!(
+            said("Cluster AddSlots", REDIS_8),
+            "ERR wrong number of arguments for 'cluster|addslots' command"
+        );
+    }
+}

@@ -1,0 +1,137 @@
+//! The state of a blocked command. A handler only describes the wait: the server parks the client, and calls the
+//! `serve` function of the data type when one of the keys changes.
+
+use crate::commands::list::ListEnd;
+use crate::commands::sorted_set::ScoreEnd;
+use crate::commands::{CommandError, Db, error};
+use crate::keys::stream::StreamId;
+use crate::resp3::Reply;
+use crate::text::number;
+use crate::time::Millis;
+
+/// The result of a command that may block.
+pub type BlockingResult = Result<BlockingOutcome, CommandError>;
+
+/// The outcome of the first attempt to execute a blocking command.
+#[derive(Debug)]
+pub enum BlockingOutcome {
+    /// The command has finished.
+    Done(Reply),
+    /// The client has to wait.
+    Blocked(KeyWait),
+}
+
+/// The data that a blocked client waits for.
+#[derive(Debug)]
+pub enum KeyWait {
+    /// Elements of a list.
+    List(Popping),
+    /// Members of a sorted set.
+    SortedSet(ScorePopping),
+    /// Entries of a stream.
+    Stream(Reading),
+}
+
+/// A blocked XREAD or XREADGROUP.
+#[derive(Debug, Clone)]
+pub struct Reading {
+    /// The deadline, if there is one.
+    pub until: Option<Millis>,
+    /// The streams.
+    pub keys: Vec<Vec<u8>>,
+    /// For each stream, the ID after which to read.
+    pub after: Vec<StreamId>,
+    /// The maximum number of entries.
+    pub count: usize,
+    /// The consumer, for XREADGROUP.
+    pub group: Option<Box<GroupReader>>,
+}
+
+/// A consumer in a consumer group.
+#[derive(Debug, Clone)]
+pub struct GroupReader {
+    /// The name of the group.
+    pub group: Vec<u8>,
+    /// The name of the consumer.
+    pub consumer: Vec<u8>,
+    /// NOACK: entries count as acknowledged on delivery.
+    pub no_ack: bool,
+}
+
+/// A pop from the first of several lists that has elements.
+#[derive(Debug, Clone)]
+pub struct Popping {
+    /// The deadline, if there is one.
+    pub until: Option<Millis>,
+    /// The lists.
+    pub keys: Vec<Vec<u8>>,
+    pub(super) from: ListEnd,
+    /// The destination of BLMOVE and BRPOPLPUSH.
+    pub(super) target: Option<(Vec<u8>, ListEnd)>,
+    /// The COUNT of LMPOP and BLMPOP.
+    pub count: Option<usize>,
+}
+
+/// A pop from the first of several sorted sets that has members.
+#[derive(Debug, Clone)]
+pub struct ScorePopping {
+    /// The deadline, if there is one.
+    pub until: Option<Millis>,
+    /// The sorted sets.
+    pub keys: Vec<Vec<u8>>,
+    pub(super) end: ScoreEnd,
+    /// The COUNT of ZMPOP and BZMPOP.
+    pub count: Option<usize>,
+}
+
+/// Parses a timeout in milliseconds and returns its deadline. A timeout of 0 has none.
+pub fn deadline_in_millis(timeout: &[u8], now: Millis) -> Result<Option<Millis>, CommandError> {
+    let invalid = CommandError::fixed("ERR timeout is not an integer or out of range");
+    deadline(number::parse(timeout).ok_or(invalid)?, now)
+}
+
+fn deadline(millis: i64, now: Millis) -> Result<Option<Millis>, CommandError> {
+    match millis {
+        ..0 => Err(CommandError::fixed("ERR timeout is negative")),
+        0 => Ok(None),
+        _ => Ok(Some(now + Millis(millis))),
+    }
+}
+
+impl Db<'_> {
+    /// Parses an argument that is a timeout in seconds, and returns its deadline.
+    pub(super) fn deadline_in_seconds(&self, at: usize) -> Result<Option<Millis>, CommandError> {
+        let invalid = CommandError::fixed("ERR timeout is not a float or out of range");
+        deadline(number::millis_of_seconds(self.word(at)).ok_or(invalid)?, self.now)
+    }
+
+    /// Blocks the client, or replies `nothing` inside a transaction, which cannot block.
+    pub(super) fn block(&self, wait: KeyWait, nothing: Reply) -> BlockingOutcome {
+        if self.server.may_block() {
+            BlockingOutcome::Blocked(wait)
+        } else {
+            BlockingOutcome::Done(nothing)
+        }
+    }
+
+    /// Parses `numkeys key [key …] end [COUNT count]`, starting at `first`.
+    pub(super) fn multi_pop<End>(
+        &self,
+        first: usize,
+        parse_end: fn(&[u8]) -> Result<End, CommandError>,
+    ) -> Result<(Vec<Vec<u8>>, End, usize), CommandError> {
+        let keys = error::counted(self.word(first))?;
+        let at = keys.checked_add(first + 1).filter(|&at| at < self.args.len());
+        let at = at.ok_or(CommandError::SYNTAX)?;
+        let end = parse_end(self.word(at))?;
+        let count = match &self.args[at + 1..] {
+            [] => 1,
+            [keyword, count] if keyword.eq_ignore_ascii_case(b"count") => {
+                let invalid = CommandError::fixed("ERR count should be greater than 0");
+                error::count(count).ok().filter(|&count| count > 0).ok_or(invalid)?
+            }
+            _ => return Err(CommandError::SYNTAX),
+        };
+        Ok((self.args[first + 1..at].to_vec(), end, count))
+    }
+}

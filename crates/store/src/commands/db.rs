@@ -1,0 +1,221 @@
+//! The context in which a data-type command runs.
+
+use crate::commands::error::{self, CommandError, CommandResult};
+use crate::keys::footprint::{ELEMENT_BYTES, Footprint};
+use crate::keys::keyspace::{Key, Keyspace, StoredValue, Value};
+use crate::resp::{Args, args};
+use crate::resp3::Reply;
+use crate::rng::Stream;
+use crate::rules::version::Release;
+use crate::slot::{Slot, SlotSet};
+use crate::time::Millis;
+
+/// The services that a command needs from the server that executes it.
+pub trait DbHost {
+    /// Returns the keyspace, including keys that have expired but are not deleted yet.
+    fn keys(&self) -> &Keyspace;
+    /// Returns the keyspace for writing. The caller reports its changes with [`DbHost::touch`].
+    fn keys_mut(&mut self) -> &mut Keyspace;
+    /// Looks up a key for reading, and counts a hit or a miss.
+    fn look_up(&mut self, key: Key<'_>) -> Option<&StoredValue>;
+    /// Returns true if the key has expired. A master also deletes it.
+    fn expire_if_needed(&mut self, key: Key<'_>) -> bool;
+    /// Returns the slots whose keys KEYS, SCAN, RANDOMKEY and DBSIZE must skip.
+    fn hidden_slots(&self) -> SlotSet;
+
+    /// Notifies the clients that watch, track or are blocked on a key, and counts `changes` to it.
+    fn touch(&mut self, key: &[u8], changes: usize);
+    /// Counts changes for save points. A command that counts none is not propagated.
+    fn count_changes(&mut self, changes: usize);
+    /// Propagates a command at once.
+    fn propagate(&mut self, command: Args);
+    /// Propagates a command in place of the running one. Several of them form a transaction.
+    fn propagate_instead(&mut self, command: Args);
+
+    /// Reserves memory for stored data.
+    fn reserve(&mut self, bytes: u64) -> Result<(), CommandError>;
+    /// Checks that a temporary buffer or a reply fits into the memory budget.
+    fn check_buffer(&mut self, bytes: u64) -> Result<(), CommandError>;
+    /// Records work that is equivalent to allocating this many bytes. Scripts pay for it.
+    fn note_work(&mut self, bytes: u64);
+    /// Returns the random numbers for commands such as SPOP.
+    fn draws(&mut self) -> &mut Stream;
+    /// Crashes the server as a failed assertion in Redis does.
+    fn fail_assertion(&mut self, condition: &'static str, location: &'static str);
+
+    /// Returns true if the server is a replica.
+    fn is_replica(&self) -> bool;
+    /// Returns true if the command comes from the replication stream.
+    fn is_from_master(&self) -> bool;
+    /// Returns true if a command may only access keys in one slot of database 0.
+    fn is_sharded(&self) -> bool;
+    /// Returns false inside a transaction or a script.
+    fn may_block(&self) -> bool;
+
+    /// Returns the reply to the HELP subcommand.
+    fn help(&self) -> Reply;
+    /// Returns the error for an unknown subcommand, or one with the wrong number of arguments.
+    fn unknown_subcommand(&self) -> CommandError;
+    /// Returns the error for a variadic subcommand with invalid arguments.
+    fn wrong_words(&self) -> CommandError;
+}
+
+/// A running command and the database that it works on.
+pub struct Db<'a> {
+    /// The server that executes the command.
+    pub server: &'a mut dyn DbHost,
+    /// The name of the command, in lowercase.
+    pub name: &'static str,
+    /// The arguments, starting with the name.
+    pub args: &'a [Vec<u8>],
+    /// The slot of all keys, if it is known. This saves hashing them again.
+    pub slot: Option<Slot>,
+    /// The wall-clock time.
+    pub now: Millis,
+    /// The release whose behaviour is modelled.
+    pub release: Release,
+}
+
+impl<'a> Db<'a> {
+    /// Returns an argument, which must exist.
+    pub(super) fn word(&self, at: usize) -> &'a [u8] {
+        &self.args[at]
+    }
+
+    /// Returns an argument that is one of the command's keys.
+    pub(super) fn key(&self, at: usize) -> Key<'a> {
+        let bytes = self.word(at);
+        self.slot.map_or_else(|| Key::from(bytes), |slot| Key { bytes, slot })
+    }
+
+    /// Returns true if an argument is this keyword, ignoring case.
+    pub(super) fn is(&self, at: usize, keyword: &str) -> bool {
+        self.args[at].eq_ignore_ascii_case(keyword.as_bytes())
+    }
+
+    pub(super) fn integer(&self, at: usize) -> Result<i64, CommandError> {
+        error::integer(self.word(at))
+    }
+
+    pub(super) fn keys(&self) -> &Keyspace {
+        self.server.keys()
+    }
+
+    pub(super) fn keys_mut(&mut self) -> &mut Keyspace {
+        self.server.keys_mut()
+    }
+
+    pub(super) fn expire_if_needed<'k>(&mut self, key: impl Into<Key<'k>>) -> bool {
+        self.server.expire_if_needed(key.into())
+    }
+
+    /// Returns the value of a key for reading, and counts a hit or a miss.
+    pub fn read<'k>(&mut self, key: impl Into<Key<'k>>) -> Option<&Value> {
+        self.server.look_up(key.into()).map(|entry| &entry.value)
+    }
+
+    /// Returns the value of a key for writing.
+    pub(super) fn write<'k>(&mut self, key: impl Into<Key<'k>>) -> Option<&mut Value> {
+        let key = key.into();
+        self.expire_if_needed(key);
+        self.keys_mut().value_mut(key)
+    }
+
+    /// Returns true if a key exists, for a command that writes.
+    pub fn exists<'k>(&mut self, key: impl Into<Key<'k>>) -> bool {
+        self.write(key).is_some()
+    }
+
+    /// Sets a key without a TTL, if the value fits into the memory budget.
+    pub fn put<'k>(&mut self, key: impl Into<Key<'k>>, value: Value) -> Result<(), CommandError> {
+        let key = key.into();
+        self.server.reserve(value.footprint())?;
+        let keys = self.keys_mut();
+        keys.insert(key, value);
+        persist(keys, key);
+        self.touched(&key);
+        Ok(())
+    }
+
+    /// Sets a key to a string without a TTL.
+    pub(super) fn put_string<'k>(&mut self, key: impl Into<Key<'k>>, string: &[u8]) {
+        let (key, keys) = (key.into(), self.keys_mut());
+        keys.insert_string(key, string);
+        persist(keys, key);
+        self.touched(&key);
+    }
+
+    /// Deletes a key, and returns true if it existed.
+    pub fn delete<'k>(&mut self, key: impl Into<Key<'k>>) -> bool {
+        let key = key.into();
+        let deleted = self.keys_mut().remove(key).is_some();
+        if deleted {
+            self.touched(&key);
+        }
+        deleted
+    }
+
+    /// Reports one change to a key.
+    pub(super) fn touched(&mut self, key: &[u8]) {
+        self.server.touch(key, 1);
+    }
+
+    /// Reports that a key was modified, without counting a change.
+    pub(super) fn touch(&mut self, key: &[u8]) {
+        self.server.touch(key, 0);
+    }
+
+    /// Propagates these words in place of the running command.
+    pub fn propagate_instead<W: AsRef<[u8]>>(&mut self, words: impl IntoIterator<Item = W>) {
+        self.server.propagate_instead(args(words));
+    }
+
+    /// Executes and propagates another command in place of this one.
+    pub(super) fn execute_as(
+        &mut self,
+        words: Args,
+        command: fn(&mut Db<'_>) -> CommandResult,
+    ) -> CommandResult {
+        let reply = command(&mut Db { server: self.server, args: &words, ..*self });
+        self.server.propagate_instead(words);
+        reply
+    }
+
+    /// Reserves memory for assigning stream entries to a consumer. Each gets a pending entry and is propagated as an
+    /// XCLAIM, with copies of the key, group and consumer names.
+    pub(super) fn reserve_claims(
+        &mut self,
+        entries: usize,
+        names: [&[u8]; 3],
+    ) -> Result<(), CommandError> {
+        let each = 2 * names.iter().map(|name| name.footprint()).sum::<u64>();
+        self.server.reserve(each.saturating_mul(entries as u64))
+    }
+
+    /// Reserves memory for the string at a key to reach `length` bytes.
+    pub(super) fn reserve_string(&mut self, key: &[u8], length: usize) -> Result<(), CommandError> {
+        let present = match self.keys().get(key).map(|entry| &entry.value) {
+            Some(Value::String(bytes)) => bytes.len(),
+            _ => 0,
+        };
+        match length.checked_sub(present) {
+            Some(growth @ 1..) => self.server.reserve(growth as u64),
+            _ => Ok(()),
+        }
+    }
+
+    /// Checks that a reply of `count` elements fits, none of which is longer than `longest`.
+    pub(super) fn check_elements(
+        &mut self,
+        count: u64,
+        longest: usize,
+    ) -> Result<(), CommandError> {
+        self.server.check_buffer(count.saturating_mul(longest as u64 + ELEMENT_BYTES))
+    }
+}
+
+fn persist(keys: &mut Keyspace, key: Key<'_>) {
+    if keys.expiring() > 0 {
+        keys.set_expiry(key, None);
+    }
+}

@@ -1,0 +1,85 @@
+//! ZRANDMEMBER and HRANDFIELD: what they are asked, and drawing places.
+
+use std::collections::BTreeMap;
+
+use crate::commands::{CommandError, Db};
+use crate::keys::footprint::{ELEMENT_BYTES, Footprint};
+use crate::keys::value::Value;
+use crate::text::number;
+
+/// How many elements are wanted, and whether with what belongs to them.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct DrawQuestion {
+    /// None is one, which is not in an array. If it is negative, elements may repeat.
+    pub(super) count: Option<i64>,
+    pub(super) in_pairs: bool,
+}
+
+impl DrawQuestion {
+    /// Reads `[count [keyword]]` behind the key.
+    pub(super) fn parse(db: &Db<'_>, keyword: &str) -> Result<DrawQuestion, CommandError> {
+        let Some(count) = db.args.get(2) else {
+            return Ok(DrawQuestion { count: None, in_pairs: false });
+        };
+        let count = number::parse(count).ok_or(CommandError::NOT_AN_INTEGER)?;
+        if count == i64::MIN {
+            return Err(CommandError::fixed(
+                "ERR value is out of range, value must between -9223372036854775807 and \
+                 9223372036854775807",
+            ));
+        }
+        let in_pairs = db.args.len() == 4 && db.is(3, keyword);
+        if db.args.len() > 3 && !in_pairs {
+            return Err(CommandError::SYNTAX);
+        }
+        if in_pairs && count.unsigned_abs() > i64::MAX as u64 / 2 {
+            return Err(CommandError::fixed("ERR value is out of range"));
+        }
+        Ok(DrawQuestion { count: Some(count), in_pairs })
+    }
+}
+
+impl Db<'_> {
+    /// Draws positions among the `len` elements at the command's key. They can repeat if the count is negative.
+    pub(super) fn draw_places(
+        &mut self,
+        len: usize,
+        question: DrawQuestion,
+    ) -> Result<Vec<usize>, CommandError> {
+        let count = question.count.unwrap_or(1);
+        let draws = self.server.draws();
+        if len == 0 {
+            return Ok(Vec::new());
+        }
+        if count >= 0 {
+            let count = usize::try_from(count).unwrap_or(usize::MAX).min(len);
+            // The places that were exchanged with others, as when cards are shuffled.
+            let mut exchanged = BTreeMap::new();
+            let place = |exchanged: &BTreeMap<usize, usize>, at| *exchanged.get(&at).unwrap_or(&at);
+            return Ok((0..count)
+                .map(|at| {
+                    let other = at + draws.below((len - at) as u32) as usize;
+                    let drawn = place(&exchanged, other);
+                    exchanged.insert(other, place(&exchanged, at));
+                    drawn
+                })
+                .collect());
+        }
+        let count = count.unsigned_abs();
+        // The positions take eight bytes each.
+        self.check_elements(count, size_of::<u64>())?;
+        let draws = self.server.draws();
+        let drawn: Vec<usize> = (0..count).map(|_| draws.below(len as u32) as usize).collect();
+        let size = |at: &usize| match self.keys().get(self.key(1)).map(|entry| &entry.value) {
+            Some(Value::Hash(hash)) => hash.fields.get_index(*at).map_or(0, |(field, value)| {
+                field.footprint() + if question.in_pairs { value.footprint() } else { 0 }
+            }),
+            Some(Value::SortedSet(set)) => set.get(*at).map_or(0, |scored| {
+                scored.member.footprint() + u64::from(question.in_pairs) * ELEMENT_BYTES
+            }),
+            _ => 0,
+        };
+        self.server.check_buffer(drawn.iter().map(size).sum())?;
+        Ok(drawn)
+    }
+}

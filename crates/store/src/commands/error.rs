@@ -1,0 +1,147 @@
+//! Error replies, and argument parsers that return them.
+
+use std::borrow::Cow;
+use std::fmt;
+
+use crate::resp3::Reply;
+use crate::text::number;
+
+/// The reply to a client or a replica that has not authenticated.
+pub const NOT_AUTHENTICATED: &str = "NOAUTH Authentication required.";
+/// The reply to a wrong password.
+pub const BAD_PASSWORD: &str = "WRONGPASS invalid username-password pair or user is disabled.";
+
+/// An error reply, starting with its code.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct CommandError(Cow<'static, str>);
+
+/// The result of a command that replies at once.
+pub type CommandResult = Result<Reply, CommandError>;
+
+impl CommandError {
+    /// Unknown or conflicting options.
+    pub const SYNTAX: CommandError = CommandError::fixed("ERR syntax error");
+    /// An argument is not a 64-bit integer.
+    pub const NOT_AN_INTEGER: CommandError =
+        CommandError::fixed("ERR value is not an integer or out of range");
+    /// An argument is not a 32-bit integer.
+    pub const NOT_AN_INT: CommandError = CommandError::fixed(
+        "ERR value is out of range, value must between -2147483648 and 2147483647",
+    );
+    /// A count is negative.
+    pub const NOT_POSITIVE: CommandError =
+        CommandError::fixed("ERR value is out of range, must be positive");
+    /// The key holds another data type.
+    pub const WRONG_TYPE: CommandError =
+        CommandError::fixed("WRONGTYPE Operation against a key holding the wrong kind of value");
+    /// The key does not exist.
+    pub const NO_SUCH_KEY: CommandError = CommandError::fixed("ERR no such key");
+    /// Source and destination are the same key.
+    pub const SAME_OBJECT: CommandError =
+        CommandError::fixed("ERR source and destination objects are the same");
+
+    /// The command needs cluster mode.
+    pub const NO_CLUSTER: CommandError =
+        CommandError::fixed("ERR This instance has cluster support disabled");
+    /// Fewer replicas are connected than `min-replicas-to-write` requires.
+    pub const NO_REPLICAS: CommandError =
+        CommandError::fixed("NOREPLICAS Not enough good replicas to write.");
+    /// The user name or the password is wrong.
+    pub const BAD_PASSWORD: CommandError = CommandError::fixed(BAD_PASSWORD);
+    /// The client has not authenticated.
+    pub const NOT_AUTHENTICATED: CommandError = CommandError::fixed(NOT_AUTHENTICATED);
+    /// Only database 0 is modelled.
+    pub const OTHER_DATABASE: CommandError =
+        CommandError::fixed("ERR databases other than 0 are not modelled here");
+    /// The database index is out of range.
+    pub const NO_SUCH_DATABASE: CommandError = CommandError::fixed("ERR DB index is out of range");
+
+    /// Creates an error from a constant text that includes the code.
+    pub const fn fixed(text: &'static str) -> CommandError {
+        CommandError(Cow::Borrowed(text))
+    }
+
+    /// Creates an error from a text that includes the code. Line breaks become spaces, as a reply is one line.
+    pub fn coded(text: impl fmt::Display) -> CommandError {
+        let mut text = text.to_string();
+        if text.bytes().any(|byte| matches!(byte, b'\r' | b'\n')) {
+            text = text.replace(['\r', '\n'], " ");
+        }
+        CommandError(Cow::Owned(text))
+    }
+
+    /// Creates an error with the code `ERR`.
+    pub fn err(text: impl fmt::Display) -> CommandError {
+        CommandError::coded(format_args!("ERR {text}"))
+    }
+
+    /// Returns the error for a command that Redis has and the simulator lacks.
+    pub fn not_modelled(command: &str) -> CommandError {
+        CommandError::err(format_args!("'{command}' is not modelled here"))
+    }
+
+    /// Returns the error for a wrong number of arguments.
+    pub fn arity(command: &str) -> CommandError {
+        CommandError::err(format_args!("wrong number of arguments for '{command}' command"))
+    }
+
+    /// Returns the error of Redis 6.2 for an unknown subcommand or a wrong number of arguments (§9.0.1).
+    pub fn subcommand(args: &[Vec<u8>]) -> CommandError {
+        CommandError::err(format_args!(
+            "Unknown subcommand or wrong number of arguments for '{}'. Try {} HELP.",
+            text(&args[1]),
+            text(&args[0]).to_uppercase()
+        ))
+    }
+
+    /// Returns the text, including the code.
+    pub fn as_str(&self) -> &str {
+        &self.0
+    }
+}
+
+impl From<CommandError> for Reply {
+    fn from(error: CommandError) -> Reply {
+        Reply::Error(error.0.into_owned())
+    }
+}
+
+/// Converts an argument to text for messages.
+pub fn text(argument: &[u8]) -> Cow<'_, str> {
+    String::from_utf8_lossy(argument)
+}
+
+/// Parses a database index.
+pub fn database(argument: &[u8]) -> Result<i32, CommandError> {
+    i32::try_from(integer(argument)?).map_err(|_| CommandError::NOT_AN_INT)
+}
+
+/// The default of `databases`.
+const DATABASES: std::ops::Range<i32> = 0..16;
+
+/// Checks a database index, and returns true if it is 0, the only database that can hold keys here.
+pub fn is_first_database(number: i32) -> Result<bool, CommandError> {
+    match number {
+        0 => Ok(true),
+        number if DATABASES.contains(&number) => Ok(false),
+        _ => Err(CommandError::NO_SUCH_DATABASE),
+    }
+}
+
+/// Parses a `numkeys` argument.
+pub(super) fn counted(argument: &[u8]) -> Result<usize, CommandError> {
+    let number = number::parse(argument).and_then(|number| usize::try_from(number).ok());
+    let wrong = CommandError::fixed("ERR numkeys should be greater than 0");
+    number.filter(|&number| number > 0).ok_or(wrong)
+}
+
+/// Parses a count. As in Redis, text that is not a number is also reported as out of range.
+pub fn count(argument: &[u8]) -> Result<usize, CommandError> {
+    let number = number::parse(argument).and_then(|number| usize::try_from(number).ok());
+    number.ok_or(CommandError::NOT_POSITIVE)
+}
+
+/// Parses an integer (§9.0.5).
+pub fn integer(argument: &[u8]) -> Result<i64, CommandError> {
+    number::parse(argument).ok_or(CommandError::NOT_AN_INTEGER)
+}

@@ -1,0 +1,54 @@
+//! INCRBYFLOAT and HINCRBYFLOAT.
+
+use crate::commands::{CommandError, CommandResult, Db, hash};
+use crate::keys::keyspace::Value;
+use crate::resp3::Reply;
+use crate::text::long_double::{LongDouble, LongDoubleText};
+
+const NOT_A_FLOAT: CommandError = CommandError::fixed("ERR value is not a valid float");
+const NOT_FINITE: CommandError = CommandError::fixed("ERR increment would produce NaN or Infinity");
+
+/// A sum as text. There is none if any of it is infinite.
+fn sum(before: LongDoubleText, step: LongDoubleText) -> Result<String, CommandError> {
+    let (LongDoubleText::Finite(before), LongDoubleText::Finite(step)) = (before, step) else {
+        return Err(NOT_FINITE);
+    };
+    before.plus(step).map(LongDouble::print).ok_or(NOT_FINITE)
+}
+
+/// INCRBYFLOAT key increment
+pub fn incrbyfloat(db: &mut Db<'_>) -> CommandResult {
+    let key = db.key(1);
+    let before = match db.write(key) {
+        None => LongDouble::parse(b"0"),
+        Some(Value::String(bytes)) => LongDouble::parse(bytes),
+        Some(_) => return Err(CommandError::WRONG_TYPE),
+    };
+    let before = before.ok_or(NOT_A_FLOAT)?;
+    let after = sum(before, LongDouble::parse(db.word(2)).ok_or(NOT_A_FLOAT)?)?;
+    db.keys_mut().insert_string(key, after.as_bytes());
+    db.touched(&key);
+    // Replicas need not add in the same way.
+    db.propagate_instead([b"SET", key.bytes, after.as_bytes(), b"KEEPTTL"]);
+    Ok(Reply::bulk(after))
+}
+
+/// HINCRBYFLOAT key field increment
+pub fn hincrbyfloat(db: &mut Db<'_>) -> CommandResult {
+    let (key, field) = (db.key(1), db.word(2));
+    let step = LongDouble::parse(db.word(3)).ok_or(NOT_A_FLOAT)?;
+    if step == LongDoubleText::Infinite {
+        return Err(CommandError::fixed("ERR value is NaN or Infinity"));
+    }
+    let before = hash::write(db, key)?.and_then(|hash| hash.fields.get(field));
+    let before = LongDouble::parse(before.map_or(b"0", Vec::as_slice));
+    let after = sum(before.ok_or(CommandError::fixed("ERR hash value is not a float"))?, step)?;
+    hash::replace(db, key, field, after.clone())?;
+    db.propagate_instead([b"HSET", key.bytes, field, after.as_bytes()]);
+    if let Some(deadline) = hash::read(db, key)?.and_then(|hash| hash.deadline(field)) {
+        let deadline = deadline.0.to_string();
+        let words = [b"HPEXPIREAT", key.bytes, deadline.as_bytes(), b"FIELDS", b"1", field];
+        db.propagate_instead(words);
+    }
+    Ok(Reply::bulk(after))
+}

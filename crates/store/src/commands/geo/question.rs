@@ -1,0 +1,204 @@
+//! What GEOSEARCH and GEORADIUS are asked.
+
+use crate::commands::geo::{place_of, point, unit};
+use crate::commands::sorted_set::read;
+use crate::commands::{CommandError, Db};
+use crate::keys::geohash::{GeoPoint, GeoShape};
+use crate::rules::version::Release;
+use crate::rules::{ByRelease, Since};
+use crate::text::float;
+
+/// The error about STORE with WITH options distinguishes GEOSEARCHSTORE.
+const NAMES_STORE_COMMAND: Since = Since::redis(7, 0);
+const SHAPES: ByRelease<&str> =
+    ByRelease("BYRADIUS and BYBOX", &[(Since::valkey(9, 0), "BYRADIUS, BYBOX and BYPOLYGON")]);
+const NAMES_MISSING_MEMBER: Since = Since::valkey(9, 0);
+
+/// The forms of the question.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum GeoForm {
+    /// GEORADIUS, which may store.
+    Radius,
+    /// GEORADIUSBYMEMBER, which may store.
+    RadiusByMember,
+    /// GEOSEARCH
+    Search,
+    /// GEOSEARCHSTORE
+    SearchStore,
+}
+
+/// What is wanted in which area.
+#[derive(Debug, Default)]
+pub(super) struct GeoQuestion<'a> {
+    /// The middle. There is none if there is no sorted set in which its member could be.
+    pub(super) from: Option<GeoPoint>,
+    has_from: bool,
+    /// The area, in metres, and how many of them the unit has.
+    pub(super) shape: Option<(GeoShape, f64)>,
+    pub(super) with_distance: bool,
+    pub(super) with_hash: bool,
+    pub(super) with_coordinates: bool,
+    /// Whether the nearest come first, or the farthest.
+    pub(super) nearest_first: Option<bool>,
+    pub(super) count: Option<usize>,
+    /// Any will do.
+    pub(super) any: bool,
+    /// Where the result goes.
+    pub(super) target: Option<&'a [u8]>,
+    /// Whether scores are distances there.
+    pub(super) stores_distances: bool,
+}
+
+fn size(word: &[u8], wrong: &'static str) -> Result<f64, CommandError> {
+    float::parse(word).ok_or(CommandError::fixed(wrong))
+}
+
+fn circle(radius: &[u8], word: &[u8], release: Release) -> Result<(GeoShape, f64), CommandError> {
+    let radius = size(radius, "ERR need numeric radius")?;
+    if radius < 0.0 {
+        return Err(CommandError::fixed("ERR radius cannot be negative"));
+    }
+    let metres = unit(word, release)?;
+    Ok((GeoShape::Circle(radius * metres), metres))
+}
+
+fn rectangle(words: &[Vec<u8>], release: Release) -> Result<(GeoShape, f64), CommandError> {
+    let width = size(&words[0], "ERR need numeric width")?;
+    let height = size(&words[1], "ERR need numeric height")?;
+    if width < 0.0 || height < 0.0 {
+        return Err(CommandError::fixed("ERR height or width cannot be negative"));
+    }
+    let metres = unit(&words[2], release)?;
+    Ok((GeoShape::Box(width * metres, height * metres), metres))
+}
+
+/// The place of a member; none without a sorted set.
+fn member(db: &mut Db<'_>, source: usize, member: usize) -> Result<Option<GeoPoint>, CommandError> {
+    let (key, member, release) = (db.key(source), db.word(member), db.release);
+    let Some(set) = read(db, key)? else { return Ok(None) };
+    place_of(Some(set), member).map(Some).ok_or_else(|| match NAMES_MISSING_MEMBER.is_in(release) {
+        true => CommandError::err(format_args!(
+            "member {} does not exist",
+            String::from_utf8_lossy(member)
+        )),
+        false => CommandError::fixed("ERR could not decode requested zset member"),
+    })
+}
+
+impl<'a> GeoQuestion<'a> {
+    /// Reads all words of a command whose sorted set is at `source`.
+    pub(super) fn parse(
+        db: &mut Db<'a>,
+        form: GeoForm,
+        source: usize,
+    ) -> Result<GeoQuestion<'a>, CommandError> {
+        let (mut question, release) = (GeoQuestion::default(), db.release);
+        read(db, db.key(source))?;
+        let mut at = source + 1;
+        match form {
+            GeoForm::Radius => {
+                question.from = Some(point(db.word(2), db.word(3))?);
+                question.shape = Some(circle(db.word(4), db.word(5), release)?);
+                at = 6;
+            }
+            GeoForm::RadiusByMember => {
+                question.from = member(db, 1, 2)?;
+                question.shape = Some(circle(db.word(3), db.word(4), release)?);
+                at = 5;
+            }
+            GeoForm::Search => {}
+            GeoForm::SearchStore => question.target = Some(db.word(1)),
+        }
+        while at < db.args.len() {
+            at += 1 + question.option(db, form, source, at)?;
+        }
+        question.check(db, form)?;
+        Ok(question)
+    }
+
+    /// Reads the option at a place; returns how many words belong to it.
+    fn option(
+        &mut self,
+        db: &mut Db<'a>,
+        form: GeoForm,
+        source: usize,
+        at: usize,
+    ) -> Result<usize, CommandError> {
+        let left = db.args.len() - at - 1;
+        let searches = matches!(form, GeoForm::Search | GeoForm::SearchStore);
+        // The names that end in `_ro` do not store.
+        let stores = !searches && !db.name.ends_with("_ro");
+        let name = db.word(at).to_ascii_lowercase();
+        match name.as_slice() {
+            b"withdist" => self.with_distance = true,
+            b"withhash" => self.with_hash = true,
+            b"withcoord" => self.with_coordinates = true,
+            b"any" => self.any = true,
+            b"asc" => self.nearest_first = Some(true),
+            b"desc" => self.nearest_first = Some(false),
+            b"storedist" if form == GeoForm::SearchStore => self.stores_distances = true,
+            b"count" if left >= 1 => {
+                let count = usize::try_from(db.integer(at + 1)?).ok().filter(|count| *count > 0);
+                self.count = Some(count.ok_or(CommandError::fixed("ERR COUNT must be > 0"))?);
+                return Ok(1);
+            }
+            b"store" | b"storedist" if stores && left >= 1 => {
+                self.target = Some(db.word(at + 1));
+                self.stores_distances = name == b"storedist";
+                return Ok(1);
+            }
+            b"frommember" if searches && left >= 1 && !self.has_from => {
+                (self.from, self.has_from) = (member(db, source, at + 1)?, true);
+                return Ok(1);
+            }
+            b"fromlonlat" if searches && left >= 2 && !self.has_from => {
+                self.from = Some(point(db.word(at + 1), db.word(at + 2))?);
+                self.has_from = true;
+                return Ok(2);
+            }
+            b"byradius" if searches && left >= 2 && self.shape.is_none() => {
+                self.shape = Some(circle(db.word(at + 1), db.word(at + 2), db.release)?);
+                return Ok(2);
+            }
+            b"bybox" if searches && left >= 3 && self.shape.is_none() => {
+                self.shape = Some(rectangle(&db.args[at + 1..at + 4], db.release)?);
+                return Ok(3);
+            }
+            _ => return Err(CommandError::SYNTAX),
+        }
+        Ok(0)
+    }
+
+    fn check(&self, db: &Db<'_>, form: GeoForm) -> Result<(), CommandError> {
+        let (release, name) = (db.release, String::from_utf8_lossy(db.word(0)));
+        if self.target.is_some() && (self.with_distance || self.with_hash || self.with_coordinates)
+        {
+            let (what, option) = match form {
+                _ if !NAMES_STORE_COMMAND.is_in(release) => {
+                    ("STORE option in GEORADIUS", "WITHCOORDS options")
+                }
+                GeoForm::SearchStore => ("GEOSEARCHSTORE", "WITHCOORD options"),
+                _ => ("STORE option in GEORADIUS", "WITHCOORD options"),
+            };
+            return Err(CommandError::err(format_args!(
+                "{what} is not compatible with WITHDIST, WITHHASH and {option}"
+            )));
+        }
+        let searches = matches!(form, GeoForm::Search | GeoForm::SearchStore);
+        if searches && !self.has_from {
+            return Err(CommandError::err(format_args!(
+                "exactly one of FROMMEMBER or FROMLONLAT can be specified for {name}"
+            )));
+        }
+        if self.shape.is_none() {
+            let shapes = SHAPES.get(release);
+            return Err(CommandError::err(format_args!(
+                "exactly one of {shapes} can be specified for {name}"
+            )));
+        }
+        if self.any && self.count.is_none() {
+            return Err(CommandError::fixed("ERR the ANY argument requires COUNT argument"));
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,109 @@
+//! GEOSEARCH and GEORADIUS: which places are near.
+
+use std::sync::Arc;
+
+use crate::commands::Db;
+use crate::commands::error::CommandResult;
+use crate::commands::geo::coordinates;
+use crate::commands::geo::question::{GeoForm, GeoQuestion};
+use crate::commands::sorted_set::{read, store};
+use crate::keys::geohash::{GeoPoint, GeoShape};
+use crate::keys::keyspace::Key;
+use crate::keys::sorted_set::{IntervalEnd, ScoredMember, SortedSet};
+use crate::resp3::Reply;
+use crate::rules::version::Release;
+
+/// A member that is near enough.
+struct FoundPlace {
+    distance: f64,
+    score: f64,
+    member: Arc<[u8]>,
+}
+
+/// The members in an area, in the order of the cells in which they are; not more than `limit`.
+fn find(set: &SortedSet, from: GeoPoint, shape: GeoShape, limit: usize) -> Vec<FoundPlace> {
+    let areas = from.scores_around(shape).into_iter();
+    let members = areas.flat_map(|scores| {
+        let ends = [IntervalEnd::With(scores.start), IntervalEnd::Without(scores.end)];
+        set.range(set.with_scores(ends))
+    });
+    let near = members.filter_map(|it| {
+        let distance = from.distance_within(shape, GeoPoint::of_score(it.score))?;
+        Some(FoundPlace { distance, score: it.score, member: Arc::clone(&it.member) })
+    });
+    near.take(limit).collect()
+}
+
+/// How many are looked for before any is sorted out.
+fn limit(question: &GeoQuestion<'_>) -> usize {
+    question.count.filter(|_| question.any).unwrap_or(usize::MAX)
+}
+
+fn shown(place: FoundPlace, question: &GeoQuestion<'_>, metres: f64, release: Release) -> Reply {
+    let member = Reply::bulk(&place.member);
+    let mut all = vec![member];
+    if question.with_distance {
+        all.push(Reply::bulk(format!("{:.4}", place.distance / metres)));
+    }
+    if question.with_hash {
+        all.push(Reply::Int(place.score as i64));
+    }
+    if question.with_coordinates {
+        all.push(coordinates(GeoPoint::of_score(place.score), release));
+    }
+    match all.len() {
+        1 => all.remove(0),
+        _ => Reply::Array(all),
+    }
+}
+
+fn search(db: &mut Db<'_>, form: GeoForm, source: usize) -> CommandResult {
+    let question = GeoQuestion::parse(db, form, source)?;
+    let (key, release) = (db.key(source), db.release);
+    let set = read(db, key)?;
+    let (mut found, mut metres) = (Vec::new(), 1.0);
+    if let (Some(set), Some(from), Some((shape, unit))) = (set, question.from, question.shape) {
+        found = find(set, from, shape, limit(&question));
+        metres = unit;
+    }
+    // Of some, the nearest are meant.
+    let order =
+        question.nearest_first.or((question.count.is_some() && !question.any).then_some(true));
+    if let Some(nearest_first) = order {
+        found.sort_by(|one, other| {
+            let order = one.distance.total_cmp(&other.distance);
+            if nearest_first { order } else { order.reverse() }
+        });
+    }
+    found.truncate(question.count.unwrap_or(usize::MAX));
+    let Some(target) = question.target else {
+        let shown = found.into_iter().map(|place| shown(place, &question, metres, release));
+        return Ok(Reply::Array(shown.collect()));
+    };
+    let members = found.into_iter().map(|place| ScoredMember {
+        score: if question.stores_distances { place.distance / metres } else { place.score },
+        member: place.member,
+    });
+    let set = members.collect();
+    store(db, Key::from(target), set)
+}
+
+/// `GEORADIUS key longitude latitude radius unit [option …]`, and GEORADIUS_RO, which does not store
+pub fn georadius(db: &mut Db<'_>) -> CommandResult {
+    search(db, GeoForm::Radius, 1)
+}
+
+/// `GEORADIUSBYMEMBER key member radius unit [option …]`, and GEORADIUSBYMEMBER_RO, which does not store
+pub fn georadiusbymember(db: &mut Db<'_>) -> CommandResult {
+    search(db, GeoForm::RadiusByMember, 1)
+}
+
+/// `GEOSEARCH key FROMMEMBER member|FROMLONLAT longitude latitude BYRADIUS radius unit|BYBOX width height unit [option …]`
+pub fn geosearch(db: &mut Db<'_>) -> CommandResult {
+    search(db, GeoForm::Search, 1)
+}
+
+/// `GEOSEARCHSTORE destination source …`, with the same words behind
+pub fn geosearchstore(db: &mut Db<'_>) -> CommandResult {
+    search(db, GeoForm::SearchStore, 2)
+}

@@ -1,0 +1,200 @@
+//! Hashes.
+
+use crate::commands::draw::DrawQuestion;
+use crate::commands::{CommandError, CommandResult, Db};
+use crate::keys::keyspace::{Key, Value};
+use crate::keys::value::Hash;
+use crate::resp3::Reply;
+use crate::text::number;
+
+accessors!(Hash, Hash);
+
+/// Sets the value of a field and keeps its TTL.
+pub(super) fn replace(
+    db: &mut Db<'_>,
+    key: Key<'_>,
+    field: &[u8],
+    value: String,
+) -> Result<(), CommandError> {
+    let deadline = write(db, key)?.and_then(|hash| hash.deadline(field));
+    put(db, key, &[field.to_vec(), value.into_bytes()])?;
+    if let (Some(hash), Some(_)) = (write(db, key)?, deadline) {
+        hash.set_deadline(field, deadline);
+    }
+    Ok(())
+}
+
+/// Sets fields, in a new hash if there is none; returns how many are new.
+pub(super) fn put(db: &mut Db<'_>, key: Key<'_>, pairs: &[Vec<u8>]) -> Result<usize, CommandError> {
+    if write(db, key)?.is_none() {
+        db.keys_mut().insert(key, Value::Hash(Hash::default()));
+    }
+    let hash = write(db, key)?;
+    let new = hash.map_or(0, |hash| {
+        pairs.chunks_exact(2).filter(|pair| hash.insert(&pair[0], &pair[1])).count()
+    });
+    db.touch(&key);
+    db.server.count_changes(pairs.len() / 2);
+    Ok(new)
+}
+
+fn put_all(db: &mut Db<'_>) -> Result<usize, CommandError> {
+    if !db.args.len().is_multiple_of(2) {
+        return Err(CommandError::arity(db.name));
+    }
+    put(db, db.key(1), &db.args[2..])
+}
+
+/// `HSET key field value [field value …]`
+pub fn hset(db: &mut Db<'_>) -> CommandResult {
+    Ok(Reply::Int(put_all(db)? as i64))
+}
+
+/// `HMSET key field value [field value …]`
+pub fn hmset(db: &mut Db<'_>) -> CommandResult {
+    put_all(db)?;
+    Ok(Reply::ok())
+}
+
+/// HSETNX key field value
+pub fn hsetnx(db: &mut Db<'_>) -> CommandResult {
+    let (key, field) = (db.key(1), db.word(2));
+    if write(db, key)?.is_some_and(|hash| hash.fields.contains_key(field)) {
+        return Ok(Reply::Int(0));
+    }
+    put(db, key, &db.args[2..])?;
+    Ok(Reply::Int(1))
+}
+
+/// HGET key field
+pub fn hget(db: &mut Db<'_>) -> CommandResult {
+    let (key, field) = (db.key(1), db.word(2));
+    Ok(field_of(read(db, key)?, field))
+}
+
+fn field_of(hash: Option<&Hash>, field: &[u8]) -> Reply {
+    hash.and_then(|hash| hash.fields.get(field)).map_or(Reply::Nil, Reply::bulk)
+}
+
+/// `HMGET key field [field …]`
+pub fn hmget(db: &mut Db<'_>) -> CommandResult {
+    let (key, fields) = (db.key(1), &db.args[2..]);
+    check_fields(db, fields)?;
+    let hash = read(db, key)?;
+    Ok(Reply::Array(fields.iter().map(|field| field_of(hash, field)).collect()))
+}
+
+/// `HDEL key field [field …]`
+pub fn hdel(db: &mut Db<'_>) -> CommandResult {
+    let (key, fields) = (db.key(1), &db.args[2..]);
+    let Some(hash) = write(db, key)? else { return Ok(Reply::Int(0)) };
+    let deleted = fields.iter().filter(|field| hash.remove(field)).count();
+    if hash.fields.is_empty() {
+        db.keys_mut().remove(key);
+    }
+    if deleted > 0 {
+        db.touch(&key);
+        db.server.count_changes(deleted);
+    }
+    Ok(Reply::Int(deleted as i64))
+}
+
+/// HLEN key
+pub fn hlen(db: &mut Db<'_>) -> CommandResult {
+    let key = db.key(1);
+    Ok(Reply::Int(read(db, key)?.map_or(0, |hash| hash.fields.len()) as i64))
+}
+
+/// HSTRLEN key field
+pub fn hstrlen(db: &mut Db<'_>) -> CommandResult {
+    let (key, field) = (db.key(1), db.word(2));
+    let value = read(db, key)?.and_then(|hash| hash.fields.get(field));
+    Ok(Reply::Int(value.map_or(0, Vec::len) as i64))
+}
+
+/// HEXISTS key field
+pub fn hexists(db: &mut Db<'_>) -> CommandResult {
+    let (key, field) = (db.key(1), db.word(2));
+    let found = read(db, key)?.is_some_and(|hash| hash.fields.contains_key(field));
+    Ok(Reply::Int(i64::from(found)))
+}
+
+fn all(db: &mut Db<'_>, fields: bool, values: bool) -> CommandResult {
+    let key = db.key(1);
+    let hash = read(db, key)?;
+    let pairs = hash.into_iter().flat_map(|hash| &hash.fields);
+    let shown = pairs.flat_map(|(field, value)| {
+        let field = fields.then(|| Reply::bulk(field));
+        field.into_iter().chain(values.then(|| Reply::bulk(value)))
+    });
+    Ok(if fields && values { Reply::Map(shown.collect()) } else { Reply::Array(shown.collect()) })
+}
+
+/// HKEYS key
+pub fn hkeys(db: &mut Db<'_>) -> CommandResult {
+    all(db, true, false)
+}
+
+/// HVALS key
+pub fn hvals(db: &mut Db<'_>) -> CommandResult {
+    all(db, false, true)
+}
+
+/// HGETALL key
+pub fn hgetall(db: &mut Db<'_>) -> CommandResult {
+    all(db, true, true)
+}
+
+/// HINCRBY key field increment
+pub fn hincrby(db: &mut Db<'_>) -> CommandResult {
+    let (key, field) = (db.key(1), db.word(2));
+    let step = db.integer(3)?;
+    let before = match write(db, key)?.and_then(|hash| hash.fields.get(field)) {
+        None => 0,
+        Some(value) => {
+            number::parse(value).ok_or(CommandError::fixed("ERR hash value is not an integer"))?
+        }
+    };
+    let after = before
+        .checked_add(step)
+        .ok_or(CommandError::fixed("ERR increment or decrement would overflow"))?;
+    replace(db, key, field, after.to_string())?;
+    Ok(Reply::Int(after))
+}
+
+/// `HRANDFIELD key [count [WITHVALUES]]`: a negative count may repeat fields.
+pub fn hrandfield(db: &mut Db<'_>) -> CommandResult {
+    let key = db.key(1);
+    let question = DrawQuestion::parse(db, "withvalues")?;
+    let len = read(db, key)?.map_or(0, |hash| hash.fields.len());
+    let drawn = db.draw_places(len, question)?;
+    let hash = match db.keys().get(key).map(|entry| &entry.value) {
+        Some(Value::Hash(hash)) if len > 0 => hash,
+        _ => {
+            return Ok(if question.count.is_none() {
+                Reply::Nil
+            } else {
+                Reply::Array(Vec::new())
+            });
+        }
+    };
+    let pairs = drawn.into_iter().filter_map(|at| hash.fields.get_index(at));
+    let mut shown = pairs.map(|(field, value)| match question.in_pairs {
+        true => Reply::Array(vec![Reply::bulk(field), Reply::bulk(value)]),
+        false => Reply::bulk(field),
+    });
+    Ok(match question.count {
+        None => shown.next().unwrap_or(Reply::Nil),
+        Some(_) if question.in_pairs => Reply::Pairs(shown.collect()),
+        Some(_) => Reply::Array(shown.collect()),
+    })
+}
+
+/// Checks that a reply with the values of these fields fits into memory. A field can be listed any number of times.
+pub(super) fn check_fields(db: &mut Db<'_>, fields: &[Vec<u8>]) -> Result<(), CommandError> {
+    let Some(Value::Hash(hash)) = db.keys().get(db.key(1)).map(|entry| &entry.value) else {
+        return Ok(());
+    };
+    let values = fields.iter().filter_map(|field| hash.fields.get(field));
+    db.server.check_buffer(values.map(|value| value.len() as u64).sum())
+}

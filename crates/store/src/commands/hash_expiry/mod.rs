@@ -1,0 +1,231 @@
+//! TTLs of hash fields, as in Redis 7.4 and Valkey 9.0.
+
+mod words;
+
+use crate::commands::{CommandError, CommandResult, Db, hash};
+use crate::keys::value::Hash;
+use crate::resp::Args;
+use crate::resp3::Reply;
+use crate::rules::{ByRelease, Since};
+use crate::time::Millis;
+use words::{Existence, FieldTime, Lifetime};
+
+/// Milliseconds added before truncating to seconds: Redis rounds up, Valkey to the nearest.
+const ROUNDING: ByRelease<i64> = ByRelease(999, &[(Since::VALKEY, 500)]);
+
+/// `HEXPIRE key seconds [NX | XX | GT | LT] FIELDS count field …`
+pub fn hexpire(db: &mut Db<'_>) -> CommandResult {
+    expire(db, FieldTime { unit: 1_000, is_absolute: false })
+}
+
+/// `HPEXPIRE key milliseconds …`
+pub fn hpexpire(db: &mut Db<'_>) -> CommandResult {
+    expire(db, FieldTime { unit: 1, is_absolute: false })
+}
+
+/// `HEXPIREAT key unix-seconds …`
+pub fn hexpireat(db: &mut Db<'_>) -> CommandResult {
+    expire(db, FieldTime { unit: 1_000, is_absolute: true })
+}
+
+/// `HPEXPIREAT key unix-milliseconds …`
+pub fn hpexpireat(db: &mut Db<'_>) -> CommandResult {
+    expire(db, FieldTime { unit: 1, is_absolute: true })
+}
+
+fn expire(db: &mut Db<'_>, time: FieldTime) -> CommandResult {
+    let (deadline, condition, fields) = words::expire(db, time)?;
+    let key = db.key(1);
+    let Some(hash) = hash::write(db, key)? else { return Ok(of_each(fields, |_| -2)) };
+    let known: Vec<Option<Option<Millis>>> = fields
+        .iter()
+        .map(|field| hash.fields.contains_key(field).then(|| hash.deadline(field)))
+        .collect();
+    let is_allowed = |before: &Option<Option<Millis>>| {
+        before.is_some_and(|before| condition.allow(before, deadline))
+    };
+    let changed: Args = fields
+        .iter()
+        .zip(&known)
+        .filter(|(_, before)| is_allowed(before))
+        .map(|(field, _)| field.clone())
+        .collect();
+    let is_over = set_lifetime(db, &changed, Lifetime::Until(deadline));
+    let answer = |before: &Option<Option<Millis>>| match before {
+        None => -2,
+        Some(_) if !is_allowed(before) => 0,
+        Some(_) if is_over => 2,
+        Some(_) => 1,
+    };
+    Ok(Reply::Array(known.iter().map(|before| Reply::Int(answer(before))).collect()))
+}
+
+/// Gives fields that are there another time to die, or none, and lets the replicas do the same. Says whether it has come
+/// already: then they are deleted.
+fn set_lifetime(db: &mut Db<'_>, fields: &[Vec<u8>], lifetime: Lifetime) -> bool {
+    // A replica leaves it to its master to find out what is over.
+    let is_over = |at: Millis| at <= db.now && !db.server.is_from_master();
+    let is_over = matches!(lifetime, Lifetime::Until(at) if is_over(at));
+    if fields.is_empty() || lifetime == Lifetime::AsBefore {
+        return is_over;
+    }
+    if is_over {
+        delete(db, fields);
+        return true;
+    }
+    let key = db.key(1);
+    let deadline = match lifetime {
+        Lifetime::Until(at) => Some(at),
+        Lifetime::Endless | Lifetime::AsBefore => None,
+    };
+    if let Ok(Some(hash)) = hash::write(db, key) {
+        fields.iter().for_each(|field| hash.set_deadline(field, deadline));
+    }
+    db.keys_mut().note_field_deadline(key);
+    db.touched(&key);
+    let count = fields.len().to_string().into_bytes();
+    let mut words = match deadline {
+        Some(at) => vec![b"HPEXPIREAT".to_vec(), key.to_vec(), at.0.to_string().into_bytes()],
+        None => vec![b"HPERSIST".to_vec(), key.to_vec()],
+    };
+    words.extend([b"FIELDS".to_vec(), count]);
+    db.propagate_instead(words.iter().chain(fields));
+    false
+}
+
+/// Deletes fields, and the hash with the last one.
+fn delete(db: &mut Db<'_>, fields: &[Vec<u8>]) {
+    let key = db.key(1);
+    let Ok(Some(hash)) = hash::write(db, key) else { return };
+    let gone: Args = fields.iter().filter(|field| hash.remove(field)).cloned().collect();
+    if hash.fields.is_empty() {
+        db.keys_mut().remove(key);
+    }
+    if !gone.is_empty() {
+        db.touched(&key);
+        let words = [b"HDEL".to_vec(), key.to_vec()];
+        db.propagate_instead(words.iter().chain(&gone));
+    }
+}
+
+fn of_each(fields: &[Vec<u8>], answer: impl Fn(&[u8]) -> i64) -> Reply {
+    Reply::Array(fields.iter().map(|field| Reply::Int(answer(field))).collect())
+}
+
+/// `HTTL key FIELDS count field …`
+pub fn httl(db: &mut Db<'_>) -> CommandResult {
+    let (now, release) = (db.now, db.release);
+    let seconds = move |at: Millis| ((at - now).0 + ROUNDING.get(release)) / 1_000;
+    tell(db, seconds)
+}
+
+/// `HPTTL key FIELDS count field …`
+pub fn hpttl(db: &mut Db<'_>) -> CommandResult {
+    let now = db.now;
+    tell(db, move |at| (at - now).0)
+}
+
+/// `HEXPIRETIME key FIELDS count field …`
+pub fn hexpiretime(db: &mut Db<'_>) -> CommandResult {
+    let release = db.release;
+    tell(db, move |at| (at.0 + ROUNDING.get(release)) / 1_000)
+}
+
+/// `HPEXPIRETIME key FIELDS count field …`
+pub fn hpexpiretime(db: &mut Db<'_>) -> CommandResult {
+    tell(db, |at| at.0)
+}
+
+fn tell(db: &mut Db<'_>, time: impl Fn(Millis) -> i64) -> CommandResult {
+    let fields = words::fields(db, CommandError::SYNTAX)?;
+    let key = db.key(1);
+    let hash = hash::read(db, key)?;
+    Ok(of_each(fields, |field| match hash.filter(|hash| hash.fields.contains_key(field)) {
+        None => -2,
+        Some(hash) => hash.deadline(field).map_or(-1, &time),
+    }))
+}
+
+/// `HPERSIST key FIELDS count field …`
+pub fn hpersist(db: &mut Db<'_>) -> CommandResult {
+    let fields = words::fields(db, words::BAD_COUNT)?;
+    let key = db.key(1);
+    let Some(hash) = hash::write(db, key)? else { return Ok(of_each(fields, |_| -2)) };
+    let answer = |hash: &Hash, field: &[u8]| match hash.fields.contains_key(field) {
+        false => -2,
+        true => hash.deadline(field).map_or(-1, |_| 1),
+    };
+    let reply = of_each(fields, |field| answer(hash, field));
+    let mortal: Args =
+        fields.iter().filter(|field| hash.deadline(field).is_some()).cloned().collect();
+    set_lifetime(db, &mortal, Lifetime::Endless);
+    Ok(reply)
+}
+
+/// `HGETDEL key FIELDS count field …`
+pub fn hgetdel(db: &mut Db<'_>) -> CommandResult {
+    let fields = words::fields(db, words::BAD_COUNT)?;
+    let values = values(db, fields)?;
+    delete(db, fields);
+    Ok(values)
+}
+
+/// `HGETEX key [EX … | PX … | EXAT … | PXAT … | PERSIST] FIELDS count field …`
+pub fn hgetex(db: &mut Db<'_>) -> CommandResult {
+    let (lifetime, fields) = words::get(db)?;
+    let values = values(db, fields)?;
+    let key = db.key(1);
+    let is_there = |hash: &Hash, field: &Vec<u8>| {
+        let is_changed = lifetime != Lifetime::Endless || hash.deadline(field).is_some();
+        hash.fields.contains_key(field) && is_changed
+    };
+    let present: Args = match hash::write(db, key)? {
+        Some(hash) => fields.iter().filter(|field| is_there(hash, field)).cloned().collect(),
+        None => Vec::new(),
+    };
+    set_lifetime(db, &present, lifetime);
+    Ok(values)
+}
+
+fn values(db: &mut Db<'_>, fields: &[Vec<u8>]) -> CommandResult {
+    let key = db.key(1);
+    hash::check_fields(db, fields)?;
+    let hash = hash::read(db, key)?;
+    let value = |field: &Vec<u8>| hash.and_then(|hash| hash.fields.get(field));
+    let values = fields.iter().map(|field| value(field).map_or(Reply::Nil, Reply::bulk));
+    Ok(Reply::Array(values.collect()))
+}
+
+/// `HSETEX key [FNX | FXX] [EX … | PX … | EXAT … | PXAT … | KEEPTTL] FIELDS count field value …`
+pub fn hsetex(db: &mut Db<'_>) -> CommandResult {
+    let (existence, lifetime, pairs) = words::set(db)?;
+    let key = db.key(1);
+    let hash = hash::write(db, key)?;
+    let has = |field: &Vec<u8>| hash.as_ref().is_some_and(|hash| hash.fields.contains_key(field));
+    let mut fields = pairs.iter().step_by(2);
+    let is_wanted = match existence {
+        None => true,
+        Some(Existence::None) => !fields.any(has),
+        Some(Existence::All) => fields.all(has),
+    };
+    if !is_wanted {
+        return Ok(Reply::Int(0));
+    }
+    let before: Vec<(Vec<u8>, Option<Millis>)> = pairs
+        .iter()
+        .step_by(2)
+        .map(|field| (field.clone(), hash.as_ref().and_then(|hash| hash.deadline(field))))
+        .collect();
+    hash::put(db, key, pairs)?;
+    let words = [b"HSET".to_vec(), key.to_vec()];
+    db.propagate_instead(words.iter().chain(pairs));
+    if lifetime == Lifetime::AsBefore {
+        for (field, deadline) in before.into_iter().filter(|(_, deadline)| deadline.is_some()) {
+            set_lifetime(db, &[field], deadline.map_or(Lifetime::Endless, Lifetime::Until));
+        }
+    } else if let Lifetime::Until(_) = lifetime {
+        let fields: Args = before.into_iter().map(|(field, _)| field).collect();
+        set_lifetime(db, &fields, lifetime);
+    }
+    Ok(Reply::Int(1))
+}

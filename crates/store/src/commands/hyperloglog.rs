@@ -1,0 +1,89 @@
+//! PFADD, PFCOUNT and PFMERGE: counting different things, about.
+
+use crate::commands::string::{read, write};
+use crate::commands::{CommandError, CommandResult, Db};
+use crate::keys::hyperloglog::{BadHyperLogLog, HyperLogLog};
+use crate::resp3::Reply;
+
+fn parse(bytes: &[u8]) -> Result<HyperLogLog, CommandError> {
+    HyperLogLog::parse(bytes).map_err(|bad| match bad {
+        BadHyperLogLog::Other => {
+            CommandError::fixed("WRONGTYPE Key is not a valid HyperLogLog string value.")
+        }
+        BadHyperLogLog::Corrupted => {
+            CommandError::fixed("INVALIDOBJ Corrupted HLL object detected")
+        }
+    })
+}
+
+/// `PFADD key [element …]`
+pub fn pfadd(db: &mut Db<'_>) -> CommandResult {
+    let (key, elements) = (db.key(1), &db.args[2..]);
+    let found = write(db, key)?.map(|bytes| parse(bytes)).transpose()?;
+    let is_new = found.is_none();
+    let mut all = found.unwrap_or_default();
+    let raised = elements.iter().filter(|element| all.add(element)).count();
+    let changes = raised + usize::from(is_new);
+    if changes > 0 {
+        all.forget();
+        db.keys_mut().insert_string(key, &all.write());
+        db.keys_mut().make_raw(key);
+        db.touch(&key);
+        db.server.count_changes(changes);
+    }
+    Ok(Reply::Int(i64::from(changes > 0)))
+}
+
+/// `PFCOUNT key [key …]`
+pub fn pfcount(db: &mut Db<'_>) -> CommandResult {
+    let mut all = Vec::new();
+    for key in &db.args[1..] {
+        all.extend(read(db, key.into())?.map(|bytes| parse(bytes)).transpose()?);
+    }
+    if db.args.len() > 2 {
+        let mut sum = HyperLogLog::default();
+        sum.make_dense();
+        all.iter().for_each(|one| sum.merge(one));
+        return Ok(Reply::Int(sum.count() as i64));
+    }
+    let Some(mut one) = all.pop() else { return Ok(Reply::Int(0)) };
+    if let Some(count) = one.remembered() {
+        return Ok(Reply::Int(count as i64));
+    }
+    let count = one.count();
+    // The string of a replica changes with that of its master only.
+    if !db.server.is_replica() || db.server.is_from_master() {
+        one.remember(count);
+        let key = db.key(1);
+        db.keys_mut().insert_string(key, &one.write());
+        db.keys_mut().make_raw(key);
+        db.touched(&key);
+    }
+    Ok(Reply::Int(count as i64))
+}
+
+/// `PFMERGE destination [source …]`
+pub fn pfmerge(db: &mut Db<'_>) -> CommandResult {
+    let key = db.key(1);
+    let mut sum = HyperLogLog::default();
+    let mut all = Vec::new();
+    for source in &db.args[1..] {
+        all.extend(read(db, source.into())?.map(|bytes| parse(bytes)).transpose()?);
+    }
+    if let Some(bytes) = write(db, key)? {
+        sum = parse(bytes)?;
+    }
+    if all.iter().any(HyperLogLog::is_dense) {
+        sum.make_dense();
+    }
+    // One register after the other, so that the runs are those of a real server.
+    let mut greatest = HyperLogLog::default();
+    greatest.make_dense();
+    all.iter().for_each(|one| greatest.merge(one));
+    sum.merge(&greatest);
+    sum.forget();
+    db.keys_mut().insert_string(key, &sum.write());
+    db.keys_mut().make_raw(key);
+    db.touched(&key);
+    Ok(Reply::ok())
+}

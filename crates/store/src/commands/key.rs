@@ -1,0 +1,356 @@
+//! Keys whatever they hold: deleting, renaming, expiring, counting.
+
+use crate::commands::error::{self, CommandResult, text};
+use crate::commands::{CommandError, Db};
+use crate::keys::footprint::Footprint;
+use crate::keys::keyspace::{Keyspace, StoredValue, Value};
+use crate::resp3::Reply;
+use crate::rules::Since;
+use crate::slot::Slot;
+use crate::text::glob;
+use crate::time::Millis;
+
+/// Replicas receive a Unix time instead of a relative TTL.
+pub(super) const PROPAGATES_ABSOLUTE_TTL: Since = Since::redis(7, 0);
+
+/// `DEL key [key …]`; from outside, UNLINK looks the same.
+pub fn del(db: &mut Db<'_>) -> CommandResult {
+    let mut deleted = 0;
+    for key in &db.args[1..] {
+        db.expire_if_needed(key);
+        deleted += i64::from(db.delete(key));
+    }
+    Ok(Reply::Int(deleted))
+}
+
+/// `EXISTS key [key …]` and `TOUCH key [key …]`
+pub fn exists(db: &mut Db<'_>) -> CommandResult {
+    let keys = &db.args[1..];
+    Ok(Reply::Int(keys.iter().filter(|key| db.read(*key).is_some()).count() as i64))
+}
+
+/// KEYS pattern
+pub fn keys(db: &mut Db<'_>) -> CommandResult {
+    let pattern = db.word(1);
+    let now = db.now;
+    let hidden = db.server.hidden_slots();
+    let is_seen = |key: &[u8]| hidden.is_empty() || !hidden.contains(Slot::of_key(key));
+    let matching = db.keys().iter().filter(|(key, entry)| {
+        glob::matches(pattern, key)
+            && entry.expires.is_none_or(|expires| now <= expires)
+            && is_seen(key)
+    });
+    Ok(Reply::Array(matching.map(|(key, _)| Reply::bulk(key)).collect()))
+}
+
+/// RANDOMKEY
+pub fn randomkey(db: &mut Db<'_>) -> CommandResult {
+    /// A replica that holds only expired keys gives up after this many attempts.
+    const DRAWS: u32 = 100;
+    let hidden = db.server.hidden_slots();
+    let is_here = |key: &[u8]| hidden.is_empty() || !hidden.contains(Slot::of_key(key));
+    for _ in 0..DRAWS {
+        let Ok(len) = u32::try_from(count_seen(db)) else { break };
+        if len == 0 {
+            return Ok(Reply::Nil);
+        }
+        let drawn = db.server.draws().below(len) as usize;
+        let key = {
+            let mut seen = db.keys().iter().filter(|(key, _)| is_here(key));
+            seen.nth(drawn).map(|(key, _)| key.to_vec())
+        };
+        let Some(key) = key else {
+            break;
+        };
+        let expired = db.expire_if_needed(&key);
+        if !expired || db.keys().get(&key).is_some() {
+            return Ok(Reply::Bulk(key));
+        }
+    }
+    Ok(Reply::Nil)
+}
+
+/// DBSIZE
+pub fn dbsize(db: &mut Db<'_>) -> CommandResult {
+    Ok(Reply::Int(count_seen(db) as i64))
+}
+
+/// Counts the keys outside hidden slots.
+fn count_seen(db: &Db<'_>) -> usize {
+    let keys = db.keys();
+    let hidden = db.server.hidden_slots();
+    keys.len() - hidden.iter().map(|slot| keys.count_in_slot(slot)).sum::<usize>()
+}
+
+/// The conditions under which the EXPIRE commands change a TTL.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct ExpireOptions {
+    /// NX: it has none.
+    absent: bool,
+    /// XX: it has one.
+    present: bool,
+    /// GT: the new one is later. None is later than all.
+    later: bool,
+    /// LT: the new one is earlier.
+    earlier: bool,
+}
+
+impl ExpireOptions {
+    pub(super) fn parse(words: &[Vec<u8>]) -> Result<ExpireOptions, CommandError> {
+        let mut options = ExpireOptions::default();
+        for word in words {
+            match word.to_ascii_lowercase().as_slice() {
+                b"nx" => options.absent = true,
+                b"xx" => options.present = true,
+                b"gt" => options.later = true,
+                b"lt" => options.earlier = true,
+                _ => {
+                    let word = text(word);
+                    return Err(CommandError::err(format_args!("Unsupported option {word}")));
+                }
+            }
+        }
+        if options.absent && (options.present || options.later || options.earlier) {
+            return Err(CommandError::fixed(
+                "ERR NX and XX, GT or LT options at the same time are not compatible",
+            ));
+        }
+        if options.later && options.earlier {
+            return Err(CommandError::fixed(
+                "ERR GT and LT options at the same time are not compatible",
+            ));
+        }
+        Ok(options)
+    }
+
+    pub(super) fn allow(self, before: Option<Millis>, deadline: Millis) -> bool {
+        !(self.absent && before.is_some()
+            || self.present && before.is_none()
+            || self.later && before.is_none_or(|before| deadline <= before)
+            || self.earlier && before.is_some_and(|before| deadline >= before))
+    }
+}
+
+/// EXPIRE and its like: `unit` milliseconds each, counted from `base`.
+fn expire_at(db: &mut Db<'_>, base: Millis, unit: i64) -> CommandResult {
+    let key = db.word(1);
+    let time = db.integer(2)?;
+    let options = ExpireOptions::parse(&db.args[3..])?;
+    let deadline = time.checked_mul(unit).and_then(|span| span.checked_add(base.0));
+    let Some(deadline) = deadline.map(Millis) else {
+        return Err(CommandError::err(format_args!("invalid expire time in {}", db.name)));
+    };
+    if !db.exists(key) {
+        return Ok(Reply::Int(0));
+    }
+    let before = db.keys().get(key).and_then(|entry| entry.expires);
+    if !options.allow(before, deadline) {
+        return Ok(Reply::Int(0));
+    }
+    if deadline <= db.now && !db.server.is_replica() {
+        db.delete(key);
+        db.propagate_instead([b"DEL", key]);
+    } else {
+        db.keys_mut().set_expiry(key, Some(deadline));
+        db.touched(key);
+        if PROPAGATES_ABSOLUTE_TTL.is_in(db.release) {
+            db.propagate_instead([b"PEXPIREAT", key, deadline.to_string().as_bytes()]);
+        }
+    }
+    Ok(Reply::Int(1))
+}
+
+/// `EXPIRE key seconds [NX|XX|GT|LT]`
+pub fn expire(db: &mut Db<'_>) -> CommandResult {
+    let now = db.now;
+    expire_at(db, now, 1_000)
+}
+
+/// `PEXPIRE key milliseconds [NX|XX|GT|LT]`
+pub fn pexpire(db: &mut Db<'_>) -> CommandResult {
+    let now = db.now;
+    expire_at(db, now, 1)
+}
+
+/// `EXPIREAT key seconds [NX|XX|GT|LT]`
+pub fn expireat(db: &mut Db<'_>) -> CommandResult {
+    expire_at(db, Millis(0), 1_000)
+}
+
+/// `PEXPIREAT key milliseconds [NX|XX|GT|LT]`
+pub fn pexpireat(db: &mut Db<'_>) -> CommandResult {
+    expire_at(db, Millis(0), 1)
+}
+
+/// How long a key has to live; −1 for ever, −2 if it is not there.
+fn time_left(db: &mut Db<'_>) -> i64 {
+    let key = db.word(1);
+    if db.read(key).is_none() {
+        return -2;
+    }
+    match db.keys().get(key).and_then(|entry| entry.expires) {
+        Some(deadline) => (deadline - db.now).0.max(0),
+        None => -1,
+    }
+}
+
+/// TTL key: rounded to the nearest second.
+pub fn ttl(db: &mut Db<'_>) -> CommandResult {
+    let left = time_left(db);
+    Ok(Reply::Int(if left < 0 { left } else { left.saturating_add(500) / 1_000 }))
+}
+
+/// PTTL key
+pub fn pttl(db: &mut Db<'_>) -> CommandResult {
+    Ok(Reply::Int(time_left(db)))
+}
+
+/// Returns the expiry of a key in Unix milliseconds: -1 if it has none, -2 if the key does not exist.
+fn deadline(db: &mut Db<'_>) -> i64 {
+    let key = db.word(1);
+    if db.read(key).is_none() {
+        return -2;
+    }
+    db.keys().get(key).and_then(|entry| entry.expires).map_or(-1, |deadline| deadline.0)
+}
+
+/// EXPIRETIME key: rounded to the nearest second.
+pub fn expiretime(db: &mut Db<'_>) -> CommandResult {
+    let deadline = deadline(db);
+    Ok(Reply::Int(if deadline < 0 { deadline } else { deadline.saturating_add(500) / 1_000 }))
+}
+
+/// PEXPIRETIME key
+pub fn pexpiretime(db: &mut Db<'_>) -> CommandResult {
+    Ok(Reply::Int(deadline(db)))
+}
+
+/// PERSIST key
+pub fn persist(db: &mut Db<'_>) -> CommandResult {
+    let key = db.word(1);
+    let persisted = db.exists(key) && db.keys_mut().set_expiry(key, None).is_some();
+    if persisted {
+        db.touched(key);
+    }
+    Ok(Reply::Int(i64::from(persisted)))
+}
+
+/// TYPE key
+pub fn type_of(db: &mut Db<'_>) -> CommandResult {
+    let key = db.word(1);
+    Ok(Reply::Status(db.read(key).map_or("none", Value::type_name).to_owned()))
+}
+
+/// RENAME key newkey
+pub fn rename(db: &mut Db<'_>) -> CommandResult {
+    rename_to(db, true)?;
+    Ok(Reply::ok())
+}
+
+/// RENAMENX key newkey
+pub fn renamenx(db: &mut Db<'_>) -> CommandResult {
+    Ok(Reply::Int(i64::from(rename_to(db, false)?)))
+}
+
+/// Renames a key, over another if `overwrite`; says whether it did.
+fn rename_to(db: &mut Db<'_>, overwrite: bool) -> Result<bool, CommandError> {
+    let (from, to) = (db.word(1), db.word(2));
+    if !db.exists(from) {
+        return Err(CommandError::NO_SUCH_KEY);
+    }
+    if from == to || (!overwrite && db.exists(to)) {
+        return Ok(false);
+    }
+    db.keys_mut().remove(to);
+    if let Some(entry) = db.keys_mut().remove(from) {
+        insert(db.keys_mut(), to, entry);
+    }
+    db.touch(from);
+    db.touched(to);
+    Ok(true)
+}
+
+fn insert(keys: &mut Keyspace, key: &[u8], entry: StoredValue) {
+    keys.insert(key, entry.value);
+    keys.set_expiry(key, entry.expires);
+    if entry.raw {
+        keys.make_raw(key);
+    }
+}
+
+/// `COPY source destination [DB 0] [REPLACE]`
+pub fn copy(db: &mut Db<'_>) -> CommandResult {
+    let (from, to) = (db.word(1), db.word(2));
+    let mut replace = false;
+    let mut is_elsewhere = false;
+    let mut at = 3;
+    while at < db.args.len() {
+        if db.is(at, "replace") {
+            replace = true;
+        } else if db.is(at, "db") && at + 1 < db.args.len() {
+            at += 1;
+            let database = error::database(db.word(at))?;
+            is_elsewhere = !error::is_first_database(database)?;
+        } else {
+            return Err(CommandError::SYNTAX);
+        }
+        at += 1;
+    }
+    if is_elsewhere && !db.server.is_sharded() {
+        return Err(CommandError::OTHER_DATABASE);
+    }
+    if is_elsewhere {
+        return Err(CommandError::fixed(
+            "ERR Copying to another database is not allowed in cluster mode",
+        ));
+    }
+    if from == to {
+        return Err(CommandError::SAME_OBJECT);
+    }
+    if !db.exists(from) || (db.exists(to) && !replace) {
+        return Ok(Reply::Int(0));
+    }
+    db.server.reserve(db.keys().get(from).map_or(0, Footprint::footprint))?;
+    db.keys_mut().remove(to);
+    if let Some(entry) = db.keys().get(from).cloned() {
+        insert(db.keys_mut(), to, entry);
+    }
+    db.touched(to);
+    Ok(Reply::Int(1))
+}
+
+/// OBJECT ENCODING|FREQ|IDLETIME|REFCOUNT key
+pub fn object(db: &mut Db<'_>) -> CommandResult {
+    if db.args.len() == 2 && db.is(1, "help") {
+        return Ok(db.server.help());
+    }
+    let known = ["encoding", "freq", "idletime", "refcount"];
+    if db.args.len() != 3 || !known.iter().any(|name| db.is(1, name)) {
+        return Err(db.server.unknown_subcommand());
+    }
+    let key = db.word(2);
+    let release = db.release;
+    // It does not count as a lookup.
+    let expired = db.expire_if_needed(key);
+    let Some(entry) = db.keys().get(key).filter(|_| !expired) else { return Ok(Reply::Nil) };
+    match text(db.word(1)).to_ascii_lowercase().as_str() {
+        "encoding" => Ok(Reply::bulk(entry.encoding_in(release))),
+        "freq" => Err(CommandError::fixed(
+            "ERR An LFU maxmemory policy is not selected, access frequency not tracked. Please \
+             note that when switching between policies at runtime LRU and LFU data will take \
+             some time to adjust.",
+        )),
+        "idletime" => Ok(Reply::Int(0)),
+        _ => Ok(Reply::Int(references(entry))),
+    }
+}
+
+/// Small numbers are shared by all keys that hold them and by the server itself.
+pub fn references(entry: &StoredValue) -> i64 {
+    const SHARED: std::ops::Range<i64> = 0..10_000;
+    let Value::String(bytes) = &entry.value else { return 1 };
+    match crate::text::number::parse(bytes) {
+        Some(number) if !entry.raw && SHARED.contains(&number) => i64::from(i32::MAX),
+        _ => 1,
+    }
+}

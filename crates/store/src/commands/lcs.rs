@@ -1,0 +1,158 @@
+//! LCS and STRALGO LCS: the longest text that two strings have in common, with gaps.
+
+use crate::commands::string::MAX_BYTES;
+use crate::commands::{CommandError, CommandResult, Db};
+use crate::keys::keyspace::Value;
+use crate::resp3::Reply;
+
+/// What is wanted of the common text.
+#[derive(Debug, Clone, Copy, Default)]
+struct LcsOptions {
+    only_length: bool,
+    /// Where its pieces are.
+    only_places: bool,
+    with_lengths: bool,
+    least_length: i64,
+}
+
+/// A piece of both strings: where it begins in each, and its length.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+struct CommonPiece {
+    first: usize,
+    second: usize,
+    len: usize,
+}
+
+impl LcsOptions {
+    /// Takes an option; says how many words it has, if it is one.
+    fn take(&mut self, db: &Db<'_>, at: usize) -> Result<usize, CommandError> {
+        match db.word(at).to_ascii_lowercase().as_slice() {
+            b"len" => self.only_length = true,
+            b"idx" => self.only_places = true,
+            b"withmatchlen" => self.with_lengths = true,
+            b"minmatchlen" if at + 1 < db.args.len() => {
+                self.least_length = db.integer(at + 1)?.max(0);
+                return Ok(2);
+            }
+            _ => return Err(CommandError::SYNTAX),
+        }
+        Ok(1)
+    }
+
+    fn answer(self, db: &mut Db<'_>, first: &[u8], second: &[u8]) -> CommandResult {
+        if self.only_length && self.only_places {
+            return Err(CommandError::fixed(
+                "ERR If you want both the length and indexes, please just use IDX.",
+            ));
+        }
+        let table = (first.len() as u64 + 1).saturating_mul(second.len() as u64 + 1);
+        if table.saturating_mul(size_of::<u32>() as u64) > MAX_BYTES as u64 {
+            return Err(CommandError::fixed(
+                "ERR Insufficient memory, transient memory for LCS exceeds proto-max-bulk-len",
+            ));
+        }
+        db.server.check_buffer(table * size_of::<u32>() as u64)?;
+        // Filling the table is work for which a script has to pay.
+        db.server.note_work(table * 32);
+        let pieces = pieces(first, second);
+        let len = Reply::Int(pieces.iter().map(|piece| piece.len).sum::<usize>() as i64);
+        if self.only_length {
+            return Ok(len);
+        }
+        if !self.only_places {
+            let texts = pieces.iter().rev().map(|it| &first[it.first..it.first + it.len]);
+            return Ok(Reply::Bulk(texts.collect::<Vec<_>>().concat()));
+        }
+        let long = pieces.iter().filter(|piece| piece.len as i64 >= self.least_length);
+        let shown = long.map(|piece| {
+            let range = |start: usize| {
+                let end = start + piece.len - 1;
+                Reply::Array(vec![Reply::Int(start as i64), Reply::Int(end as i64)])
+            };
+            let len = self.with_lengths.then_some(Reply::Int(piece.len as i64));
+            let ranges = [range(piece.first), range(piece.second)];
+            Reply::Array(ranges.into_iter().chain(len).collect())
+        });
+        let matches = Reply::Array(shown.collect());
+        Ok(Reply::map([("matches", matches), ("len", len)]))
+    }
+}
+
+/// The pieces of the common text, the last one first.
+fn pieces(first: &[u8], second: &[u8]) -> Vec<CommonPiece> {
+    let width = second.len() + 1;
+    // The length of the text that the beginnings of both strings have in common.
+    let mut lengths = vec![0_u32; (first.len() + 1) * width];
+    for (row, one) in first.iter().enumerate() {
+        for (column, other) in second.iter().enumerate() {
+            let at = (row + 1) * width + column + 1;
+            lengths[at] = match one == other {
+                true => lengths[at - width - 1] + 1,
+                false => lengths[at - width].max(lengths[at - 1]),
+            };
+        }
+    }
+    let (mut i, mut j, mut pieces) = (first.len(), second.len(), Vec::new());
+    let mut is_open = false;
+    while i > 0 && j > 0 {
+        if first[i - 1] != second[j - 1] {
+            is_open = false;
+            let is_above = lengths[(i - 1) * width + j] > lengths[i * width + j - 1];
+            (i, j) = if is_above { (i - 1, j) } else { (i, j - 1) };
+            continue;
+        }
+        (i, j) = (i - 1, j - 1);
+        match pieces.last_mut().filter(|_| is_open) {
+            Some(CommonPiece { first, second, len }) => (*first, *second, *len) = (i, j, *len + 1),
+            None => pieces.push(CommonPiece { first: i, second: j, len: 1 }),
+        }
+        is_open = true;
+    }
+    pieces
+}
+
+/// The string of a key; an empty one if it is not there.
+fn string(db: &mut Db<'_>, at: usize) -> Result<Vec<u8>, CommandError> {
+    match db.read(db.word(at)) {
+        None => Ok(Vec::new()),
+        Some(Value::String(bytes)) => Ok(bytes.clone()),
+        Some(_) => Err(CommandError::fixed("ERR The specified keys must contain string values")),
+    }
+}
+
+/// `LCS key key [LEN] [IDX] [MINMATCHLEN length] [WITHMATCHLEN]`
+pub fn lcs(db: &mut Db<'_>) -> CommandResult {
+    let (first, second) = (string(db, 1)?, string(db, 2)?);
+    let (mut options, mut at) = (LcsOptions::default(), 3);
+    while at < db.args.len() {
+        at += options.take(db, at)?;
+    }
+    options.answer(db, &first, &second)
+}
+
+/// `STRALGO LCS KEYS key key|STRINGS text text [option …]`, the name of LCS before Redis 7
+pub fn stralgo(db: &mut Db<'_>) -> CommandResult {
+    if !db.is(1, "lcs") {
+        return Err(CommandError::SYNTAX);
+    }
+    let (mut options, mut texts, mut at) = (LcsOptions::default(), None, 2);
+    while at < db.args.len() {
+        let is_keys = db.is(at, "keys");
+        if (is_keys || db.is(at, "strings")) && at + 2 < db.args.len() {
+            if texts.is_some() {
+                return Err(CommandError::fixed("ERR Either use STRINGS or KEYS"));
+            }
+            texts = Some(match is_keys {
+                true => (string(db, at + 1)?, string(db, at + 2)?),
+                false => (db.word(at + 1).to_vec(), db.word(at + 2).to_vec()),
+            });
+            at += 3;
+        } else {
+            at += options.take(db, at)?;
+        }
+    }
+    let (first, second) = texts.ok_or(CommandError::fixed(
+        "ERR Please specify two strings: STRINGS or KEYS options are mandatory",
+    ))?;
+    options.answer(db, &first, &second)
+}

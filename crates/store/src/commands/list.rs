@@ -1,0 +1,331 @@
+//! Lists.
+
+use crate::commands::error::{self, CommandResult, integer};
+use crate::commands::{CommandError, Db};
+use crate::keys::keyspace::{Key, Value};
+pub(super) use crate::keys::list::List;
+use crate::resp3::Reply;
+
+/// An end of a list.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum ListEnd {
+    Head,
+    Tail,
+}
+
+impl ListEnd {
+    pub(super) fn parse(word: &[u8]) -> Result<ListEnd, CommandError> {
+        if word.eq_ignore_ascii_case(b"left") {
+            Ok(ListEnd::Head)
+        } else if word.eq_ignore_ascii_case(b"right") {
+            Ok(ListEnd::Tail)
+        } else {
+            Err(CommandError::SYNTAX)
+        }
+    }
+
+    /// The command that pops from it.
+    pub(super) fn pop_word(self) -> &'static str {
+        match self {
+            ListEnd::Head => "LPOP",
+            ListEnd::Tail => "RPOP",
+        }
+    }
+
+    /// The word for it.
+    pub(super) fn word(self) -> &'static str {
+        match self {
+            ListEnd::Head => "LEFT",
+            ListEnd::Tail => "RIGHT",
+        }
+    }
+
+    pub(super) fn push(self, list: &mut List, element: Vec<u8>) {
+        match self {
+            ListEnd::Head => list.push_front(element),
+            ListEnd::Tail => list.push_back(element),
+        }
+    }
+
+    pub(super) fn pop(self, list: &mut List) -> Option<Vec<u8>> {
+        match self {
+            ListEnd::Head => list.pop_front(),
+            ListEnd::Tail => list.pop_back(),
+        }
+    }
+}
+
+accessors!(List, List);
+
+/// Counts `changes` to a list, and deletes its key if nothing is left of it.
+pub(super) fn changed<'k>(db: &mut Db<'_>, key: impl Into<Key<'k>>, changes: usize) {
+    let key = key.into();
+    let entry = db.keys().get(key);
+    if entry.is_some_and(|entry| matches!(&entry.value, Value::List(list) if list.is_empty())) {
+        db.keys_mut().remove(key);
+    }
+    db.touch(&key);
+    db.server.count_changes(changes);
+}
+
+fn push(db: &mut Db<'_>, end: ListEnd, only_existing: bool) -> CommandResult {
+    let key = db.key(1);
+    let elements = &db.args[2..];
+    if write(db, key)?.is_none() {
+        if only_existing {
+            return Ok(Reply::Int(0));
+        }
+        db.keys_mut().insert(key, Value::List(List::new()));
+    }
+    let mut len = 0;
+    if let Some(list) = write(db, key)? {
+        for element in elements {
+            end.push(list, element.clone());
+        }
+        len = list.len();
+    }
+    changed(db, key, elements.len());
+    Ok(Reply::Int(len as i64))
+}
+
+/// `LPUSH key element [element …]`
+pub fn lpush(db: &mut Db<'_>) -> CommandResult {
+    push(db, ListEnd::Head, false)
+}
+
+/// `RPUSH key element [element …]`
+pub fn rpush(db: &mut Db<'_>) -> CommandResult {
+    push(db, ListEnd::Tail, false)
+}
+
+/// `LPUSHX key element [element …]`
+pub fn lpushx(db: &mut Db<'_>) -> CommandResult {
+    push(db, ListEnd::Head, true)
+}
+
+/// `RPUSHX key element [element …]`
+pub fn rpushx(db: &mut Db<'_>) -> CommandResult {
+    push(db, ListEnd::Tail, true)
+}
+
+/// LINSERT key BEFORE|AFTER pivot element
+pub fn linsert(db: &mut Db<'_>) -> CommandResult {
+    let after = match (db.is(2, "after"), db.is(2, "before")) {
+        (false, false) => return Err(CommandError::SYNTAX),
+        (after, _) => usize::from(after),
+    };
+    let (key, pivot, element) = (db.key(1), db.word(3), db.word(4));
+    let Some(list) = write(db, key)? else { return Ok(Reply::Int(0)) };
+    let Some(at) = list.iter().position(|other| other == pivot) else { return Ok(Reply::Int(-1)) };
+    list.insert(at + after, element.to_vec());
+    let len = list.len();
+    changed(db, key, 1);
+    Ok(Reply::Int(len as i64))
+}
+
+/// LLEN key
+pub fn llen(db: &mut Db<'_>) -> CommandResult {
+    let key = db.key(1);
+    Ok(Reply::Int(read(db, key)?.map_or(0, List::len) as i64))
+}
+
+/// The place that an index means; negative ones count from the tail.
+fn place(index: i64, len: usize) -> Option<usize> {
+    let index = if index < 0 { index + len as i64 } else { index };
+    usize::try_from(index).ok().filter(|&index| index < len)
+}
+
+/// The places from `start` to `end`, both included; negative ones count from the tail.
+pub(super) fn places(start: i64, end: i64, len: usize) -> std::ops::Range<usize> {
+    let from_tail = |index: i64| if index < 0 { index.saturating_add(len as i64) } else { index };
+    let start = from_tail(start).max(0);
+    let end = from_tail(end).min(len as i64 - 1);
+    if start > end { 0..0 } else { start as usize..end as usize + 1 }
+}
+
+/// LINDEX key index
+pub fn lindex(db: &mut Db<'_>) -> CommandResult {
+    let (key, index) = (db.key(1), db.word(2));
+    let Some(list) = read(db, key)? else { return Ok(Reply::Nil) };
+    let at = place(integer(index)?, list.len());
+    Ok(at.and_then(|at| list.get(at)).map_or(Reply::Nil, Reply::bulk))
+}
+
+/// LSET key index element
+pub fn lset(db: &mut Db<'_>) -> CommandResult {
+    let (key, index, element) = (db.key(1), db.word(2), db.word(3));
+    let list = write(db, key)?.ok_or(CommandError::NO_SUCH_KEY)?;
+    let at =
+        place(integer(index)?, list.len()).ok_or(CommandError::fixed("ERR index out of range"))?;
+    list.set(at, element.to_vec());
+    changed(db, key, 1);
+    Ok(Reply::ok())
+}
+
+fn pop(db: &mut Db<'_>, end: ListEnd) -> CommandResult {
+    let key = db.key(1);
+    let count = match db.args {
+        [_, _] => None,
+        [_, _, count] => Some(error::count(count)?),
+        _ => return Err(CommandError::arity(db.name)),
+    };
+    if count == Some(0) {
+        return Ok(Reply::NilArray);
+    }
+    let Some(list) = write(db, key)? else { return Ok(Reply::Nil) };
+    let take = count.unwrap_or(1).min(list.len());
+    let mut popped: Vec<Reply> = (0..take).filter_map(|_| end.pop(list)).map(Reply::Bulk).collect();
+    changed(db, key, take);
+    Ok(match count {
+        Some(_) => Reply::Array(popped),
+        None => popped.pop().unwrap_or(Reply::Nil),
+    })
+}
+
+/// `LPOP key [count]`
+pub fn lpop(db: &mut Db<'_>) -> CommandResult {
+    pop(db, ListEnd::Head)
+}
+
+/// `RPOP key [count]`
+pub fn rpop(db: &mut Db<'_>) -> CommandResult {
+    pop(db, ListEnd::Tail)
+}
+
+/// LRANGE key start stop
+pub fn lrange(db: &mut Db<'_>) -> CommandResult {
+    let key = db.key(1);
+    let (start, end) = (db.integer(2)?, db.integer(3)?);
+    let Some(list) = read(db, key)? else { return Ok(Reply::Array(Vec::new())) };
+    let range = places(start, end, list.len());
+    Ok(Reply::Array(list.range(range).map(Reply::bulk).collect()))
+}
+
+/// LTRIM key start stop
+pub fn ltrim(db: &mut Db<'_>) -> CommandResult {
+    let key = db.key(1);
+    let (start, end) = (db.integer(2)?, db.integer(3)?);
+    let Some(list) = write(db, key)? else { return Ok(Reply::ok()) };
+    let range = places(start, end, list.len());
+    let removed = list.len() - range.len();
+    list.trim(range);
+    changed(db, key, removed);
+    Ok(Reply::ok())
+}
+
+/// The options of LPOS.
+struct LposOptions {
+    rank: i64,
+    count: Option<usize>,
+    limit: usize,
+}
+
+fn search(db: &Db<'_>) -> Result<LposOptions, CommandError> {
+    let mut search = LposOptions { rank: 1, count: None, limit: usize::MAX };
+    let mut at = 3;
+    while at < db.args.len() {
+        let (name, value) = (at, at + 1);
+        if value >= db.args.len() {
+            return Err(CommandError::SYNTAX);
+        }
+        let positive = |refusal| {
+            let number = db.integer(value).map_err(|_| CommandError::fixed(refusal))?;
+            usize::try_from(number).map_err(|_| CommandError::fixed(refusal))
+        };
+        if db.is(name, "rank") {
+            search.rank = db.integer(value)?;
+            if search.rank == 0 {
+                return Err(CommandError::fixed(
+                    "ERR RANK can't be zero: use 1 to start from the first match, 2 from the \
+                     second, ...",
+                ));
+            }
+        } else if db.is(name, "count") {
+            search.count = Some(positive("ERR COUNT can't be negative")?);
+        } else if db.is(name, "maxlen") {
+            search.limit = match positive("ERR MAXLEN can't be negative")? {
+                0 => usize::MAX,
+                limit => limit,
+            };
+        } else {
+            return Err(CommandError::SYNTAX);
+        }
+        at += 2;
+    }
+    Ok(search)
+}
+
+/// `LPOS key element [RANK rank] [COUNT count] [MAXLEN length]`
+pub fn lpos(db: &mut Db<'_>) -> CommandResult {
+    let search = search(db)?;
+    let (key, element) = (db.key(1), db.word(2));
+    let Some(list) = read(db, key)? else {
+        return Ok(search.count.map_or(Reply::Nil, |_| Reply::Array(Vec::new())));
+    };
+    let forward = search.rank > 0;
+    let places: Vec<usize> = if forward {
+        (0..list.len()).take(search.limit).collect()
+    } else {
+        (0..list.len()).rev().take(search.limit).collect()
+    };
+    let skipped = usize::try_from(search.rank.unsigned_abs() - 1).unwrap_or(usize::MAX);
+    let mut found = places
+        .into_iter()
+        .filter(|&at| list.get(at).is_some_and(|other| other == element))
+        .skip(skipped)
+        .map(|at| at as i64);
+    Ok(match search.count {
+        None => found.next().map_or(Reply::Nil, Reply::Int),
+        Some(0) => Reply::Array(found.map(Reply::Int).collect()),
+        Some(count) => Reply::Array(found.take(count).map(Reply::Int).collect()),
+    })
+}
+
+/// LREM key count element
+pub fn lrem(db: &mut Db<'_>) -> CommandResult {
+    let (key, element) = (db.key(1), db.word(3));
+    let count = db.integer(2)?;
+    let limit = match usize::try_from(count.unsigned_abs()) {
+        Ok(0) | Err(_) => usize::MAX,
+        Ok(limit) => limit,
+    };
+    let Some(list) = write(db, key)? else { return Ok(Reply::Int(0)) };
+    let hits = list.iter().enumerate().filter(|(_, other)| *other == element).map(|(at, _)| at);
+    let mut doomed: Vec<usize> =
+        if count < 0 { hits.rev().take(limit).collect() } else { hits.take(limit).collect() };
+    doomed.sort_unstable();
+    if !doomed.is_empty() {
+        let is_kept = |(at, _): &(usize, &Vec<u8>)| doomed.binary_search(at).is_err();
+        *list = list.iter().enumerate().filter(is_kept).map(|(_, other)| other.clone()).collect();
+        changed(db, key, doomed.len());
+    }
+    Ok(Reply::Int(doomed.len() as i64))
+}
+
+pub(super) fn move_element(db: &mut Db<'_>, from: ListEnd, to: ListEnd) -> CommandResult {
+    let (source, target) = (db.key(1), db.key(2));
+    if write(db, source)?.is_none() {
+        return Ok(Reply::Nil);
+    }
+    if write(db, target)?.is_none() {
+        db.keys_mut().insert(target, Value::List(List::new()));
+    }
+    let element = write(db, source)?.and_then(|list| from.pop(list)).unwrap_or_default();
+    if let Some(list) = write(db, target)? {
+        to.push(list, element.clone());
+    }
+    db.touch(&target);
+    changed(db, source, 1);
+    Ok(Reply::Bulk(element))
+}
+
+/// LMOVE source destination LEFT|RIGHT LEFT|RIGHT
+pub fn lmove(db: &mut Db<'_>) -> CommandResult {
+    let (from, to) = (ListEnd::parse(db.word(3))?, ListEnd::parse(db.word(4))?);
+    move_element(db, from, to)
+}
+
+/// RPOPLPUSH source destination
+pub fn rpoplpush(db: &mut Db<'_>) -> CommandResult {
+    move_element(db, ListEnd::Tail, ListEnd::Head)
+}

@@ -1,0 +1,157 @@
+//! Pops that take several lists or may block: BLPOP, BRPOP, BLMOVE, BRPOPLPUSH, LMPOP and BLMPOP.
+
+use crate::commands::blocking::{BlockingOutcome, BlockingResult, KeyWait, Popping};
+use crate::commands::list::{self, List, ListEnd};
+use crate::commands::{CommandError, CommandResult, Db};
+use crate::keys::keyspace::Value;
+use crate::resp::{Args, args};
+use crate::resp3::Reply;
+use crate::time::Millis;
+
+/// Pops from a list that is not empty. Returns the reply and the command for the replicas.
+fn pop(list: &mut List, key: &[u8], popping: &Popping) -> (Reply, Args) {
+    let mut words = args([popping.from.pop_word().as_bytes(), key]);
+    let popped = match popping.count.map(|count| count.min(list.len())) {
+        None => popping.from.pop(list).map_or(Reply::Nil, Reply::Bulk),
+        Some(count) => {
+            words.push(count.to_string().into_bytes());
+            Reply::Array(
+                (0..count).filter_map(|_| popping.from.pop(list)).map(Reply::Bulk).collect(),
+            )
+        }
+    };
+    (Reply::Array(vec![Reply::bulk(key), popped]), words)
+}
+
+fn pop_first(db: &mut Db<'_>, popping: &Popping) -> Result<Option<Reply>, CommandError> {
+    for key in &popping.keys {
+        let Some(list) = list::write(db, key.into())? else { continue };
+        let before = list.len();
+        let (reply, words) = pop(list, key, popping);
+        let taken = before - list.len();
+        list::changed(db, key, taken);
+        db.server.propagate_instead(words);
+        return Ok(Some(reply));
+    }
+    Ok(None)
+}
+
+fn pop_or_block(db: &mut Db<'_>, popping: Popping) -> BlockingResult {
+    Ok(match pop_first(db, &popping)? {
+        Some(reply) => BlockingOutcome::Done(reply),
+        None => db.block(KeyWait::List(popping), Reply::NilArray),
+    })
+}
+
+fn pop_one_or_block(db: &mut Db<'_>, from: ListEnd) -> BlockingResult {
+    let last = db.args.len() - 1;
+    let (until, keys) = (db.deadline_in_seconds(last)?, db.args[1..last].to_vec());
+    pop_or_block(db, Popping { until, keys, from, target: None, count: None })
+}
+
+/// `BLPOP key [key …] timeout`
+pub fn blpop(db: &mut Db<'_>) -> BlockingResult {
+    pop_one_or_block(db, ListEnd::Head)
+}
+
+/// `BRPOP key [key …] timeout`
+pub fn brpop(db: &mut Db<'_>) -> BlockingResult {
+    pop_one_or_block(db, ListEnd::Tail)
+}
+
+fn multi_pop(db: &Db<'_>, first: usize, until: Option<Millis>) -> Result<Popping, CommandError> {
+    let (keys, from, count) = db.multi_pop(first, ListEnd::parse)?;
+    Ok(Popping { until, keys, from, target: None, count: Some(count) })
+}
+
+/// `LMPOP numkeys key [key …] LEFT|RIGHT [COUNT count]`
+pub fn lmpop(db: &mut Db<'_>) -> CommandResult {
+    let popping = multi_pop(db, 1, None)?;
+    Ok(pop_first(db, &popping)?.unwrap_or(Reply::NilArray))
+}
+
+/// `BLMPOP timeout numkeys key [key …] LEFT|RIGHT [COUNT count]`
+pub fn blmpop(db: &mut Db<'_>) -> BlockingResult {
+    let popping = multi_pop(db, 2, db.deadline_in_seconds(1)?)?;
+    pop_or_block(db, popping)
+}
+
+fn move_or_block(db: &mut Db<'_>, from: ListEnd, to: ListEnd) -> BlockingResult {
+    let until = db.deadline_in_seconds(db.args.len() - 1)?;
+    let (source, target) = (db.word(1), db.word(2));
+    if list::write(db, source.into())?.is_none() {
+        let (keys, target) = (vec![source.to_vec()], Some((target.to_vec(), to)));
+        return Ok(
+            db.block(KeyWait::List(Popping { until, keys, from, target, count: None }), Reply::Nil)
+        );
+    }
+    propagate_move(db, source, target, from, to);
+    list::move_element(db, from, to).map(BlockingOutcome::Done)
+}
+
+fn propagate_move(db: &mut Db<'_>, source: &[u8], target: &[u8], from: ListEnd, to: ListEnd) {
+    match db.name {
+        "brpoplpush" => db.propagate_instead([b"RPOPLPUSH", source, target]),
+        _ => db.propagate_instead([
+            b"LMOVE",
+            source,
+            target,
+            from.word().as_bytes(),
+            to.word().as_bytes(),
+        ]),
+    }
+}
+
+/// `BLMOVE source destination LEFT|RIGHT LEFT|RIGHT timeout`
+pub fn blmove(db: &mut Db<'_>) -> BlockingResult {
+    move_or_block(db, ListEnd::parse(db.word(3))?, ListEnd::parse(db.word(4))?)
+}
+
+/// `BRPOPLPUSH source destination timeout`
+pub fn brpoplpush(db: &mut Db<'_>) -> BlockingResult {
+    move_or_block(db, ListEnd::Tail, ListEnd::Head)
+}
+
+/// Serves a blocked client from the list at `key`. Returns `None` if the client has to keep waiting.
+pub fn serve(
+    db: &mut Db<'_>,
+    key: &[u8],
+    popping: &Popping,
+) -> Result<Option<Reply>, CommandError> {
+    let Some(Value::List(list)) = db.write(key) else { return Ok(None) };
+    let reply = match &popping.target {
+        None => {
+            let (reply, words) = pop(list, key, popping);
+            db.server.propagate_instead(words);
+            reply
+        }
+        Some((target, to)) => {
+            let Some(element) = popping.from.pop(list) else { return Ok(None) };
+            if let Err(error) = push(db, target, *to, &element) {
+                if let Some(Value::List(list)) = db.write(key) {
+                    popping.from.push(list, element);
+                }
+                return Err(error);
+            }
+            propagate_move(db, key, target, popping.from, *to);
+            Reply::Bulk(element)
+        }
+    };
+    if matches!(db.write(key), Some(Value::List(list)) if list.is_empty()) {
+        db.keys_mut().remove(key);
+    }
+    if popping.count.is_some() {
+        db.touch(key);
+    }
+    Ok(Some(reply))
+}
+
+fn push(db: &mut Db<'_>, key: &[u8], to: ListEnd, element: &[u8]) -> Result<(), CommandError> {
+    if !db.exists(key) {
+        db.keys_mut().insert(key, Value::List(List::new()));
+    }
+    let list = list::write(db, key.into())?.ok_or(CommandError::WRONG_TYPE)?;
+    to.push(list, element.to_vec());
+    db.touch(key);
+    Ok(())
+}

@@ -1,0 +1,56 @@
+//! The commands of the data types.
+//!
+//! A handler gets a [`Db`]: its arguments, the keyspace, and the few services that it needs from the [`DbHost`]. The
+//! server has already checked arity, permissions and the slot of the keys.
+
+/// Defines `read` and `write` for a data type: they return the value of a key, or WRONGTYPE for another type.
+macro_rules! accessors {
+    ($variant:ident, $type:ty) => {
+        pub(super) fn read<'d>(
+            db: &'d mut Db<'_>,
+            key: Key<'_>,
+        ) -> Result<Option<&'d $type>, CommandError> {
+            match db.read(key) {
+                None => Ok(None),
+                Some(Value::$variant(value)) => Ok(Some(value)),
+                Some(_) => Err(CommandError::WRONG_TYPE),
+            }
+        }
+
+        pub(super) fn write<'d>(
+            db: &'d mut Db<'_>,
+            key: Key<'_>,
+        ) -> Result<Option<&'d mut $type>, CommandError> {
+            match db.write(key) {
+                None => Ok(None),
+                Some(Value::$variant(value)) => Ok(Some(value)),
+                Some(_) => Err(CommandError::WRONG_TYPE),
+            }
+        }
+    };
+}
+
+pub mod bitfield;
+pub mod bits;
+pub mod blocking;
+mod db;
+mod draw;
+pub mod error;
+pub mod float_increment;
+pub mod geo;
+pub mod hash;
+pub mod hash_expiry;
+pub mod hyperloglog;
+pub mod key;
+pub mod lcs;
+pub mod list;
+pub mod list_pop;
+pub mod scan;
+pub mod set;
+pub mod sort;
+pub mod sorted_set;
+pub mod stream;
+pub mod string;
+
+pub use db::{Db, DbHost};
+pub use error::{CommandError, CommandResult};

@@ -1,0 +1,227 @@
+//! SORT: the elements of a list, a set or a sorted set, by themselves or by what other keys say of them.
+
+use std::cmp::Ordering;
+use std::ops::Range;
+
+use crate::commands::{CommandError, CommandResult, Db};
+use crate::keys::footprint::Footprint;
+use crate::keys::keyspace::Value;
+use crate::resp3::Reply;
+use crate::rules::Since;
+use crate::slot::Slot;
+use crate::text::float;
+
+const ALLOWS_SAME_SLOT_PATTERNS: Since = Since::redis(7, 4).and_valkey(7, 2);
+
+/// What SORT was asked.
+#[derive(Debug, Default)]
+struct SortQuestion<'a> {
+    descending: bool,
+    /// By bytes, not by number.
+    alpha: bool,
+    /// How many elements are left out, and how many are shown at most; all if that is negative.
+    limit: Option<(i64, i64)>,
+    by: Option<&'a [u8]>,
+    get: Vec<&'a [u8]>,
+    target: Option<&'a [u8]>,
+}
+
+/// What an element is compared by.
+#[derive(Debug, Clone, PartialEq, PartialOrd)]
+enum SortWeight {
+    Number(f64),
+    /// Nothing comes before everything.
+    Text(Option<Vec<u8>>),
+}
+
+impl<'a> SortQuestion<'a> {
+    fn parse(db: &Db<'a>) -> Result<SortQuestion<'a>, CommandError> {
+        let mut question = SortQuestion::default();
+        let stores = db.name == "sort";
+        let mut at = 2;
+        while at < db.args.len() {
+            let left = db.args.len() - at - 1;
+            if db.is(at, "asc") {
+                question.descending = false;
+            } else if db.is(at, "desc") {
+                question.descending = true;
+            } else if db.is(at, "alpha") {
+                question.alpha = true;
+            } else if db.is(at, "limit") && left >= 2 {
+                question.limit = Some((db.integer(at + 1)?, db.integer(at + 2)?));
+                at += 2;
+            } else if stores && db.is(at, "store") && left >= 1 {
+                question.target = Some(db.word(at + 1));
+                at += 1;
+            } else if db.is(at, "by") && left >= 1 {
+                let pattern = db.word(at + 1);
+                if pattern.contains(&b'*') {
+                    check_slot(db, "BY", pattern)?;
+                }
+                question.by = Some(pattern);
+                at += 1;
+            } else if db.is(at, "get") && left >= 1 {
+                check_slot(db, "GET", db.word(at + 1))?;
+                question.get.push(db.word(at + 1));
+                at += 1;
+            } else {
+                return Err(CommandError::SYNTAX);
+            }
+            at += 1;
+        }
+        Ok(question)
+    }
+
+    /// Whether the elements stay in their order: a pattern without a star says the same of all.
+    fn keeps_order(&self) -> bool {
+        self.by.is_some_and(|pattern| !pattern.contains(&b'*'))
+    }
+
+    /// Which elements of so many are wanted.
+    fn places(&self, len: usize) -> Range<usize> {
+        let Some((skip, count)) = self.limit else { return 0..len };
+        let start = usize::try_from(skip).unwrap_or(0).min(len);
+        let count = usize::try_from(count).unwrap_or(usize::MAX);
+        start..start.saturating_add(count).min(len)
+    }
+}
+
+/// In a cluster, the keys of a pattern may be elsewhere. Later releases see whether they are not.
+fn check_slot(db: &Db<'_>, option: &str, pattern: &[u8]) -> Result<(), CommandError> {
+    if !db.server.is_sharded() {
+        return Ok(());
+    }
+    if !ALLOWS_SAME_SLOT_PATTERNS.is_in(db.release) {
+        return Err(CommandError::err(format_args!(
+            "{option} option of SORT denied in Cluster mode."
+        )));
+    }
+    if pattern == b"#" || slot_of_pattern(pattern) == Some(db.key(1).slot) {
+        return Ok(());
+    }
+    Err(CommandError::err(format_args!(
+        "{option} option of SORT denied in Cluster mode when keys formed by the pattern may be in \
+         different slots."
+    )))
+}
+
+/// The slot of all keys of a pattern, if it is certain.
+fn slot_of_pattern(pattern: &[u8]) -> Option<Slot> {
+    let star = pattern.iter().position(|byte| *byte == b'*').unwrap_or(pattern.len());
+    let open = pattern[..star].iter().position(|byte| *byte == b'{')?;
+    let length = pattern[open + 1..star].iter().position(|byte| *byte == b'}')?;
+    (length > 0).then(|| Slot::of_key(&pattern[..star]))
+}
+
+/// What a pattern says of an element: a string, or after `->` a field of a hash. `#` is the element itself.
+fn look_up(db: &mut Db<'_>, pattern: &[u8], element: &[u8]) -> Option<Vec<u8>> {
+    if pattern == b"#" {
+        return Some(element.to_vec());
+    }
+    let star = pattern.iter().position(|byte| *byte == b'*')?;
+    let (before, behind) = (&pattern[..star], &pattern[star + 1..]);
+    let arrow = behind.windows(2).position(|two| two == b"->").filter(|at| at + 2 < behind.len());
+    let key = [before, element, &behind[..arrow.unwrap_or(behind.len())]].concat();
+    match (db.read(&key)?, arrow) {
+        (Value::String(bytes), None) => Some(bytes.clone()),
+        (Value::Hash(hash), Some(arrow)) => hash.fields.get(&behind[arrow + 2..]).cloned(),
+        _ => None,
+    }
+}
+
+/// The elements of a key in their own order.
+fn elements(db: &mut Db<'_>, descending: bool) -> Result<Vec<Vec<u8>>, CommandError> {
+    let key = db.key(1);
+    Ok(match db.read(key) {
+        None => Vec::new(),
+        Some(Value::List(list)) if descending => list.iter().rev().cloned().collect(),
+        Some(Value::List(list)) => list.iter().cloned().collect(),
+        Some(Value::Set(set)) => set.members(),
+        Some(Value::SortedSet(set)) if descending => {
+            set.iter().rev().map(|it| it.member.to_vec()).collect()
+        }
+        Some(Value::SortedSet(set)) => set.iter().map(|it| it.member.to_vec()).collect(),
+        Some(_) => return Err(CommandError::WRONG_TYPE),
+    })
+}
+
+fn weight(
+    db: &mut Db<'_>,
+    question: &SortQuestion<'_>,
+    element: &[u8],
+) -> Result<SortWeight, CommandError> {
+    let text = match question.by {
+        Some(pattern) => look_up(db, pattern, element),
+        None => Some(element.to_vec()),
+    };
+    if question.alpha {
+        return Ok(SortWeight::Text(text));
+    }
+    let Some(text) = text else { return Ok(SortWeight::Number(0.0)) };
+    float::parse(&text)
+        .map(SortWeight::Number)
+        .ok_or(CommandError::fixed("ERR One or more scores can't be converted into double"))
+}
+
+fn sorted(
+    db: &mut Db<'_>,
+    question: &SortQuestion<'_>,
+    elements: Vec<Vec<u8>>,
+) -> Result<Vec<Vec<u8>>, CommandError> {
+    let mut bytes = 0;
+    let weigh = |element: Vec<u8>| {
+        let weight = weight(db, question, &element)?;
+        if let SortWeight::Text(Some(text)) = &weight {
+            bytes += text.footprint();
+            db.server.check_buffer(bytes)?;
+        }
+        Ok((weight, element))
+    };
+    let mut weighed: Vec<(SortWeight, Vec<u8>)> =
+        elements.into_iter().map(weigh).collect::<Result<_, CommandError>>()?;
+    weighed.sort_by(|(one, first), (other, second)| {
+        let order = one.partial_cmp(other).unwrap_or(Ordering::Equal);
+        // Equal numbers go by the bytes of their elements.
+        let order = if question.alpha { order } else { order.then_with(|| first.cmp(second)) };
+        if question.descending { order.reverse() } else { order }
+    });
+    Ok(weighed.into_iter().map(|(_, element)| element).collect())
+}
+
+/// `SORT key [BY pattern] [LIMIT offset count] [GET pattern …] [ASC|DESC] [ALPHA] [STORE destination]`
+pub fn sort(db: &mut Db<'_>) -> CommandResult {
+    let mut question = SortQuestion::parse(db)?;
+    let mut found = elements(db, question.keeps_order() && question.descending)?;
+    let is_set = matches!(db.keys().get(db.key(1)).map(|it| &it.value), Some(Value::Set(_)));
+    if question.keeps_order() && is_set && question.target.is_some() {
+        // A set has no order that replicas would find, too.
+        (question.by, question.alpha) = (None, true);
+    }
+    if !question.keeps_order() {
+        found = sorted(db, &question, found)?;
+    }
+    let (mut shown, mut bytes) = (Vec::new(), 0);
+    for element in &found[question.places(found.len())] {
+        if question.get.is_empty() {
+            shown.push(Some(element.clone()));
+        }
+        for pattern in &question.get {
+            let found = look_up(db, pattern, element);
+            bytes += found.as_deref().unwrap_or_default().footprint();
+            db.server.check_buffer(bytes)?;
+            shown.push(found);
+        }
+    }
+    let Some(target) = question.target else {
+        let shown = shown.into_iter().map(|it| it.map_or(Reply::Nil, Reply::Bulk));
+        return Ok(Reply::Array(shown.collect()));
+    };
+    let len = shown.len();
+    if len == 0 {
+        db.delete(target);
+    } else {
+        let list = shown.into_iter().map(Option::unwrap_or_default).collect();
+        db.put(target, Value::List(list))?;
+    }
+    Ok(Reply::Int(len as i64))
+}

@@ -1,0 +1,126 @@
+//! ZADD and ZINCRBY.
+
+use std::cmp::Ordering;
+
+use crate::commands::sorted_set::{changed, printed, write};
+use crate::commands::{CommandError, CommandResult, Db};
+use crate::keys::keyspace::Value;
+use crate::keys::sorted_set::SortedSet;
+use crate::resp3::Reply;
+use crate::text::float;
+
+const NOT_A_FLOAT: CommandError = CommandError::fixed("ERR value is not a valid float");
+
+/// Which members ZADD touches, and what it answers.
+#[derive(Debug, Clone, Copy, Default)]
+struct ZaddOptions {
+    /// NX: only new ones.
+    absent: bool,
+    /// XX: only old ones.
+    present: bool,
+    /// GT or LT: old ones only if the new score is greater, or less.
+    only_if: Option<Ordering>,
+    /// CH: changed ones count, too.
+    counts_changed: bool,
+    /// INCR: the score is added to the old one.
+    increments: bool,
+}
+
+impl ZaddOptions {
+    /// Reads the options; returns where the first score is.
+    fn parse(db: &Db<'_>) -> Result<(ZaddOptions, usize), CommandError> {
+        let mut options = ZaddOptions::default();
+        let (mut greater, mut less) = (false, false);
+        let mut at = 2;
+        while at < db.args.len() {
+            match db.word(at).to_ascii_lowercase().as_slice() {
+                b"nx" => options.absent = true,
+                b"xx" => options.present = true,
+                b"gt" => greater = true,
+                b"lt" => less = true,
+                b"ch" => options.counts_changed = true,
+                b"incr" => options.increments = true,
+                _ => break,
+            }
+            at += 1;
+        }
+        let pairs = db.args.len() - at;
+        if pairs == 0 || !pairs.is_multiple_of(2) {
+            return Err(CommandError::SYNTAX);
+        }
+        if options.absent && options.present {
+            return Err(CommandError::fixed(
+                "ERR XX and NX options at the same time are not compatible",
+            ));
+        }
+        if (options.absent && (greater || less)) || (greater && less) {
+            return Err(CommandError::fixed(
+                "ERR GT, LT, and/or NX options at the same time are not compatible",
+            ));
+        }
+        if options.increments && pairs > 2 {
+            return Err(CommandError::fixed(
+                "ERR INCR option supports a single increment-element pair",
+            ));
+        }
+        let less = less.then_some(Ordering::Less);
+        options.only_if = greater.then_some(Ordering::Greater).or(less);
+        Ok((options, at))
+    }
+
+    /// The score that a member shall have, if that is to be changed. Refuses a sum that is no number.
+    fn score(&self, before: Option<f64>, given: f64) -> Result<Option<f64>, CommandError> {
+        let Some(before) = before else { return Ok((!self.present).then_some(given)) };
+        if self.absent {
+            return Ok(None);
+        }
+        let score = if self.increments { before + given } else { given };
+        if score.is_nan() {
+            return Err(CommandError::fixed("ERR resulting score is not a number (NaN)"));
+        }
+        let order = score.partial_cmp(&before);
+        Ok(self.only_if.is_none_or(|wanted| order == Some(wanted)).then_some(score))
+    }
+}
+
+fn add(db: &mut Db<'_>, options: ZaddOptions, first: usize) -> CommandResult {
+    let key = db.key(1);
+    let pairs = db.args[first..].chunks_exact(2);
+    let pairs = pairs.map(|pair| Some((float::parse(&pair[0])?, &pair[1])));
+    let pairs: Vec<(f64, &Vec<u8>)> = pairs.collect::<Option<_>>().ok_or(NOT_A_FLOAT)?;
+    if write(db, key)?.is_none() {
+        if options.present {
+            return Ok(if options.increments { Reply::Nil } else { Reply::Int(0) });
+        }
+        db.keys_mut().insert(key, Value::SortedSet(SortedSet::default()));
+    }
+    let Some(set) = write(db, key)? else { return Ok(Reply::Nil) };
+    let (mut added, mut updated, mut last) = (0, 0, None);
+    for (given, member) in pairs {
+        let before = set.score(member);
+        last = options.score(before, given)?;
+        let Some(score) = last else { continue };
+        set.insert(member, score);
+        match before {
+            None => added += 1,
+            Some(before) => updated += usize::from(before != score),
+        }
+    }
+    changed(db, key, added + updated);
+    if options.increments {
+        let release = db.release;
+        return Ok(last.map_or(Reply::Nil, |score| Reply::Double(printed(score, release))));
+    }
+    Ok(Reply::Int((added + if options.counts_changed { updated } else { 0 }) as i64))
+}
+
+/// `ZADD key [NX|XX] [GT|LT] [CH] [INCR] score member [score member …]`
+pub fn zadd(db: &mut Db<'_>) -> CommandResult {
+    let (options, first) = ZaddOptions::parse(db)?;
+    add(db, options, first)
+}
+
+/// ZINCRBY key increment member
+pub fn zincrby(db: &mut Db<'_>) -> CommandResult {
+    add(db, ZaddOptions { increments: true, ..ZaddOptions::default() }, 2)
+}

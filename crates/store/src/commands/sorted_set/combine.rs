@@ -1,0 +1,235 @@
+//! ZUNION, ZINTER and ZDIFF, and the forms of them that store or count.
+
+use std::collections::BTreeMap;
+
+use crate::commands::error::{CommandResult, integer};
+use crate::commands::sorted_set::{listed, store};
+use crate::commands::{CommandError, Db};
+use crate::keys::keyspace::Value;
+use crate::keys::sorted_set::{ScoredMember, SortedSet};
+use crate::resp3::Reply;
+use crate::rules::Since;
+use crate::text::float;
+
+const QUOTES_COMMAND_NAME: Since = Since::redis(7, 0);
+
+/// How sorted sets are put together.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Combination {
+    Union,
+    Intersection,
+    Difference,
+}
+
+/// What becomes of the scores of a member that several sets have.
+#[derive(Debug, Clone, Copy, Default)]
+enum Aggregate {
+    #[default]
+    Sum,
+    Min,
+    Max,
+}
+
+impl Aggregate {
+    fn of(self, one: f64, other: f64) -> f64 {
+        match self {
+            Aggregate::Sum => number_or_zero(one + other),
+            Aggregate::Min => one.min(other),
+            Aggregate::Max => one.max(other),
+        }
+    }
+}
+
+/// The opposite infinities have no sum, and infinity times zero is no number: both count as zero.
+fn number_or_zero(number: f64) -> f64 {
+    if number.is_nan() { 0.0 } else { number }
+}
+
+/// What is put together, and what is wanted of it.
+struct CombineQuestion<'a> {
+    keys: &'a [Vec<u8>],
+    weights: Vec<f64>,
+    aggregate: Aggregate,
+    with_scores: bool,
+    limit: usize,
+}
+
+/// Which options there are.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum CombinePurpose {
+    Show,
+    Store,
+    Count,
+}
+
+impl CombineQuestion<'_> {
+    /// Reads the words from the number of keys on.
+    fn parse<'a>(
+        db: &Db<'a>,
+        at: usize,
+        combination: Combination,
+        purpose: CombinePurpose,
+    ) -> Result<CombineQuestion<'a>, CommandError> {
+        let count = db.integer(at)?;
+        let count = usize::try_from(count).ok().filter(|&count| count > 0).ok_or_else(|| {
+            let name = db.name;
+            match QUOTES_COMMAND_NAME.is_in(db.release) {
+                true => CommandError::err(format_args!(
+                    "at least 1 input key is needed for '{name}' command"
+                )),
+                false => {
+                    CommandError::err(format_args!("at least 1 input key is needed for {name}"))
+                }
+            }
+        })?;
+        let end = count.checked_add(at + 1).filter(|&end| end <= db.args.len());
+        let end = end.ok_or(CommandError::SYNTAX)?;
+        let mut question = CombineQuestion {
+            keys: &db.args[at + 1..end],
+            weights: vec![1.0; count],
+            aggregate: Aggregate::Sum,
+            with_scores: false,
+            limit: usize::MAX,
+        };
+        let has_weights =
+            combination != Combination::Difference && purpose != CombinePurpose::Count;
+        let mut at = end;
+        while at < db.args.len() {
+            let left = db.args.len() - at - 1;
+            if has_weights && left >= count && db.is(at, "weights") {
+                question.weights = weights(&db.args[at + 1..=at + count])?;
+                at += count;
+            } else if has_weights && left >= 1 && db.is(at, "aggregate") {
+                question.aggregate = aggregate(db.word(at + 1))?;
+                at += 1;
+            } else if purpose == CombinePurpose::Show && db.is(at, "withscores") {
+                question.with_scores = true;
+            } else if purpose == CombinePurpose::Count && left >= 1 && db.is(at, "limit") {
+                question.limit = limit(db.word(at + 1))?;
+                at += 1;
+            } else {
+                return Err(CommandError::SYNTAX);
+            }
+            at += 1;
+        }
+        Ok(question)
+    }
+
+    /// The sorted set that comes of it.
+    fn answer(&self, db: &mut Db<'_>, combination: Combination) -> Result<SortedSet, CommandError> {
+        let mut sources = Vec::new();
+        for (key, weight) in self.keys.iter().zip(&self.weights) {
+            sources.push((source(db, key)?, *weight));
+        }
+        if combination != Combination::Difference {
+            // Sums of fractions depend on the order.
+            sources.sort_by_key(|(source, _)| source.len());
+        }
+        let mut sources = sources.into_iter().map(|(source, weight)| {
+            let weighted = |it: ScoredMember| (it.member, number_or_zero(weight * it.score));
+            source.into_iter().map(weighted).collect::<BTreeMap<_, _>>()
+        });
+        let mut all = sources.next().unwrap_or_default();
+        for source in sources {
+            match combination {
+                Combination::Union => source.into_iter().for_each(|(member, score)| {
+                    all.entry(member)
+                        .and_modify(|before| *before = self.aggregate.of(*before, score))
+                        .or_insert(score);
+                }),
+                Combination::Intersection => all.retain(|member, score| {
+                    let other = source.get(member);
+                    *score = other.map_or(*score, |other| self.aggregate.of(*score, *other));
+                    other.is_some()
+                }),
+                Combination::Difference => all.retain(|member, _| !source.contains_key(member)),
+            }
+        }
+        Ok(all.into_iter().map(|(member, score)| ScoredMember { score, member }).collect())
+    }
+}
+
+fn weights(words: &[Vec<u8>]) -> Result<Vec<f64>, CommandError> {
+    let weights = words.iter().map(|word| float::parse(word));
+    let wrong = CommandError::fixed("ERR weight value is not a float");
+    weights.collect::<Option<_>>().ok_or(wrong)
+}
+
+fn aggregate(word: &[u8]) -> Result<Aggregate, CommandError> {
+    match word.to_ascii_lowercase().as_slice() {
+        b"sum" => Ok(Aggregate::Sum),
+        b"min" => Ok(Aggregate::Min),
+        b"max" => Ok(Aggregate::Max),
+        _ => Err(CommandError::SYNTAX),
+    }
+}
+
+fn limit(word: &[u8]) -> Result<usize, CommandError> {
+    let limit = integer(word).ok().and_then(|limit| usize::try_from(limit).ok());
+    match limit.ok_or(CommandError::fixed("ERR LIMIT can't be negative"))? {
+        0 => Ok(usize::MAX),
+        limit => Ok(limit),
+    }
+}
+
+/// The members of a sorted set, or those of a set, each of which counts one.
+fn source(db: &mut Db<'_>, key: &[u8]) -> Result<Vec<ScoredMember>, CommandError> {
+    match db.read(key) {
+        None => Ok(Vec::new()),
+        Some(Value::SortedSet(set)) => Ok(set.iter().cloned().collect()),
+        Some(Value::Set(set)) => {
+            let one = |member: Vec<u8>| ScoredMember { score: 1.0, member: member.into() };
+            Ok(set.members().into_iter().map(one).collect())
+        }
+        Some(_) => Err(CommandError::WRONG_TYPE),
+    }
+}
+
+fn show(db: &mut Db<'_>, combination: Combination) -> CommandResult {
+    let question = CombineQuestion::parse(db, 1, combination, CombinePurpose::Show)?;
+    let set = question.answer(db, combination)?;
+    Ok(listed(set.iter(), question.with_scores.then_some(db.release)))
+}
+
+fn store_combined(db: &mut Db<'_>, combination: Combination) -> CommandResult {
+    let question = CombineQuestion::parse(db, 2, combination, CombinePurpose::Store)?;
+    let (target, set) = (db.key(1), question.answer(db, combination)?);
+    store(db, target, set)
+}
+
+/// `ZUNION numkeys key [key …] [WEIGHTS weight …] [AGGREGATE SUM|MIN|MAX] [WITHSCORES]`
+pub fn zunion(db: &mut Db<'_>) -> CommandResult {
+    show(db, Combination::Union)
+}
+
+/// `ZINTER numkeys key [key …] [WEIGHTS weight …] [AGGREGATE SUM|MIN|MAX] [WITHSCORES]`
+pub fn zinter(db: &mut Db<'_>) -> CommandResult {
+    show(db, Combination::Intersection)
+}
+
+/// `ZDIFF numkeys key [key …] [WITHSCORES]`
+pub fn zdiff(db: &mut Db<'_>) -> CommandResult {
+    show(db, Combination::Difference)
+}
+
+/// `ZUNIONSTORE destination numkeys key [key …] [WEIGHTS weight …] [AGGREGATE SUM|MIN|MAX]`
+pub fn zunionstore(db: &mut Db<'_>) -> CommandResult {
+    store_combined(db, Combination::Union)
+}
+
+/// `ZINTERSTORE destination numkeys key [key …] [WEIGHTS weight …] [AGGREGATE SUM|MIN|MAX]`
+pub fn zinterstore(db: &mut Db<'_>) -> CommandResult {
+    store_combined(db, Combination::Intersection)
+}
+
+/// `ZDIFFSTORE destination numkeys key [key …]`
+pub fn zdiffstore(db: &mut Db<'_>) -> CommandResult {
+    store_combined(db, Combination::Difference)
+}
+
+/// `ZINTERCARD numkeys key [key …] [LIMIT limit]`
+pub fn zintercard(db: &mut Db<'_>) -> CommandResult {
+    let question = CombineQuestion::parse(db, 1, Combination::Intersection, CombinePurpose::Count)?;
+    let len = question.answer(db, Combination::Intersection)?.len();
+    Ok(Reply::Int(len.min(question.limit) as i64))
+}

@@ -1,0 +1,167 @@
+//! Sorted sets.
+
+mod add;
+mod combine;
+mod pop;
+mod range;
+
+pub use add::{zadd, zincrby};
+pub use combine::{zdiff, zdiffstore, zinter, zintercard, zinterstore, zunion, zunionstore};
+pub(crate) use pop::ScoreEnd;
+pub use pop::{bzmpop, bzpopmax, bzpopmin, serve, zmpop, zpopmax, zpopmin};
+pub use range::{
+    zcount, zlexcount, zrange, zrangebylex, zrangebyscore, zrangestore, zremrangebylex,
+    zremrangebyrank, zremrangebyscore, zrevrange, zrevrangebylex, zrevrangebyscore,
+};
+
+use crate::commands::draw::DrawQuestion;
+use crate::commands::{CommandError, CommandResult, Db};
+use crate::keys::keyspace::{Key, Value};
+use crate::keys::sorted_set::{ScoredMember, SortedSet};
+use crate::resp3::Reply;
+use crate::rules::Since;
+use crate::rules::version::Release;
+use crate::text::float;
+
+const PRINTS_SHORTEST_SCORES: Since = Since::redis(7, 2);
+
+accessors!(SortedSet, SortedSet);
+
+/// Counts `changes` to a sorted set, and deletes its key if nothing is left of it.
+fn changed(db: &mut Db<'_>, key: Key<'_>, changes: usize) {
+    if changes == 0 {
+        return;
+    }
+    let value = db.keys().get(key).map(|entry| &entry.value);
+    if matches!(value, Some(Value::SortedSet(set)) if set.is_empty()) {
+        db.keys_mut().remove(key);
+    }
+    db.touch(&key);
+    db.server.count_changes(changes);
+}
+
+/// Puts a sorted set in the place of what a key held, or deletes the key if the set is empty. Answers with its length.
+pub(super) fn store(db: &mut Db<'_>, target: Key<'_>, set: SortedSet) -> CommandResult {
+    let len = set.len();
+    if len == 0 {
+        db.delete(target);
+    } else {
+        db.put(target, Value::SortedSet(set))?;
+    }
+    Ok(Reply::Int(len as i64))
+}
+
+/// A number as a server of this release prints it.
+pub(super) fn printed(number: f64, release: Release) -> String {
+    match PRINTS_SHORTEST_SCORES.is_in(release) {
+        true => float::shortest(number),
+        false => float::general(number),
+    }
+}
+
+fn score_of(set: Option<&SortedSet>, member: &[u8], release: Release) -> Reply {
+    let score = set.and_then(|set| set.score(member));
+    score.map_or(Reply::Nil, |score| Reply::Double(printed(score, release)))
+}
+
+/// Returns a member and its score.
+fn scored(it: &ScoredMember, release: Release) -> Vec<Reply> {
+    vec![Reply::bulk(&it.member), Reply::Double(printed(it.score, release))]
+}
+
+/// Returns members, paired with their scores if a release to format them for is given.
+fn listed<'s>(
+    members: impl Iterator<Item = &'s ScoredMember>,
+    scores_for: Option<Release>,
+) -> Reply {
+    match scores_for {
+        Some(release) => {
+            Reply::Pairs(members.map(|it| Reply::Array(scored(it, release))).collect())
+        }
+        None => Reply::Array(members.map(|it| Reply::bulk(&it.member)).collect()),
+    }
+}
+
+/// ZCARD key
+pub fn zcard(db: &mut Db<'_>) -> CommandResult {
+    let key = db.key(1);
+    Ok(Reply::Int(read(db, key)?.map_or(0, SortedSet::len) as i64))
+}
+
+/// ZSCORE key member
+pub fn zscore(db: &mut Db<'_>) -> CommandResult {
+    let (key, member, release) = (db.key(1), db.word(2), db.release);
+    Ok(score_of(read(db, key)?, member, release))
+}
+
+/// `ZMSCORE key member [member …]`
+pub fn zmscore(db: &mut Db<'_>) -> CommandResult {
+    let (key, members, release) = (db.key(1), &db.args[2..], db.release);
+    let set = read(db, key)?;
+    Ok(Reply::Array(members.iter().map(|member| score_of(set, member, release)).collect()))
+}
+
+/// `ZREM key member [member …]`
+pub fn zrem(db: &mut Db<'_>) -> CommandResult {
+    let (key, members) = (db.key(1), &db.args[2..]);
+    let removed = write(db, key)?
+        .map_or(0, |set| members.iter().filter(|member| set.remove(member).is_some()).count());
+    changed(db, key, removed);
+    Ok(Reply::Int(removed as i64))
+}
+
+fn rank(db: &mut Db<'_>, from_the_end: bool) -> CommandResult {
+    let (key, member, release) = (db.key(1), db.word(2), db.release);
+    let with_score = match db.args {
+        [_, _, _] => false,
+        [_, _, _, word] if word.eq_ignore_ascii_case(b"withscore") => true,
+        [_, _, _, _] => return Err(CommandError::SYNTAX),
+        _ => return Err(CommandError::arity(db.name)),
+    };
+    let found = read(db, key)?.and_then(|set| {
+        let rank = set.rank(member)?;
+        let rank = if from_the_end { set.len() - 1 - rank } else { rank };
+        Some((Reply::Int(rank as i64), set.score(member)?))
+    });
+    Ok(match found {
+        Some((rank, score)) if with_score => {
+            Reply::Array(vec![rank, Reply::Double(printed(score, release))])
+        }
+        Some((rank, _)) => rank,
+        None if with_score => Reply::NilArray,
+        None => Reply::Nil,
+    })
+}
+
+/// `ZRANK key member [WITHSCORE]`
+pub fn zrank(db: &mut Db<'_>) -> CommandResult {
+    rank(db, false)
+}
+
+/// `ZREVRANK key member [WITHSCORE]`
+pub fn zrevrank(db: &mut Db<'_>) -> CommandResult {
+    rank(db, true)
+}
+
+/// `ZRANDMEMBER key [count [WITHSCORES]]`: a negative count may repeat members.
+pub fn zrandmember(db: &mut Db<'_>) -> CommandResult {
+    let (key, release) = (db.key(1), db.release);
+    let question = DrawQuestion::parse(db, "withscores")?;
+    let len = read(db, key)?.map_or(0, SortedSet::len);
+    let drawn = db.draw_places(len, question)?;
+    let set = match db.keys().get(key).map(|entry| &entry.value) {
+        Some(Value::SortedSet(set)) if len > 0 => set,
+        _ => {
+            return Ok(if question.count.is_none() {
+                Reply::Nil
+            } else {
+                Reply::Array(Vec::new())
+            });
+        }
+    };
+    let mut members = drawn.into_iter().filter_map(|at| set.get(at));
+    Ok(match question.count {
+        None => members.next().map_or(Reply::Nil, |it| Reply::bulk(&it.member)),
+        Some(_) => listed(members, question.in_pairs.then_some(release)),
+    })
+}

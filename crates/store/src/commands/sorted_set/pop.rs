@@ -1,0 +1,162 @@
+//! Taking members off an end of a sorted set, at once or as soon as there are any.
+
+use crate::commands::blocking::{BlockingOutcome, BlockingResult, KeyWait, ScorePopping};
+use crate::commands::error::{self, CommandResult, integer};
+use crate::commands::sorted_set::{changed, listed, scored, write};
+use crate::commands::{CommandError, Db};
+use crate::keys::keyspace::Value;
+use crate::keys::sorted_set::{ScoredMember, SortedSet};
+use crate::resp::{Args, args};
+use crate::resp3::Reply;
+use crate::rules::Since;
+use crate::rules::version::Release;
+use crate::time::Millis;
+
+const REJECTS_NEGATIVE_COUNT: Since = Since::redis(7, 0);
+
+/// An end of a sorted set.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum ScoreEnd {
+    Lowest,
+    Highest,
+}
+
+impl ScoreEnd {
+    fn parse(word: &[u8]) -> Result<ScoreEnd, CommandError> {
+        if word.eq_ignore_ascii_case(b"min") {
+            Ok(ScoreEnd::Lowest)
+        } else if word.eq_ignore_ascii_case(b"max") {
+            Ok(ScoreEnd::Highest)
+        } else {
+            Err(CommandError::SYNTAX)
+        }
+    }
+
+    fn pop(self, set: &mut SortedSet, count: usize) -> Vec<ScoredMember> {
+        let count = count.min(set.len());
+        let one = |_| match self {
+            ScoreEnd::Lowest => set.remove_at(0),
+            ScoreEnd::Highest => set.remove_at(set.len() - 1),
+        };
+        (0..count).filter_map(one).collect()
+    }
+
+    /// What goes to replicas when members were popped: the number only if the client gave one.
+    fn propagated(self, key: &[u8], count: Option<usize>) -> Args {
+        let name = match self {
+            ScoreEnd::Lowest => "ZPOPMIN",
+            ScoreEnd::Highest => "ZPOPMAX",
+        };
+        let mut words = args([name.as_bytes(), key]);
+        words.extend(count.map(|count| count.to_string().into_bytes()));
+        words
+    }
+}
+
+/// What BZPOPMIN answers, or BZMPOP if the client gave a number.
+fn popped(key: &[u8], popped: &[ScoredMember], in_pairs: bool, release: Release) -> Reply {
+    let members = popped.iter().map(|it| scored(it, release));
+    let key = Reply::bulk(key);
+    Reply::Array(match in_pairs {
+        true => vec![key, Reply::Array(members.map(Reply::Array).collect())],
+        false => std::iter::once(key).chain(members.flatten()).collect(),
+    })
+}
+
+fn pop(db: &mut Db<'_>, end: ScoreEnd) -> CommandResult {
+    let (key, release) = (db.key(1), db.release);
+    let count = match db.args {
+        [_, _] => 1,
+        [_, _, count] if !REJECTS_NEGATIVE_COUNT.is_in(release) => {
+            usize::try_from(integer(count)?).unwrap_or(0)
+        }
+        [_, _, count] => error::count(count)?,
+        _ => return Err(CommandError::SYNTAX),
+    };
+    let members = write(db, key)?.map(|set| end.pop(set, count)).unwrap_or_default();
+    changed(db, key, members.len());
+    Ok(match db.args {
+        // Without a count, the pair is not nested in either protocol.
+        [_, _] => Reply::Array(members.first().map(|it| scored(it, release)).unwrap_or_default()),
+        _ => listed(members.iter(), Some(release)),
+    })
+}
+
+/// `ZPOPMIN key [count]`
+pub fn zpopmin(db: &mut Db<'_>) -> CommandResult {
+    pop(db, ScoreEnd::Lowest)
+}
+
+/// `ZPOPMAX key [count]`
+pub fn zpopmax(db: &mut Db<'_>) -> CommandResult {
+    pop(db, ScoreEnd::Highest)
+}
+
+/// Pops from the first sorted set that has members, if there is one.
+fn pop_first(db: &mut Db<'_>, popping: &ScorePopping) -> Result<Option<Reply>, CommandError> {
+    for key in &popping.keys {
+        let Some(set) = write(db, key.into())? else { continue };
+        let members = popping.end.pop(set, popping.count.unwrap_or(1));
+        changed(db, key.into(), members.len());
+        let told = popping.count.map(|_| members.len());
+        db.server.propagate_instead(popping.end.propagated(key, told));
+        return Ok(Some(popped(key, &members, popping.count.is_some(), db.release)));
+    }
+    Ok(None)
+}
+
+fn multi_pop(
+    db: &Db<'_>,
+    first: usize,
+    until: Option<Millis>,
+) -> Result<ScorePopping, CommandError> {
+    let (keys, end, count) = db.multi_pop(first, ScoreEnd::parse)?;
+    Ok(ScorePopping { until, keys, end, count: Some(count) })
+}
+
+/// `ZMPOP numkeys key [key …] MIN|MAX [COUNT count]`
+pub fn zmpop(db: &mut Db<'_>) -> CommandResult {
+    let popping = multi_pop(db, 1, None)?;
+    Ok(pop_first(db, &popping)?.unwrap_or(Reply::NilArray))
+}
+
+fn pop_or_block(db: &mut Db<'_>, popping: ScorePopping) -> BlockingResult {
+    Ok(match pop_first(db, &popping)? {
+        Some(reply) => BlockingOutcome::Done(reply),
+        None => db.block(KeyWait::SortedSet(popping), Reply::NilArray),
+    })
+}
+
+/// `BZMPOP timeout numkeys key [key …] MIN|MAX [COUNT count]`
+pub fn bzmpop(db: &mut Db<'_>) -> BlockingResult {
+    let popping = multi_pop(db, 2, db.deadline_in_seconds(1)?)?;
+    pop_or_block(db, popping)
+}
+
+fn pop_one_or_block(db: &mut Db<'_>, end: ScoreEnd) -> BlockingResult {
+    let last = db.args.len() - 1;
+    let (until, keys) = (db.deadline_in_seconds(last)?, db.args[1..last].to_vec());
+    pop_or_block(db, ScorePopping { until, keys, end, count: None })
+}
+
+/// `BZPOPMIN key [key …] timeout`
+pub fn bzpopmin(db: &mut Db<'_>) -> BlockingResult {
+    pop_one_or_block(db, ScoreEnd::Lowest)
+}
+
+/// `BZPOPMAX key [key …] timeout`
+pub fn bzpopmax(db: &mut Db<'_>) -> BlockingResult {
+    pop_one_or_block(db, ScoreEnd::Highest)
+}
+
+/// Serves a blocked client from the sorted set at `key`. Returns `None` if the client has to keep waiting.
+pub fn serve(db: &mut Db<'_>, key: &[u8], popping: &ScorePopping) -> Option<Reply> {
+    let Value::SortedSet(set) = db.write(key)? else { return None };
+    let members = popping.end.pop(set, popping.count.unwrap_or(1));
+    if set.is_empty() {
+        db.keys_mut().remove(key);
+    }
+    db.touch(key);
+    db.server.propagate_instead(popping.end.propagated(key, popping.count.map(|_| members.len())));
+    Some(popped(key, &members, popping.count.is_some(), db.release))
+}

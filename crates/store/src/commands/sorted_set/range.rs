@@ -1,0 +1,232 @@
+//! Ranges of sorted sets: by rank, by score, and by the order of bytes.
+
+use std::ops::Range;
+
+use crate::commands::error::{CommandResult, integer};
+use crate::commands::list::places;
+use crate::commands::sorted_set::{changed, listed, read, store, write};
+use crate::commands::{CommandError, Db};
+use crate::keys::sorted_set::{IntervalEnd, ScoredMember, SortedSet};
+use crate::resp3::Reply;
+use crate::text::float;
+
+/// What the ends of a range are.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum RangeKind {
+    Ranks,
+    Scores,
+    Members,
+}
+
+/// A range of a sorted set.
+#[derive(Debug, Clone, Copy)]
+enum SortedRange<'a> {
+    Ranks(i64, i64),
+    Scores([IntervalEnd<f64>; 2]),
+    Members([IntervalEnd<&'a [u8]>; 2]),
+}
+
+impl SortedRange<'_> {
+    fn parse<'a>(
+        kind: RangeKind,
+        start: &'a [u8],
+        end: &'a [u8],
+    ) -> Result<SortedRange<'a>, CommandError> {
+        Ok(match kind {
+            RangeKind::Ranks => SortedRange::Ranks(integer(start)?, integer(end)?),
+            RangeKind::Scores => SortedRange::Scores([score(start)?, score(end)?]),
+            RangeKind::Members => SortedRange::Members([member(start)?, member(end)?]),
+        })
+    }
+
+    /// The places of its members; those of ranks that count from the end, if `reverse`.
+    fn places(&self, set: &SortedSet, reverse: bool) -> Range<usize> {
+        match *self {
+            SortedRange::Ranks(start, end) => {
+                let (range, len) = (places(start, end, set.len()), set.len());
+                if reverse { len - range.end..len - range.start } else { range }
+            }
+            SortedRange::Scores(ends) => set.with_scores(ends),
+            SortedRange::Members(ends) => set.between(ends),
+        }
+    }
+}
+
+fn score(text: &[u8]) -> Result<IntervalEnd<f64>, CommandError> {
+    let wrong = CommandError::fixed("ERR min or max is not a float");
+    match text.strip_prefix(b"(") {
+        Some(open) => float::parse_lax(open).map(IntervalEnd::Without).ok_or(wrong),
+        None => float::parse_lax(text).map(IntervalEnd::With).ok_or(wrong),
+    }
+}
+
+fn member(text: &[u8]) -> Result<IntervalEnd<&[u8]>, CommandError> {
+    match text {
+        b"-" => Ok(IntervalEnd::Front),
+        b"+" => Ok(IntervalEnd::Back),
+        [b'[', member @ ..] => Ok(IntervalEnd::With(member)),
+        [b'(', member @ ..] => Ok(IntervalEnd::Without(member)),
+        _ => Err(CommandError::fixed("ERR min or max not valid string range item")),
+    }
+}
+
+/// What ZRANGE and its like were asked.
+struct RangeQuestion<'a> {
+    range: SortedRange<'a>,
+    /// The greatest first.
+    reverse: bool,
+    with_scores: bool,
+    /// So many are left out, …
+    skip: usize,
+    /// … and so many shown at most.
+    limit: usize,
+}
+
+impl RangeQuestion<'_> {
+    /// Reads the words from the start of the range on. What the name of the command says is not said again.
+    fn parse<'a>(
+        db: &Db<'a>,
+        first: usize,
+        named: Option<(RangeKind, bool)>,
+        stores: bool,
+    ) -> Result<RangeQuestion<'a>, CommandError> {
+        let (mut kind, mut reverse) = (named.map(|(kind, _)| kind), named.is_some_and(|it| it.1));
+        let (mut with_scores, mut skip, mut limit) = (false, 0, -1);
+        let mut at = first + 2;
+        while at < db.args.len() {
+            if !stores && db.is(at, "withscores") {
+                with_scores = true;
+            } else if db.is(at, "limit") && at + 2 < db.args.len() {
+                (skip, limit) = (db.integer(at + 1)?, db.integer(at + 2)?);
+                at += 2;
+            } else if named.is_none() && !reverse && db.is(at, "rev") {
+                reverse = true;
+            } else if kind.is_none() && db.is(at, "bylex") {
+                kind = Some(RangeKind::Members);
+            } else if kind.is_none() && db.is(at, "byscore") {
+                kind = Some(RangeKind::Scores);
+            } else {
+                return Err(CommandError::SYNTAX);
+            }
+            at += 1;
+        }
+        let kind = kind.unwrap_or(RangeKind::Ranks);
+        if limit != -1 && kind == RangeKind::Ranks {
+            return Err(CommandError::fixed(
+                "ERR syntax error, LIMIT is only supported in combination with either BYSCORE or \
+                 BYLEX",
+            ));
+        }
+        if with_scores && kind == RangeKind::Members {
+            return Err(CommandError::fixed(
+                "ERR syntax error, WITHSCORES not supported in combination with BYLEX",
+            ));
+        }
+        let (mut start, mut end) = (db.word(first), db.word(first + 1));
+        if reverse && kind != RangeKind::Ranks {
+            (start, end) = (end, start);
+        }
+        let range = SortedRange::parse(kind, start, end)?;
+        // A negative limit is none; of a negative number that is left out nothing is left.
+        let skip = usize::try_from(skip).unwrap_or(usize::MAX);
+        let limit = usize::try_from(limit).unwrap_or(usize::MAX);
+        Ok(RangeQuestion { range, reverse, with_scores, skip, limit })
+    }
+
+    fn answer<'s>(&self, set: &'s SortedSet) -> Vec<&'s ScoredMember> {
+        let members = set.range(self.range.places(set, self.reverse));
+        match self.reverse {
+            true => members.rev().skip(self.skip).take(self.limit).collect(),
+            false => members.skip(self.skip).take(self.limit).collect(),
+        }
+    }
+}
+
+fn show(db: &mut Db<'_>, named: Option<(RangeKind, bool)>) -> CommandResult {
+    let question = RangeQuestion::parse(db, 2, named, false)?;
+    let (key, release) = (db.key(1), db.release);
+    let found = read(db, key)?.map(|set| question.answer(set)).unwrap_or_default();
+    Ok(listed(found.into_iter(), question.with_scores.then_some(release)))
+}
+
+/// `ZRANGE key start stop [BYSCORE|BYLEX] [REV] [LIMIT offset count] [WITHSCORES]`
+pub fn zrange(db: &mut Db<'_>) -> CommandResult {
+    show(db, None)
+}
+
+/// `ZREVRANGE key start stop [WITHSCORES]`
+pub fn zrevrange(db: &mut Db<'_>) -> CommandResult {
+    show(db, Some((RangeKind::Ranks, true)))
+}
+
+/// `ZRANGEBYSCORE key min max [WITHSCORES] [LIMIT offset count]`
+pub fn zrangebyscore(db: &mut Db<'_>) -> CommandResult {
+    show(db, Some((RangeKind::Scores, false)))
+}
+
+/// `ZREVRANGEBYSCORE key max min [WITHSCORES] [LIMIT offset count]`
+pub fn zrevrangebyscore(db: &mut Db<'_>) -> CommandResult {
+    show(db, Some((RangeKind::Scores, true)))
+}
+
+/// `ZRANGEBYLEX key min max [LIMIT offset count]`
+pub fn zrangebylex(db: &mut Db<'_>) -> CommandResult {
+    show(db, Some((RangeKind::Members, false)))
+}
+
+/// `ZREVRANGEBYLEX key max min [LIMIT offset count]`
+pub fn zrevrangebylex(db: &mut Db<'_>) -> CommandResult {
+    show(db, Some((RangeKind::Members, true)))
+}
+
+/// `ZRANGESTORE destination key start stop [BYSCORE|BYLEX] [REV] [LIMIT offset count]`
+pub fn zrangestore(db: &mut Db<'_>) -> CommandResult {
+    let question = RangeQuestion::parse(db, 3, None, true)?;
+    let (target, source) = (db.key(1), db.key(2));
+    let found = read(db, source)?.map(|set| question.answer(set)).unwrap_or_default();
+    let found = found.into_iter().cloned().collect();
+    store(db, target, found)
+}
+
+fn count(db: &mut Db<'_>, kind: RangeKind) -> CommandResult {
+    let range = SortedRange::parse(kind, db.word(2), db.word(3))?;
+    let key = db.key(1);
+    Ok(Reply::Int(read(db, key)?.map_or(0, |set| range.places(set, false).len()) as i64))
+}
+
+/// ZCOUNT key min max
+pub fn zcount(db: &mut Db<'_>) -> CommandResult {
+    count(db, RangeKind::Scores)
+}
+
+/// ZLEXCOUNT key min max
+pub fn zlexcount(db: &mut Db<'_>) -> CommandResult {
+    count(db, RangeKind::Members)
+}
+
+fn remove(db: &mut Db<'_>, kind: RangeKind) -> CommandResult {
+    let range = SortedRange::parse(kind, db.word(2), db.word(3))?;
+    let key = db.key(1);
+    let removed = write(db, key)?.map_or(0, |set| {
+        let doomed = range.places(set, false);
+        // From behind, so that the places of the others stay.
+        doomed.rev().filter_map(|at| set.remove_at(at)).count()
+    });
+    changed(db, key, removed);
+    Ok(Reply::Int(removed as i64))
+}
+
+/// ZREMRANGEBYRANK key start stop
+pub fn zremrangebyrank(db: &mut Db<'_>) -> CommandResult {
+    remove(db, RangeKind::Ranks)
+}
+
+/// ZREMRANGEBYSCORE key min max
+pub fn zremrangebyscore(db: &mut Db<'_>) -> CommandResult {
+    remove(db, RangeKind::Scores)
+}
+
+/// ZREMRANGEBYLEX key min max
+pub fn zremrangebylex(db: &mut Db<'_>) -> CommandResult {
+    remove(db, RangeKind::Members)
+}

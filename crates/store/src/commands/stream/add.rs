@@ -1,0 +1,198 @@
+//! XADD and XTRIM.
+
+use crate::commands::stream::{changed, id, write};
+use crate::commands::{CommandError, CommandResult, Db};
+use crate::keys::keyspace::Value;
+use crate::keys::stream::{Stream, StreamId, StreamLimit};
+use crate::resp::Args;
+use crate::resp3::Reply;
+use crate::rules::Since;
+
+/// An ID can be given as `milliseconds-*`.
+const HAS_AUTO_SEQUENCE: Since = Since::redis(7, 0);
+const STANDARD_ARITY_ERROR: Since = Since::redis(7, 0);
+
+/// How many items are cut off at once at most, if only whole nodes are and the client names no number.
+const CUT_AT_ONCE: usize = 10_000;
+
+/// How a stream is trimmed.
+#[derive(Debug, Clone, Copy)]
+struct Trimming {
+    limit: StreamLimit,
+    /// Only whole nodes go, and so many items at most; 0 is any number.
+    only_nodes: Option<usize>,
+    /// Which word is the limit.
+    at: usize,
+}
+
+/// The id that XADD was given.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum NewId {
+    /// `*`
+    Next,
+    /// `5-*`, since Redis 7.0
+    NextOf(u64),
+    Given(StreamId),
+}
+
+/// The options of XADD and XTRIM.
+#[derive(Debug, Default)]
+struct AddOptions {
+    trimming: Option<Trimming>,
+    only_existing: bool,
+    new_id: Option<NewId>,
+}
+
+impl AddOptions {
+    /// Reads the options, and the id if there is one; returns the place behind them.
+    fn parse(db: &Db<'_>, adds: bool) -> Result<(AddOptions, usize), CommandError> {
+        let mut options = AddOptions::default();
+        let (mut limit, mut is_about, mut most) = (None, false, None);
+        let (mut at, mut limit_at) = (2, 0);
+        while at < db.args.len() && options.new_id.is_none() {
+            let left = db.args.len() - at - 1;
+            let trims_by_length = db.is(at, "maxlen");
+            if (trims_by_length || db.is(at, "minid")) && left >= 1 {
+                if limit.is_some() {
+                    return Err(CommandError::fixed(
+                        "ERR syntax error, MAXLEN and MINID options at the same time are not \
+                         compatible",
+                    ));
+                }
+                let sign = left >= 2 && (db.is(at + 1, "~") || db.is(at + 1, "="));
+                is_about = sign && db.is(at + 1, "~");
+                at += 1 + usize::from(sign);
+                limit_at = at;
+                limit = Some(if trims_by_length {
+                    let negative = CommandError::fixed("ERR The MAXLEN argument must be >= 0.");
+                    let length = usize::try_from(db.integer(at)?).map_err(|_| negative)?;
+                    StreamLimit::Length(length)
+                } else {
+                    StreamLimit::Id(id(db.word(at), 0)?)
+                });
+            } else if db.is(at, "limit") && left >= 1 {
+                at += 1;
+                let negative = CommandError::fixed("ERR The LIMIT argument must be >= 0.");
+                most = Some(usize::try_from(db.integer(at)?).map_err(|_| negative)?);
+            } else if adds && db.is(at, "nomkstream") {
+                options.only_existing = true;
+            } else if adds {
+                options.new_id = Some(new_id(db, at)?);
+            } else {
+                return Err(CommandError::SYNTAX);
+            }
+            at += 1;
+        }
+        if limit.is_none() && most.is_some_and(|most| most > 0) {
+            return Err(CommandError::fixed(
+                "ERR syntax error, LIMIT cannot be used without specifying a trimming strategy",
+            ));
+        }
+        if limit.is_none() && !adds {
+            return Err(CommandError::fixed(
+                "ERR syntax error, XTRIM must be called with a trimming strategy",
+            ));
+        }
+        // What a master tells its replicas is exact, and has the other words of the client.
+        if most.is_some() && !is_about && !db.server.is_from_master() {
+            return Err(CommandError::fixed(
+                "ERR syntax error, LIMIT cannot be used without the special ~ option",
+            ));
+        }
+        let only_nodes = is_about.then_some(most.unwrap_or(CUT_AT_ONCE));
+        options.trimming = limit.map(|limit| Trimming { limit, only_nodes, at: limit_at });
+        Ok((options, at))
+    }
+}
+
+fn new_id(db: &Db<'_>, at: usize) -> Result<NewId, CommandError> {
+    let word = db.word(at);
+    let any_number = word.strip_suffix(b"-*").filter(|_| HAS_AUTO_SEQUENCE.is_in(db.release));
+    Ok(match (word, any_number) {
+        (b"*", _) => NewId::Next,
+        (_, Some(ms)) => NewId::NextOf(id(ms, 0)?.ms),
+        _ => NewId::Given(id(word, 0)?),
+    })
+}
+
+impl Trimming {
+    fn apply(self, stream: &mut Stream) -> usize {
+        stream.trim(self.limit, self.only_nodes)
+    }
+
+    /// Lets the words of the client trim a copy to the same items.
+    fn make_exact(self, stream: &Stream, words: &mut Args) {
+        if self.only_nodes.is_none() {
+            return;
+        }
+        words[self.at - 1] = b"=".to_vec();
+        words[self.at] = match self.limit {
+            StreamLimit::Length(_) => stream.len().to_string().into_bytes(),
+            StreamLimit::Id(_) => {
+                let first = stream.iter().next().map_or(stream.last_id, |item| item.id);
+                first.to_string().into_bytes()
+            }
+        };
+    }
+}
+
+/// `XADD key [NOMKSTREAM] [MAXLEN|MINID [=|~] threshold [LIMIT count]] *|id field value [field value …]`
+pub fn xadd(db: &mut Db<'_>) -> CommandResult {
+    let (options, at) = AddOptions::parse(db, true)?;
+    let words = &db.args[at..];
+    if words.is_empty() || !words.len().is_multiple_of(2) {
+        return Err(match STANDARD_ARITY_ERROR.is_in(db.release) {
+            true => CommandError::arity("xadd"),
+            false => CommandError::fixed("ERR wrong number of arguments for XADD"),
+        });
+    }
+    if options.new_id == Some(NewId::Given(StreamId::default())) {
+        return Err(CommandError::fixed("ERR The ID specified in XADD must be greater than 0-0"));
+    }
+    let (key, now) = (db.key(1), db.now.0.unsigned_abs());
+    if write(db, key)?.is_none() {
+        if options.only_existing {
+            return Ok(Reply::Nil);
+        }
+        db.keys_mut().insert(key, Value::Stream(Stream::default()));
+    }
+    let mut told = db.args.to_vec();
+    let stream = write(db, key)?.ok_or(CommandError::NO_SUCH_KEY)?;
+    let next = stream.next_id(now).ok_or(CommandError::fixed(
+        "ERR The stream has exhausted the last possible ID, unable to add more items",
+    ))?;
+    let id = match options.new_id {
+        Some(NewId::Given(id)) => Some(id),
+        Some(NewId::NextOf(ms)) if stream.last_id.ms == ms => {
+            stream.last_id.next().filter(|next| next.ms == ms)
+        }
+        Some(NewId::NextOf(ms)) => Some(StreamId { ms, seq: 0 }),
+        _ => Some(next),
+    };
+    let id = id.filter(|id| stream.add(*id, words.to_vec())).ok_or(CommandError::fixed(
+        "ERR The ID specified in XADD is equal or smaller than the target stream top item",
+    ))?;
+    told[at - 1] = id.to_string().into_bytes();
+    if let Some(trimming) = options.trimming {
+        trimming.apply(stream);
+        trimming.make_exact(stream, &mut told);
+    }
+    db.touched(&key);
+    db.server.propagate_instead(told);
+    Ok(Reply::bulk(id.to_string()))
+}
+
+/// `XTRIM key MAXLEN|MINID [=|~] threshold [LIMIT count]`
+pub fn xtrim(db: &mut Db<'_>) -> CommandResult {
+    let (options, _) = AddOptions::parse(db, false)?;
+    let key = db.key(1);
+    let mut told = db.args.to_vec();
+    let (Some(stream), Some(trimming)) = (write(db, key)?, options.trimming) else {
+        return Ok(Reply::Int(0));
+    };
+    let cut = trimming.apply(stream);
+    trimming.make_exact(stream, &mut told);
+    changed(db, key, cut);
+    db.server.propagate_instead(told);
+    Ok(Reply::Int(cut as i64))
+}

@@ -1,0 +1,219 @@
+//! XCLAIM and XAUTOCLAIM: giving a reader what another has got and not acknowledged.
+
+use crate::commands::error::{CommandResult, integer, text};
+use crate::commands::stream::deliver::{claimed, tell};
+use crate::commands::stream::group::{group_mut, no_key_or_group};
+use crate::commands::stream::{bound, changed, id, shown, shown_id, write};
+use crate::commands::{CommandError, Db};
+use crate::keys::stream::{Stream, StreamId};
+use crate::keys::stream_group::PendingItem;
+use crate::resp::{Args, args};
+use crate::resp3::Reply;
+use crate::rules::Since;
+use crate::time::Millis;
+
+/// Claiming a deleted entry removes it from the pending list.
+const DROPS_DELETED_ENTRIES: Since = Since::redis(7, 0);
+
+/// How items are claimed.
+struct ItemClaim<'a> {
+    key: &'a [u8],
+    group: &'a [u8],
+    consumer: &'a [u8],
+    least_idle: i64,
+    now: Millis,
+    /// When the items count as delivered.
+    delivered: Millis,
+    /// How often they count as delivered, if not once more.
+    deliveries: Option<u64>,
+    /// Also what no reader has.
+    force: bool,
+    only_ids: bool,
+    /// Deleted items are not claimed, but forgotten. Redis 6.2 gives nothing for them.
+    forgets_deleted: bool,
+}
+
+/// What came of an item that was to be claimed.
+enum ClaimedItem {
+    Shown(Reply),
+    Deleted,
+}
+
+impl ItemClaim<'_> {
+    /// Claims an item, if it may be claimed.
+    fn apply(
+        &self,
+        stream: &mut Stream,
+        id: StreamId,
+        told: &mut Vec<Args>,
+    ) -> Option<ClaimedItem> {
+        let item = stream.get(id).map(shown);
+        let group = stream.groups.get_mut(self.group)?;
+        let before = group.pending.get(&id);
+        if item.is_none() && (self.forgets_deleted || before.is_none()) {
+            let forgotten = before?.clone();
+            // A replica does not find the item either.
+            told.push(claimed(self.key, self.group, id, &forgotten, group.last_id));
+            group.acknowledge(id);
+            return Some(ClaimedItem::Deleted);
+        }
+        if before.is_none() && !self.force {
+            return None;
+        }
+        if before.is_some_and(|before| (self.now - before.delivered).0 < self.least_idle) {
+            return None;
+        }
+        let more = u64::from(!self.only_ids);
+        let deliveries = before.map_or(more, |before| before.deliveries + more);
+        let pending = PendingItem {
+            consumer: self.consumer.to_vec(),
+            delivered: self.delivered,
+            deliveries: self.deliveries.unwrap_or(deliveries),
+        };
+        group.see(self.consumer, self.now);
+        if let Some(consumer) = group.consumers.get_mut(self.consumer) {
+            consumer.active = Some(self.now);
+        }
+        told.push(claimed(self.key, self.group, id, &pending, group.last_id));
+        group.deliver(id, pending);
+        Some(ClaimedItem::Shown(match self.only_ids {
+            true => shown_id(id),
+            false => item.unwrap_or(Reply::Nil),
+        }))
+    }
+}
+
+fn idle_time(db: &Db<'_>, at: usize) -> Result<i64, CommandError> {
+    let name = db.name.to_uppercase();
+    integer(db.word(at))
+        .map(|idle| idle.max(0))
+        .map_err(|_| CommandError::err(format_args!("Invalid min-idle-time argument for {name}")))
+}
+
+fn claim<'a>(db: &Db<'a>) -> Result<ItemClaim<'a>, CommandError> {
+    Ok(ItemClaim {
+        key: db.word(1),
+        group: db.word(2),
+        consumer: db.word(3),
+        least_idle: idle_time(db, 4)?,
+        now: db.now,
+        delivered: db.now,
+        deliveries: None,
+        force: false,
+        only_ids: false,
+        forgets_deleted: DROPS_DELETED_ENTRIES.is_in(db.release),
+    })
+}
+
+/// Reads the options of XCLAIM behind its ids; returns the last id that the group shall know.
+fn options(
+    db: &Db<'_>,
+    claim: &mut ItemClaim<'_>,
+    mut at: usize,
+) -> Result<StreamId, CommandError> {
+    let mut last_id = StreamId::default();
+    while at < db.args.len() {
+        let name = db.word(at).to_ascii_uppercase();
+        let value = db.args.get(at + 1);
+        let number = || {
+            let number = value.and_then(|value| integer(value).ok());
+            number.ok_or_else(|| {
+                let name = text(&name);
+                CommandError::err(format_args!("Invalid {name} option argument for XCLAIM"))
+            })
+        };
+        match (name.as_slice(), value) {
+            (b"FORCE", _) => claim.force = true,
+            (b"JUSTID", _) => claim.only_ids = true,
+            (b"IDLE", Some(_)) => claim.delivered = Millis(claim.now.0.saturating_sub(number()?)),
+            (b"TIME", Some(_)) => claim.delivered = Millis(number()?),
+            (b"RETRYCOUNT", Some(_)) => claim.deliveries = u64::try_from(number()?).ok(),
+            (b"LASTID", Some(value)) => last_id = id(value, 0)?,
+            _ => {
+                let name = text(db.word(at));
+                return Err(CommandError::err(format_args!("Unrecognized XCLAIM option '{name}'")));
+            }
+        }
+        at += if matches!(name.as_slice(), b"FORCE" | b"JUSTID") { 1 } else { 2 };
+    }
+    if claim.delivered.0 < 0 || claim.delivered > claim.now {
+        claim.delivered = claim.now;
+    }
+    Ok(last_id)
+}
+
+/// `XCLAIM key group consumer min-idle-time id [id …] [IDLE ms] [TIME ms] [RETRYCOUNT count] [FORCE] [JUSTID] [LASTID id]`
+pub fn xclaim(db: &mut Db<'_>) -> CommandResult {
+    let key = db.key(1);
+    if group_mut(db, key, db.word(2))?.is_none() {
+        return Err(no_key_or_group(db.word(2), key.bytes));
+    }
+    let mut claim = claim(db)?;
+    let ids: Vec<StreamId> =
+        db.args[5..].iter().map_while(|word| StreamId::parse(word, 0)).collect();
+    let last_id = options(db, &mut claim, 5 + ids.len())?;
+    let (mut told, mut found) = (Vec::new(), Vec::new());
+    let mut changes = 0;
+    if let Some(stream) = write(db, key)? {
+        if let Some(group) = stream.groups.get_mut(claim.group).filter(|it| last_id > it.last_id) {
+            group.last_id = last_id;
+            let last_id = last_id.to_string();
+            told.push(args([b"XGROUP", &b"SETID"[..], claim.key, claim.group, last_id.as_bytes()]));
+        }
+        for id in ids {
+            if let Some(ClaimedItem::Shown(item)) = claim.apply(stream, id, &mut told) {
+                found.push(item);
+            }
+        }
+        changes = told.len();
+    }
+    changed(db, key, changes);
+    tell(db, told);
+    Ok(Reply::Array(found))
+}
+
+/// `XAUTOCLAIM key group consumer min-idle-time start [COUNT count] [JUSTID]`
+pub fn xautoclaim(db: &mut Db<'_>) -> CommandResult {
+    /// So many times as many items as are wanted are looked at.
+    const LOOKED_AT: usize = 10;
+    let mut claim = claim(db)?;
+    let (key, start) = (db.key(1), bound(db.word(5), false)?);
+    let (mut count, mut at) = (100, 6);
+    while at < db.args.len() {
+        if db.is(at, "count") && at + 1 < db.args.len() {
+            at += 1;
+            let given = integer(db.word(at)).ok().and_then(|count| usize::try_from(count).ok());
+            let wrong = CommandError::fixed("ERR COUNT must be > 0");
+            count = given.filter(|count| *count > 0).ok_or(wrong)?;
+        } else if db.is(at, "justid") {
+            claim.only_ids = true;
+        } else {
+            return Err(CommandError::SYNTAX);
+        }
+        at += 1;
+    }
+    let group = group_mut(db, key, claim.group)?;
+    let group = group.ok_or_else(|| no_key_or_group(claim.group, key.bytes))?;
+    let ids = group.pending.range(start..).map(|(id, _)| *id);
+    let ids: Vec<StreamId> = ids.take(count.saturating_mul(LOOKED_AT).saturating_add(1)).collect();
+    let (mut told, mut found, mut deleted) = (Vec::new(), Vec::new(), Vec::new());
+    let mut next = StreamId::default();
+    if let Some(stream) = write(db, key)? {
+        for (number, id) in ids.into_iter().enumerate() {
+            if found.len() + deleted.len() == count || number == count.saturating_mul(LOOKED_AT) {
+                next = id;
+                break;
+            }
+            match claim.apply(stream, id, &mut told) {
+                Some(ClaimedItem::Shown(item)) => found.push(item),
+                Some(ClaimedItem::Deleted) => deleted.push(shown_id(id)),
+                None => {}
+            }
+        }
+    }
+    changed(db, key, told.len());
+    tell(db, told);
+    let mut reply = vec![shown_id(next), Reply::Array(found)];
+    reply.extend(claim.forgets_deleted.then_some(Reply::Array(deleted)));
+    Ok(Reply::Array(reply))
+}

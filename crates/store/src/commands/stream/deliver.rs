@@ -1,0 +1,152 @@
+//! Giving items of a stream to a reader of a group.
+
+use crate::commands::Db;
+use crate::commands::blocking::GroupReader;
+use crate::commands::stream::{shown, shown_id};
+use crate::keys::stream::{Item, Stream, StreamId};
+use crate::keys::stream_group::PendingItem;
+use crate::resp::{Args, args};
+use crate::resp3::Reply;
+use crate::rules::Since;
+use crate::rules::version::Release;
+use crate::time::Millis;
+
+const EMPTY_READ_CREATES_CONSUMER: Since = Since::redis(7, 2);
+const COUNTS_ENTRIES_READ: Since = Since::redis(7, 0);
+const ALWAYS_PROPAGATES_SETID: Since = Since::redis(7, 2);
+/// The commands that replicate one read are wrapped in MULTI and EXEC.
+const PROPAGATES_ATOMICALLY: Since = Since::redis(7, 0);
+/// Replicas get the new last ID after all entries, not with each XCLAIM.
+const PROPAGATES_LAST_ID_ONCE: Since = Since::redis(8, 10);
+
+/// What a reader asks of a stream.
+pub(super) struct GroupRead<'a> {
+    pub(super) key: &'a [u8],
+    pub(super) reader: &'a GroupReader,
+    /// The id behind which it begins; the greatest of all stands for what no reader of its group has.
+    pub(super) after: StreamId,
+    pub(super) count: usize,
+    pub(super) now: Millis,
+    pub(super) release: Release,
+}
+
+impl GroupRead<'_> {
+    /// The items that the reader gets, if there are any, and what replicas have to know of that.
+    pub(super) fn answer(&self, stream: &mut Stream) -> (Option<Vec<Reply>>, Vec<Args>) {
+        let name = &self.reader.group;
+        let Some(last_id) = stream.groups.get(name).map(|group| group.last_id) else {
+            return (None, Vec::new());
+        };
+        let asks_for_news = self.after == StreamId::MAX;
+        let is_served = !asks_for_news || stream.items_behind(last_id).next().is_some();
+        let is_known = is_served || EMPTY_READ_CREATES_CONSUMER.is_in(self.release);
+        let group = stream.groups.get_mut(name).filter(|_| is_known);
+        let is_new = group.is_some_and(|group| group.see(&self.reader.consumer, self.now));
+        let mut told = Vec::new();
+        if is_new
+            && (self.reader.no_ack || (!is_served && PROPAGATES_LAST_ID_ONCE.is_in(self.release)))
+        {
+            told.push(self.words("CREATECONSUMER", &self.reader.consumer));
+        }
+        if !is_served {
+            return (None, told);
+        }
+        let items = match asks_for_news {
+            true => self.deliver(stream, &mut told),
+            false => self.history(stream),
+        };
+        (items, told)
+    }
+
+    /// An XGROUP command about this group.
+    fn words(&self, subcommand: &str, word: &[u8]) -> Args {
+        args([b"XGROUP", subcommand.as_bytes(), self.key, &self.reader.group, word])
+    }
+
+    /// Gives items that no reader of the group has got yet to this one.
+    fn deliver(&self, stream: &mut Stream, told: &mut Vec<Args>) -> Option<Vec<Reply>> {
+        let counts = COUNTS_ENTRIES_READ.is_in(self.release);
+        let tells_progress = ALWAYS_PROPAGATES_SETID.is_in(self.release);
+        let group = stream.groups.get(&self.reader.group)?;
+        let items: Vec<Item> =
+            stream.items_behind(group.last_id).take(self.count).cloned().collect();
+        let last = items.last()?.id;
+        let read = stream.count_up_to(last, group, items.len() as u64).filter(|_| counts);
+        let group = stream.groups.get_mut(&self.reader.group)?;
+        group.consumers.get_mut(&self.reader.consumer)?.active = Some(self.now);
+        let old_id = group.last_id;
+        (group.last_id, group.read) = (last, read);
+        for item in items.iter().filter(|_| !self.reader.no_ack) {
+            let pending = PendingItem {
+                consumer: self.reader.consumer.clone(),
+                delivered: self.now,
+                deliveries: 1,
+            };
+            let last_id =
+                if PROPAGATES_LAST_ID_ONCE.is_in(self.release) { old_id } else { item.id };
+            told.push(claimed(self.key, &self.reader.group, item.id, &pending, last_id));
+            group.deliver(item.id, pending);
+        }
+        if self.reader.no_ack || tells_progress {
+            let mut words = self.words("SETID", last.to_string().as_bytes());
+            if counts {
+                let read = read.map_or("-1".to_owned(), |read| read.to_string());
+                words.extend(args(["ENTRIESREAD", &read]));
+            }
+            told.push(words);
+        }
+        Some(items.iter().map(shown).collect())
+    }
+
+    /// What the reader has got and not acknowledged. Of deleted items only the id is left.
+    fn history(&self, stream: &mut Stream) -> Option<Vec<Reply>> {
+        let consumer =
+            stream.groups.get(&self.reader.group)?.consumers.get(&self.reader.consumer)?;
+        let Some(from) = self.after.next() else { return Some(Vec::new()) };
+        let ids: Vec<StreamId> = consumer.pending.range(from..).take(self.count).copied().collect();
+        let one = |id: StreamId| {
+            let Some(item) = stream.get(id).map(shown) else {
+                return Reply::Array(vec![shown_id(id), Reply::NilArray]);
+            };
+            let group = stream.groups.get_mut(&self.reader.group);
+            if let Some(pending) = group.and_then(|group| group.pending.get_mut(&id)) {
+                (pending.delivered, pending.deliveries) = (self.now, pending.deliveries + 1);
+            }
+            item
+        };
+        Some(ids.into_iter().map(one).collect())
+    }
+}
+
+/// The words that give an item to the same reader at a replica.
+pub(super) fn claimed(
+    key: &[u8],
+    group: &[u8],
+    id: StreamId,
+    item: &PendingItem,
+    last_id: StreamId,
+) -> Args {
+    let (id, last_id) = (id.to_string(), last_id.to_string());
+    let (time, count) = (item.delivered.to_string(), item.deliveries.to_string());
+    let mut words = args([b"XCLAIM", key, group, &item.consumer, b"0", id.as_bytes()]);
+    words.extend(args([
+        "TIME",
+        &time,
+        "RETRYCOUNT",
+        &count,
+        "FORCE",
+        "JUSTID",
+        "LASTID",
+        &last_id,
+    ]));
+    words
+}
+
+/// Lets words go to the replicas: before Redis 7 one by one, later as a transaction.
+pub(super) fn tell(db: &mut Db<'_>, mut told: Vec<Args>) {
+    let last = told.pop();
+    if !PROPAGATES_ATOMICALLY.is_in(db.release) {
+        told.drain(..).for_each(|words| db.server.propagate(words));
+    }
+    told.into_iter().chain(last).for_each(|words| db.server.propagate_instead(words));
+}

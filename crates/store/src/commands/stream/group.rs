@@ -1,0 +1,178 @@
+//! XGROUP and XACK: groups of readers.
+
+use crate::commands::error::{CommandResult, text};
+use crate::commands::stream::{changed, id, read, write};
+use crate::commands::{CommandError, Db};
+use crate::keys::keyspace::{Key, Value};
+use crate::keys::stream::{Stream, StreamId};
+use crate::keys::stream_group::StreamGroup;
+use crate::resp3::Reply;
+use crate::rules::Since;
+
+const HAS_ENTRIESREAD: Since = Since::redis(7, 0);
+/// Deleting a consumer that does not exist is not a change.
+const SKIPS_MISSING_CONSUMER: Since = Since::redis(7, 0);
+
+/// There is no group of this name.
+pub(super) fn no_group(group: &[u8], key: &[u8]) -> CommandError {
+    CommandError::coded(format_args!(
+        "NOGROUP No such consumer group '{}' for key name '{}'",
+        text(group),
+        text(key)
+    ))
+}
+
+/// There is no such key, or no group of this name. Some commands do not say which.
+pub(super) fn no_key_or_group(group: &[u8], key: &[u8]) -> CommandError {
+    CommandError::coded(format_args!(
+        "NOGROUP No such key '{}' or consumer group '{}'",
+        text(key),
+        text(group)
+    ))
+}
+
+/// A group, to be changed.
+pub(super) fn group_mut<'c>(
+    db: &'c mut Db<'_>,
+    key: Key<'_>,
+    group: &[u8],
+) -> Result<Option<&'c mut StreamGroup>, CommandError> {
+    Ok(write(db, key)?.and_then(|stream| stream.groups.get_mut(group)))
+}
+
+/// `XGROUP CREATE|SETID|DESTROY|CREATECONSUMER|DELCONSUMER key group [option …]`
+pub fn xgroup(db: &mut Db<'_>) -> CommandResult {
+    let words = db.args.len();
+    if words == 2 && db.is(1, "help") {
+        return Ok(db.server.help());
+    }
+    let is_later = HAS_ENTRIESREAD.is_in(db.release);
+    let name = text(db.word(1)).to_ascii_lowercase();
+    let takes = match name.as_str() {
+        "create" => 5..=if is_later { 8 } else { 6 },
+        "setid" => 5..=if is_later { 7 } else { 5 },
+        "createconsumer" | "delconsumer" => 5..=5,
+        "destroy" => 4..=4,
+        _ => return Err(db.server.unknown_subcommand()),
+    };
+    if !takes.contains(&words) {
+        return Err(db.server.unknown_subcommand());
+    }
+    let (key, group) = (db.key(2), db.word(3));
+    let options = GroupOptions::parse(db, &name)?;
+    let stream = write(db, key)?;
+    if stream.is_none() && !options.makes_stream {
+        return Err(CommandError::fixed(
+            "ERR The XGROUP subcommand requires the key to exist. Note that for CREATE you may want \
+             to use the MKSTREAM option to create an empty stream automatically.",
+        ));
+    }
+    let has_group = stream.is_some_and(|stream| stream.groups.contains_key(group));
+    match name.as_str() {
+        "create" => return create(db, &options),
+        "destroy" => return destroy(db),
+        _ if !has_group => return Err(no_group(group, key.bytes)),
+        "setid" => {}
+        "createconsumer" => return create_consumer(db),
+        _ => return delete_consumer(db),
+    }
+    let last_id = start(db, key)?;
+    if let Some(group) = group_mut(db, key, group)? {
+        (group.last_id, group.read) = (last_id, options.read);
+    }
+    db.touched(&key);
+    Ok(Reply::ok())
+}
+
+/// The options of XGROUP CREATE and SETID.
+#[derive(Debug, Default)]
+struct GroupOptions {
+    /// MKSTREAM
+    makes_stream: bool,
+    /// ENTRIESREAD
+    read: Option<u64>,
+}
+
+impl GroupOptions {
+    fn parse(db: &Db<'_>, name: &str) -> Result<GroupOptions, CommandError> {
+        let (mut options, mut at) = (GroupOptions::default(), 5);
+        while at < db.args.len() {
+            if name == "create" && db.is(at, "mkstream") {
+                options.makes_stream = true;
+            } else if db.is(at, "entriesread") && at + 1 < db.args.len() {
+                at += 1;
+                let read = db.integer(at)?;
+                if read < -1 {
+                    return Err(CommandError::fixed(
+                        "ERR value for ENTRIESREAD must be positive or -1",
+                    ));
+                }
+                options.read = u64::try_from(read).ok();
+            } else {
+                return Err(db.server.wrong_words());
+            }
+            at += 1;
+        }
+        Ok(options)
+    }
+}
+
+/// The id behind which a group begins to read.
+fn start(db: &mut Db<'_>, key: Key<'_>) -> Result<StreamId, CommandError> {
+    match db.word(4) {
+        b"$" => Ok(read(db, key)?.map_or(StreamId::default(), |stream| stream.last_id)),
+        word => id(word, 0),
+    }
+}
+
+fn create(db: &mut Db<'_>, options: &GroupOptions) -> CommandResult {
+    let (key, name) = (db.key(2), db.word(3));
+    let last_id = start(db, key)?;
+    if write(db, key)?.is_none() {
+        db.keys_mut().insert(key, Value::Stream(Stream::default()));
+    }
+    let stream = write(db, key)?.ok_or(CommandError::NO_SUCH_KEY)?;
+    if stream.groups.contains_key(name) {
+        return Err(CommandError::fixed("BUSYGROUP Consumer Group name already exists"));
+    }
+    let group = StreamGroup { last_id, read: options.read, ..StreamGroup::default() };
+    stream.groups.insert(name.to_vec(), group);
+    db.touched(&key);
+    Ok(Reply::ok())
+}
+
+fn destroy(db: &mut Db<'_>) -> CommandResult {
+    let (key, group) = (db.key(2), db.word(3));
+    let destroyed = write(db, key)?.and_then(|stream| stream.groups.remove(group)).is_some();
+    changed(db, key, usize::from(destroyed));
+    Ok(Reply::Int(i64::from(destroyed)))
+}
+
+fn create_consumer(db: &mut Db<'_>) -> CommandResult {
+    let (key, group, name, now) = (db.key(2), db.word(3), db.word(4), db.now);
+    let is_new = group_mut(db, key, group)?
+        .is_some_and(|group| !group.consumers.contains_key(name) && group.see(name, now));
+    changed(db, key, usize::from(is_new));
+    Ok(Reply::Int(i64::from(is_new)))
+}
+
+fn delete_consumer(db: &mut Db<'_>) -> CommandResult {
+    let (key, group, name) = (db.key(2), db.word(3), db.word(4));
+    let pending = group_mut(db, key, group)?.and_then(|group| group.delete_consumer(name));
+    let counts = pending.is_some() || !SKIPS_MISSING_CONSUMER.is_in(db.release);
+    changed(db, key, usize::from(counts));
+    Ok(Reply::Int(pending.unwrap_or(0) as i64))
+}
+
+/// `XACK key group id [id …]`
+pub fn xack(db: &mut Db<'_>) -> CommandResult {
+    let (key, name, words) = (db.key(1), db.word(2), &db.args[3..]);
+    if group_mut(db, key, name)?.is_none() {
+        return Ok(Reply::Int(0));
+    }
+    let ids = words.iter().map(|word| id(word, 0)).collect::<Result<Vec<_>, _>>()?;
+    let done = group_mut(db, key, name)?
+        .map_or(0, |group| ids.iter().filter(|id| group.acknowledge(**id)).count());
+    changed(db, key, done);
+    Ok(Reply::Int(done as i64))
+}

@@ -1,0 +1,220 @@
+//! XINFO: what a server knows of a stream.
+
+use crate::commands::stream::group::no_group;
+use crate::commands::stream::{read, shown, shown_id};
+use crate::commands::{CommandError, CommandResult, Db};
+use crate::keys::stream::{Stream, StreamId};
+use crate::keys::stream_group::{StreamConsumer, StreamGroup};
+use crate::resp3::Reply;
+use crate::rules::Since;
+use crate::rules::version::Release;
+use crate::time::Millis;
+
+/// XINFO shows the counters from which the lag of a group is computed.
+const REPORTS_LAG: Since = Since::redis(7, 0);
+const REPORTS_ACTIVE_TIME: Since = Since::redis(7, 2);
+const REPORTS_IDEMPOTENCY: Since = Since::redis(8, 6);
+const REPORTS_NACKED: Since = Since::redis(8, 8);
+/// `radix-tree-nodes` does not count the root.
+const OMITS_ROOT_NODE: Since = Since::redis(8, 4);
+/// The lag of a group that is behind the first entry is the length of the stream.
+const UNREAD_LAG_IS_LENGTH: Since = Since::redis(7, 4);
+
+/// Names and values, one behind the other.
+type InfoFields = Vec<(&'static str, Reply)>;
+
+fn count(number: usize) -> Reply {
+    Reply::Int(number as i64)
+}
+
+/// `XINFO STREAM key [FULL [COUNT count]]`, `XINFO GROUPS key`, `XINFO CONSUMERS key group`
+pub fn xinfo(db: &mut Db<'_>) -> CommandResult {
+    let words = db.args.len();
+    if words == 2 && db.is(1, "help") {
+        return Ok(db.server.help());
+    }
+    let (release, now) = (db.release, db.now);
+    if !(words == 3 && (db.is(1, "groups") || db.is(1, "stream")))
+        && !(words == 4 && db.is(1, "consumers"))
+        && !(words > 3 && db.is(1, "stream"))
+    {
+        return Err(db.server.unknown_subcommand());
+    }
+    let key = db.key(2);
+    let stream = read(db, key)?.ok_or(CommandError::NO_SUCH_KEY)?.clone();
+    if db.is(1, "groups") {
+        let groups = stream.groups.iter();
+        return Ok(Reply::Array(
+            groups.map(|it| Reply::map(of_group(&stream, it, release))).collect(),
+        ));
+    }
+    if db.is(1, "consumers") {
+        let name = db.word(3);
+        let group = stream.groups.get(name).ok_or_else(|| no_group(name, key.bytes))?;
+        let consumers = group.consumers.iter();
+        return Ok(Reply::Array(consumers.map(|it| of_consumer(it, now, release)).collect()));
+    }
+    let most = match words {
+        3 => return Ok(of_stream(&stream, release)),
+        4 if db.is(3, "full") => 10,
+        6 if db.is(3, "full") && db.is(4, "count") => usize::try_from(db.integer(5)?).unwrap_or(10),
+        _ => return Err(db.server.wrong_words()),
+    };
+    Ok(in_full(&stream, if most == 0 { usize::MAX } else { most }, release))
+}
+
+/// What both forms of XINFO STREAM begin with.
+fn head(stream: &Stream, release: Release) -> InfoFields {
+    let mut fields = vec![
+        ("length", count(stream.len())),
+        ("radix-tree-keys", count(stream.nodes().len())),
+        ("radix-tree-nodes", count(tree_nodes(stream, release))),
+        ("last-generated-id", shown_id(stream.last_id)),
+    ];
+    if REPORTS_LAG.is_in(release) {
+        let first = stream.iter().next().map_or(StreamId::default(), |item| item.id);
+        fields.extend([
+            ("max-deleted-entry-id", shown_id(stream.last_deleted)),
+            ("entries-added", Reply::Int(stream.added as i64)),
+            ("recorded-first-entry-id", shown_id(first)),
+        ]);
+    }
+    if REPORTS_IDEMPOTENCY.is_in(release) {
+        // Which items were added twice is not looked at.
+        fields.extend([
+            ("idmp-duration", Reply::Int(100)),
+            ("idmp-maxsize", Reply::Int(100)),
+            ("pids-tracked", Reply::Int(0)),
+            ("iids-tracked", Reply::Int(0)),
+            ("iids-added", Reply::Int(0)),
+            ("iids-duplicates", Reply::Int(0)),
+        ]);
+    }
+    fields
+}
+
+fn of_stream(stream: &Stream, release: Release) -> Reply {
+    let mut fields = head(stream, release);
+    let item = |item| Option::map_or(item, Reply::Nil, shown);
+    fields.extend([
+        ("groups", count(stream.groups.len())),
+        ("first-entry", item(stream.iter().next())),
+        ("last-entry", item(stream.iter().next_back())),
+    ]);
+    Reply::map(fields)
+}
+
+/// How many nodes the tree has in which a real server keeps the parts of a stream: a node where ids part, and one for
+/// each row of bytes between such places.
+fn tree_nodes(stream: &Stream, release: Release) -> usize {
+    fn below(ids: &[[u8; 16]], from: usize) -> usize {
+        let (Some(first), Some(last)) = (ids.first(), ids.last()) else { return 1 };
+        let parts = (from..16).find(|at| first[*at] != last[*at]);
+        let Some(parts) = parts else { return 1 + usize::from(from < 16) };
+        let branches = ids.chunk_by(|one, next| one[parts] == next[parts]);
+        let branches: usize = branches.map(|ids| below(ids, parts + 1)).sum();
+        usize::from(parts > from) + 1 + branches
+    }
+    let ids: Vec<[u8; 16]> = stream.nodes().map(|(node, _)| node.master.id.bytes()).collect();
+    let is_new = OMITS_ROOT_NODE.is_in(release);
+    below(&ids, 0) - usize::from(is_new && !ids.is_empty())
+}
+
+fn of_group(
+    stream: &Stream,
+    (name, group): (&Vec<u8>, &StreamGroup),
+    release: Release,
+) -> InfoFields {
+    let mut fields = vec![
+        ("name", Reply::bulk(name)),
+        ("consumers", count(group.consumers.len())),
+        ("pending", count(group.pending.len())),
+        ("last-delivered-id", shown_id(group.last_id)),
+    ];
+    fields.extend(progress(stream, group, release));
+    fields
+}
+
+/// How far a group has come, which Redis 7.0 and later tell.
+fn progress(stream: &Stream, group: &StreamGroup, release: Release) -> InfoFields {
+    if !REPORTS_LAG.is_in(release) {
+        return Vec::new();
+    }
+    let number = |number: Option<u64>| number.map_or(Reply::Nil, |it| Reply::Int(it as i64));
+    let is_at_start = stream
+        .iter()
+        .next()
+        .is_some_and(|first| group.last_id < first.id && stream.last_deleted < first.id);
+    let lag = match is_at_start && UNREAD_LAG_IS_LENGTH.is_in(release) {
+        true => Some(stream.len() as u64),
+        false => stream.lag(group),
+    };
+    vec![("entries-read", number(group.read)), ("lag", number(lag))]
+}
+
+fn of_consumer(
+    (name, consumer): (&Vec<u8>, &StreamConsumer),
+    now: Millis,
+    release: Release,
+) -> Reply {
+    let mut fields = vec![
+        ("name", Reply::bulk(name)),
+        ("pending", count(consumer.pending.len())),
+        ("idle", Reply::Int((now - consumer.seen).0.max(0))),
+    ];
+    if REPORTS_ACTIVE_TIME.is_in(release) {
+        let inactive = consumer.active.map_or(-1, |active| (now - active).0.max(0));
+        fields.push(("inactive", Reply::Int(inactive)));
+    }
+    Reply::map(fields)
+}
+
+fn in_full(stream: &Stream, most: usize, release: Release) -> Reply {
+    let mut fields = head(stream, release);
+    fields.push(("entries", Reply::Array(stream.iter().take(most).map(shown).collect())));
+    let groups = stream.groups.iter().map(|(name, group)| {
+        let pending = group.pending.iter().take(most).map(|(id, item)| {
+            let (delivered, times) = (item.delivered.0, item.deliveries as i64);
+            let consumer = Reply::bulk(&item.consumer);
+            Reply::Array(vec![shown_id(*id), consumer, Reply::Int(delivered), Reply::Int(times)])
+        });
+        let consumers = group.consumers.iter().map(|it| consumer_in_full(group, it, most, release));
+        let mut fields =
+            vec![("name", Reply::bulk(name)), ("last-delivered-id", shown_id(group.last_id))];
+        fields.extend(progress(stream, group, release));
+        fields.push(("pel-count", count(group.pending.len())));
+        if REPORTS_NACKED.is_in(release) {
+            fields.push(("nacked-count", Reply::Int(0)));
+        }
+        fields.extend([
+            ("pending", Reply::Array(pending.collect())),
+            ("consumers", Reply::Array(consumers.collect())),
+        ]);
+        Reply::map(fields)
+    });
+    fields.push(("groups", Reply::Array(groups.collect())));
+    Reply::map(fields)
+}
+
+fn consumer_in_full(
+    group: &StreamGroup,
+    (name, consumer): (&Vec<u8>, &StreamConsumer),
+    most: usize,
+    release: Release,
+) -> Reply {
+    let pending = consumer.pending.iter().take(most).filter_map(|id| {
+        let item = group.pending.get(id)?;
+        let (delivered, times) = (item.delivered.0, item.deliveries as i64);
+        Some(Reply::Array(vec![shown_id(*id), Reply::Int(delivered), Reply::Int(times)]))
+    });
+    let mut fields = vec![("name", Reply::bulk(name)), ("seen-time", Reply::Int(consumer.seen.0))];
+    if REPORTS_ACTIVE_TIME.is_in(release) {
+        let active = consumer.active.map_or(-1, |active| active.0);
+        fields.push(("active-time", Reply::Int(active)));
+    }
+    fields.extend([
+        ("pel-count", count(consumer.pending.len())),
+        ("pending", Reply::Array(pending.collect())),
+    ]);
+    Reply::map(fields)
+}

@@ -1,0 +1,82 @@
+//! XPENDING: what readers have not acknowledged.
+
+use crate::commands::error::{CommandResult, integer};
+use crate::commands::stream::group::no_key_or_group;
+use crate::commands::stream::{bound, read, shown_id};
+use crate::commands::{CommandError, Db};
+use crate::keys::stream::StreamId;
+use crate::keys::stream_group::StreamGroup;
+use crate::resp3::Reply;
+
+/// Which of them are wanted.
+struct PendingQuestion<'a> {
+    least_idle: i64,
+    from: StreamId,
+    to: StreamId,
+    count: usize,
+    consumer: Option<&'a [u8]>,
+}
+
+impl PendingQuestion<'_> {
+    /// Reads `[[IDLE min-idle-time] start end count [consumer]]`.
+    fn parse(words: &[Vec<u8>]) -> Result<Option<PendingQuestion<'_>>, CommandError> {
+        let (least_idle, words) = match words {
+            [] => return Ok(None),
+            [idle, least, rest @ ..] if idle.eq_ignore_ascii_case(b"idle") => {
+                (integer(least)?, rest)
+            }
+            _ => (0, words),
+        };
+        let (start, end, count, consumer) = match words {
+            [start, end, count] => (start, end, count, None),
+            [start, end, count, consumer] => (start, end, count, Some(consumer.as_slice())),
+            _ => return Err(CommandError::SYNTAX),
+        };
+        let count = usize::try_from(integer(count)?).unwrap_or(0);
+        let (from, to) = (bound(start, false)?, bound(end, true)?);
+        Ok(Some(PendingQuestion { least_idle, from, to, count, consumer }))
+    }
+}
+
+/// The number of items, the first and the last, and how many each reader has.
+fn summary(group: &StreamGroup) -> Reply {
+    let (Some(first), Some(last)) = (group.pending.keys().next(), group.pending.keys().next_back())
+    else {
+        return Reply::Array(vec![Reply::Int(0), Reply::Nil, Reply::Nil, Reply::NilArray]);
+    };
+    let busy = group.consumers.iter().filter(|(_, consumer)| !consumer.pending.is_empty());
+    let counts = busy.map(|(name, consumer)| {
+        Reply::Array(vec![Reply::bulk(name), Reply::bulk(consumer.pending.len().to_string())])
+    });
+    Reply::Array(vec![
+        Reply::Int(group.pending.len() as i64),
+        shown_id(*first),
+        shown_id(*last),
+        Reply::Array(counts.collect()),
+    ])
+}
+
+/// `XPENDING key group [[IDLE min-idle-time] start end count [consumer]]`
+pub fn xpending(db: &mut Db<'_>) -> CommandResult {
+    let question = PendingQuestion::parse(&db.args[3..])?;
+    let (key, name, now) = (db.key(1), db.word(2), db.now);
+    let group = read(db, key)?.and_then(|stream| stream.groups.get(name));
+    let group = group.ok_or_else(|| no_key_or_group(name, key.bytes))?;
+    let Some(question) = question else { return Ok(summary(group)) };
+    if question.from > question.to {
+        return Ok(Reply::Array(Vec::new()));
+    }
+    let items = group.pending.range(question.from..=question.to).filter(|(_, item)| {
+        (now - item.delivered).0 >= question.least_idle
+            && question.consumer.is_none_or(|consumer| item.consumer == consumer)
+    });
+    let shown = items.take(question.count).map(|(id, item)| {
+        Reply::Array(vec![
+            shown_id(*id),
+            Reply::bulk(&item.consumer),
+            Reply::Int((now - item.delivered).0.max(0)),
+            Reply::Int(item.deliveries as i64),
+        ])
+    });
+    Ok(Reply::Array(shown.collect()))
+}

@@ -1,0 +1,180 @@
+//! Typed replies: the values that commands return.
+//!
+//! A command states the RESP3 type of its reply and does not need to know the client's protocol.
+//! [`Reply::into_resp2`] lowers the reply for a client that has not sent `HELLO 3`.
+//!
+//! ```
+//! use sim_store::{resp, resp3};
+//!
+//! let reply = resp3::Reply::map([("score", resp3::Reply::Double("1.5".to_owned()))]);
+//! let lowered = ["score", "1.5"].map(resp::Reply::bulk);
+//! assert_eq!(reply.into_resp2(), resp::Reply::Array(lowered.to_vec()));
+//! ```
+
+use crate::resp;
+
+/// A reply with its RESP3 type.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Reply {
+    /// `+OK`
+    Status(String),
+    /// `-ERR …`, with its code, without the dash.
+    Error(String),
+    /// `:1`
+    Int(i64),
+    /// A byte string.
+    Bulk(Vec<u8>),
+    /// Null. The null bulk string in RESP2.
+    Nil,
+    /// Null. The null array in RESP2.
+    NilArray,
+    /// A boolean. 1 or 0 in RESP2.
+    Boolean(bool),
+    /// A formatted floating-point number. A bulk string in RESP2.
+    Double(String),
+    /// An integer of any length. A bulk string in RESP2.
+    BigNumber(String),
+    /// Text with its format, such as `txt`. A bulk string in RESP2.
+    Verbatim([u8; 3], Vec<u8>),
+    /// An array.
+    Array(Vec<Reply>),
+    /// An array of two-element arrays, as WITHSCORES returns. One flat array in RESP2.
+    Pairs(Vec<Reply>),
+    /// A set. An array in RESP2.
+    Set(Vec<Reply>),
+    /// A pub/sub message, a subscription change or an invalidation. An array in RESP2.
+    Push(Vec<Reply>),
+    /// A map, as alternating keys and values. One flat array in RESP2.
+    Map(Vec<Reply>),
+    /// A map, as alternating keys and values. An array of two-element arrays in RESP2, as XREAD returns.
+    PairedMap(Vec<Reply>),
+}
+
+impl Reply {
+    /// `+OK`
+    #[must_use]
+    pub fn ok() -> Reply {
+        Reply::Status("OK".to_owned())
+    }
+
+    /// An error with the generic code `ERR`.
+    #[must_use]
+    pub fn err(text: impl AsRef<str>) -> Reply {
+        Reply::Error(format!("ERR {}", text.as_ref()))
+    }
+
+    /// A bulk string.
+    #[must_use]
+    pub fn bulk(text: impl AsRef<[u8]>) -> Reply {
+        Reply::Bulk(text.as_ref().to_vec())
+    }
+
+    /// Plain text that clients print unquoted.
+    #[must_use]
+    pub fn verbatim(text: impl Into<Vec<u8>>) -> Reply {
+        Reply::Verbatim(*b"txt", text.into())
+    }
+
+    /// A map of named fields.
+    #[must_use]
+    pub fn map<'a>(fields: impl IntoIterator<Item = (&'a str, Reply)>) -> Reply {
+        Reply::Map(
+            fields.into_iter().flat_map(|(name, value)| [Reply::bulk(name), value]).collect(),
+        )
+    }
+
+    /// Returns the text of an error.
+    #[must_use]
+    pub fn error(&self) -> Option<&str> {
+        match self {
+            Reply::Error(text) => Some(text),
+            _ => None,
+        }
+    }
+
+    /// Lowers the reply to RESP2. Allocates only for `Pairs` and `PairedMap`, whose structure changes.
+    #[must_use]
+    pub fn into_resp2(self) -> resp::Reply {
+        match self {
+            Reply::Status(text) => resp::Reply::Status(text),
+            Reply::Error(text) => resp::Reply::Error(text),
+            Reply::Int(number) => resp::Reply::Int(number),
+            Reply::Bulk(bytes) | Reply::Verbatim(_, bytes) => resp::Reply::Bulk(bytes),
+            Reply::Nil => resp::Reply::Nil,
+            Reply::NilArray => resp::Reply::NilArray,
+            Reply::Boolean(value) => resp::Reply::Int(value.into()),
+            Reply::Double(text) | Reply::BigNumber(text) => resp::Reply::Bulk(text.into_bytes()),
+            Reply::Array(items) | Reply::Set(items) | Reply::Push(items) | Reply::Map(items) => {
+                // Both enums have the same size, so `collect` reuses the buffer.
+                resp::Reply::Array(items.into_iter().map(Reply::into_resp2).collect())
+            }
+            Reply::Pairs(pairs) => {
+                let items = pairs.into_iter().flat_map(|pair| match pair {
+                    Reply::Array(pair) => pair,
+                    single => vec![single],
+                });
+                Reply::Array(items.collect()).into_resp2()
+            }
+            Reply::PairedMap(items) => {
+                let mut items = items.into_iter();
+                let pair = || Some(Reply::Array(vec![items.next()?, items.next()?]));
+                Reply::Array(std::iter::from_fn(pair).collect()).into_resp2()
+            }
+        }
+    }
+}
+
+/// Every RESP2 type is also a RESP3 type.
+impl From<resp::Reply> for Reply {
+    fn from(reply: resp::Reply) -> Reply {
+        match reply {
+            resp::Reply::Status(text) => Reply::Status(text),
+            resp::Reply::Error(text) => Reply::Error(text),
+            resp::Reply::Int(number) => Reply::Int(number),
+            resp::Reply::Bulk(bytes) => Reply::Bulk(bytes),
+            resp::Reply::Nil => Reply::Nil,
+            resp::Reply::NilArray => Reply::NilArray,
+            resp::Reply::Array(items) => Reply::Array(items.into_iter().map(Reply::from).collect()),
+        }
+    }
+}
+
+/// A reply on its way to a client.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Frame {
+    /// The reply, not yet lowered.
+    pub reply: Reply,
+    /// Whether the connection used RESP3 when the reply was sent.
+    pub is_resp3: bool,
+    /// Whether this is the one frame that completes a command. False for out-of-band messages (pub/sub, invalidations,
+    /// MONITOR), and for the other frames of a command that sends several, such as `SUBSCRIBE a b`.
+    pub ends_command: bool,
+}
+
+/// The only reply to a command on a RESP2 connection.
+impl From<resp::Reply> for Frame {
+    fn from(reply: resp::Reply) -> Frame {
+        Frame { reply: reply.into(), is_resp3: false, ends_command: true }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn lowering_reuses_the_buffer_of_an_aggregate() {
+        let items = vec![Reply::bulk("field"), Reply::Int(1)];
+        let before = items.as_ptr().addr();
+        let resp::Reply::Array(items) = Reply::Map(items).into_resp2() else { panic!("an array") };
+        assert_eq!(items.as_ptr().addr(), before);
+    }
+
+    #[test]
+    fn pairs_are_flattened_and_paired_maps_are_nested() {
+        let flat = || vec![Reply::bulk("a"), Reply::Int(1)];
+        let nested = || vec![Reply::Array(flat())];
+        assert_eq!(Reply::Pairs(nested()).into_resp2(), Reply::Array(flat()).into_resp2());
+        assert_eq!(Reply::PairedMap(flat()).into_resp2(), Reply::Array(nested()).into_resp2());
+    }
+}

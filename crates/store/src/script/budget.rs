@@ -1,0 +1,138 @@
+//! The work and memory limits of one script run.
+//!
+//! Work is counted in units of about one VM instruction. Native code charges for its own work at the rates below, so
+//! that the budget bounds CPU time without reading a clock.
+
+use std::cell::Cell;
+use std::rc::Rc;
+
+use mlua::{FromLuaMulti, Function, HookTriggers, IntoLuaMulti, Lua, MultiValue, Result, VmState};
+
+use super::error::ScriptError;
+
+/// A script that needs more work than this counts as endless.
+pub const WORK_MAX: u64 = 400_000_000;
+/// The largest Lua heap. It also keeps every token below the 1 GB at which the lexer's counters overflow
+/// (CVE-2025-46819).
+pub(super) const HEAP_MAX: usize = 512 << 20;
+/// The deepest recursion of native code: nested JSON or MessagePack, or a backtracking pattern.
+pub(super) const DEPTH_MAX: usize = 2_000;
+/// The number of values that a C function of Lua can return (`LUAI_MAXCSTACK`).
+pub(super) const RESULTS_MAX: usize = 8_000;
+/// Lua's message for a failed allocation.
+pub(super) const OUT_OF_MEMORY: &str = "not enough memory";
+
+/// The number of instructions between two calls of the count hook.
+pub(super) const HOOK_PERIOD: u32 = 1_000;
+/// The cost of calling a Rust function.
+pub(super) const CALL_COST: usize = 40;
+/// The cost of converting one value between Lua and Rust.
+pub(super) const VALUE_COST: usize = 40;
+/// The cost of creating or opening a table in Rust.
+pub(super) const TABLE_COST: usize = 200;
+/// The base cost of a command, a log line or a caught error.
+pub(super) const COMMAND_COST: usize = 200;
+/// The cost of the traceback that mlua builds for each error of a Rust function.
+pub(super) const TRACEBACK_COST: usize = 800;
+/// The cost of compiling one byte of source.
+pub(super) const SOURCE_BYTE_COST: usize = 10;
+/// The number of bytes that one unit copies. Parsing or hashing costs one unit per byte.
+pub(super) const COPIED_BYTES: usize = 32;
+
+/// The remaining work and the heap limit of a script.
+#[derive(Debug)]
+pub(super) struct ScriptBudget {
+    left: Cell<u64>,
+    heap_limit: Cell<usize>,
+    is_out_of_memory: Cell<bool>,
+    /// The error of a killed script.
+    kill_message: &'static str,
+}
+
+impl ScriptBudget {
+    pub(super) fn new(work: u64, kill_message: &'static str) -> ScriptBudget {
+        ScriptBudget {
+            left: Cell::new(work),
+            heap_limit: Cell::new(HEAP_MAX),
+            is_out_of_memory: Cell::new(false),
+            kill_message,
+        }
+    }
+
+    /// Charges the instructions of an interpreter to this budget, and makes it available to [`ScriptBudget::of`].
+    pub(super) fn install(self: &Rc<Self>, lua: &Lua) -> Result<()> {
+        lua.set_app_data(Rc::clone(self));
+        let budget = Rc::clone(self);
+        lua.set_global_hook(HookTriggers::new().every_nth_instruction(HOOK_PERIOD), move |_, _| {
+            budget.spend(HOOK_PERIOD as usize).map(|()| VmState::Continue)
+        })
+    }
+
+    pub(super) fn of(lua: &Lua) -> Rc<ScriptBudget> {
+        Rc::clone(&lua.app_data_ref().expect("the budget is installed before any Lua code runs"))
+    }
+
+    /// Charges for work. Once either limit is exceeded every call fails, so a script cannot catch the error and continue.
+    pub(super) fn spend(&self, units: usize) -> Result<()> {
+        if self.is_out_of_memory.get() {
+            return Err(ScriptError::plain(OUT_OF_MEMORY));
+        }
+        self.left.set(self.left.get().saturating_sub(units as u64));
+        if self.is_spent() { Err(ScriptError::plain(self.kill_message)) } else { Ok(()) }
+    }
+
+    pub(super) fn left(&self) -> u64 {
+        self.left.get()
+    }
+
+    pub(super) fn is_spent(&self) -> bool {
+        self.left.get() == 0
+    }
+
+    /// Limits the heap to `bytes`, or to [`HEAP_MAX`] if that is less.
+    pub(super) fn limit_heap(&self, lua: &Lua, bytes: u64) -> Result<()> {
+        let limit = usize::try_from(bytes).unwrap_or(usize::MAX).clamp(1, HEAP_MAX);
+        self.heap_limit.set(limit);
+        lua.set_memory_limit(limit).map(drop)
+    }
+
+    /// Checks that a buffer outside the Lua heap fits into the heap limit, too.
+    pub(super) fn check_buffer(&self, lua: &Lua, bytes: usize) -> Result<()> {
+        match lua.used_memory().saturating_add(bytes) <= self.heap_limit.get() {
+            true => Ok(()),
+            false => Err(self.run_out_of_memory()),
+        }
+    }
+
+    /// Ends the script because an allocation has failed.
+    pub(super) fn run_out_of_memory(&self) -> mlua::Error {
+        self.is_out_of_memory.set(true);
+        ScriptError::plain(OUT_OF_MEMORY)
+    }
+
+    pub(super) fn is_out_of_memory(&self) -> bool {
+        self.is_out_of_memory.get()
+    }
+
+    /// Returns true if the heap limit comes from the run's memory budget rather than from [`HEAP_MAX`].
+    pub(super) fn is_heap_reduced(&self) -> bool {
+        self.heap_limit.get() < HEAP_MAX
+    }
+}
+
+/// Creates a Lua function that charges for each call and its arguments.
+pub(super) fn function<A: FromLuaMulti, R: IntoLuaMulti>(
+    lua: &Lua,
+    body: impl Fn(&Lua, A) -> Result<R> + 'static,
+) -> Result<Function> {
+    let budget = ScriptBudget::of(lua);
+    lua.create_function(move |lua, args: MultiValue| {
+        budget.spend(call_cost(&args))?;
+        body(lua, A::from_lua_args(args, 1, None, lua)?)
+    })
+}
+
+/// The cost of passing these arguments to a Rust function.
+pub(super) fn call_cost(args: &MultiValue) -> usize {
+    CALL_COST + args.len() * VALUE_COST / 4
+}

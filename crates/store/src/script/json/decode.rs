@@ -1,0 +1,239 @@
+//! JSON as a value of Lua.
+
+use mlua::{Lua, Result, Value};
+
+use super::refuse;
+use crate::script::budget::{ScriptBudget, TABLE_COST, VALUE_COST};
+
+pub(super) fn decode(lua: &Lua, text: &[u8], depth_max: i64) -> Result<Value> {
+    if text.len() >= 2 && (text[0] == 0 || text[1] == 0) {
+        return Err(refuse(lua, "JSON parser does not support UTF-16 or UTF-32".to_owned()));
+    }
+    let budget = ScriptBudget::of(lua);
+    budget.spend(text.len())?;
+    let mut decoder = JsonDecoder { lua, budget: &budget, text, at: 0, depth: 0, depth_max };
+    let first = decoder.token();
+    let value = decoder.value(first)?;
+    match decoder.token() {
+        (_, JsonToken::End) => Ok(value),
+        other => Err(decoder.unexpected("the end", &other)),
+    }
+}
+
+/// A token.
+#[derive(Debug, Clone, PartialEq)]
+enum JsonToken {
+    /// One of `{}[]:,`
+    Sign(u8),
+    Text(Vec<u8>),
+    Number(f64),
+    Boolean(bool),
+    Null,
+    End,
+    Bad(&'static str),
+}
+
+/// A token and where it begins.
+type JsonPlace = (usize, JsonToken);
+
+impl JsonToken {
+    /// What errors call it.
+    fn name(&self) -> &'static str {
+        match self {
+            JsonToken::Sign(b'{') => "T_OBJ_BEGIN",
+            JsonToken::Sign(b'}') => "T_OBJ_END",
+            JsonToken::Sign(b'[') => "T_ARR_BEGIN",
+            JsonToken::Sign(b']') => "T_ARR_END",
+            JsonToken::Sign(b':') => "T_COLON",
+            JsonToken::Sign(_) => "T_COMMA",
+            JsonToken::Text(_) => "T_STRING",
+            JsonToken::Number(_) => "T_NUMBER",
+            JsonToken::Boolean(_) => "T_BOOLEAN",
+            JsonToken::Null => "T_NULL",
+            JsonToken::End => "T_END",
+            JsonToken::Bad(reason) => reason,
+        }
+    }
+}
+
+struct JsonDecoder<'a> {
+    lua: &'a Lua,
+    budget: &'a ScriptBudget,
+    text: &'a [u8],
+    at: usize,
+    depth: i64,
+    depth_max: i64,
+}
+
+impl JsonDecoder<'_> {
+    fn unexpected(&self, wanted: &str, (at, found): &JsonPlace) -> mlua::Error {
+        let found = found.name();
+        refuse(self.lua, format!("Expected {wanted} but found {found} at character {}", at + 1))
+    }
+
+    fn deeper(&mut self) -> Result<()> {
+        self.budget.spend(TABLE_COST)?;
+        self.depth += 1;
+        if self.depth <= self.depth_max {
+            return Ok(());
+        }
+        let (depth, at) = (self.depth, self.at);
+        let text = format!("Found too many nested data structures ({depth}) at character {at}");
+        Err(refuse(self.lua, text))
+    }
+
+    fn value(&mut self, token: JsonPlace) -> Result<Value> {
+        self.budget.spend(VALUE_COST)?;
+        match token.1 {
+            JsonToken::Text(text) => Ok(Value::String(self.lua.create_string(text)?)),
+            JsonToken::Number(number) => Ok(Value::Number(number)),
+            JsonToken::Boolean(value) => Ok(Value::Boolean(value)),
+            JsonToken::Null => Ok(Value::NULL),
+            JsonToken::Sign(b'{') => self.object(),
+            JsonToken::Sign(b'[') => self.array(),
+            _ => Err(self.unexpected("value", &token)),
+        }
+    }
+
+    fn object(&mut self) -> Result<Value> {
+        self.deeper()?;
+        let table = self.lua.create_table()?;
+        let mut token = self.token();
+        if token.1 != JsonToken::Sign(b'}') {
+            loop {
+                let JsonToken::Text(name) = token.1 else {
+                    return Err(self.unexpected("object key string", &token));
+                };
+                token = self.token();
+                if token.1 != JsonToken::Sign(b':') {
+                    return Err(self.unexpected("colon", &token));
+                }
+                token = self.token();
+                table.raw_set(self.lua.create_string(name)?, self.value(token)?)?;
+                token = self.token();
+                match token.1 {
+                    JsonToken::Sign(b'}') => break,
+                    JsonToken::Sign(b',') => token = self.token(),
+                    _ => return Err(self.unexpected("comma or object end", &token)),
+                }
+            }
+        }
+        self.depth -= 1;
+        Ok(Value::Table(table))
+    }
+
+    fn array(&mut self) -> Result<Value> {
+        self.deeper()?;
+        let table = self.lua.create_table()?;
+        let mut token = self.token();
+        if token.1 != JsonToken::Sign(b']') {
+            for at in 1.. {
+                table.raw_set(at, self.value(token)?)?;
+                token = self.token();
+                match token.1 {
+                    JsonToken::Sign(b']') => break,
+                    JsonToken::Sign(b',') => token = self.token(),
+                    _ => return Err(self.unexpected("comma or array end", &token)),
+                }
+            }
+        }
+        self.depth -= 1;
+        Ok(Value::Table(table))
+    }
+
+    fn token(&mut self) -> JsonPlace {
+        while matches!(self.text.get(self.at), Some(b' ' | b'\t' | b'\n' | b'\r')) {
+            self.at += 1;
+        }
+        let begin = self.at;
+        let rest = &self.text[begin..];
+        for (word, token) in [
+            (&b"true"[..], JsonToken::Boolean(true)),
+            (b"false", JsonToken::Boolean(false)),
+            (b"null", JsonToken::Null),
+        ] {
+            if rest.starts_with(word) {
+                self.at += word.len();
+                return (begin, token);
+            }
+        }
+        let token = match rest.first() {
+            None => JsonToken::End,
+            Some(&sign @ (b'{' | b'}' | b'[' | b']' | b':' | b',')) => {
+                self.at += 1;
+                JsonToken::Sign(sign)
+            }
+            Some(b'"') => {
+                self.at += 1;
+                self.string().map_or_else(JsonToken::Bad, JsonToken::Text)
+            }
+            Some(b'-' | b'0'..=b'9') => self.number(),
+            Some(_) => JsonToken::Bad("invalid token"),
+        };
+        (begin, token)
+    }
+
+    fn number(&mut self) -> JsonToken {
+        let rest = &self.text[self.at..];
+        let is_part = |byte: &&u8| matches!(byte, b'0'..=b'9' | b'-' | b'+' | b'.' | b'e' | b'E');
+        let length = rest.iter().take_while(is_part).count();
+        let number = std::str::from_utf8(&rest[..length]).ok().and_then(|text| text.parse().ok());
+        self.at += length;
+        number.map_or(JsonToken::Bad("invalid number"), JsonToken::Number)
+    }
+
+    /// What stands up to the next quotation mark.
+    fn string(&mut self) -> std::result::Result<Vec<u8>, &'static str> {
+        let mut text = Vec::new();
+        loop {
+            let byte = *self.text.get(self.at).ok_or("unexpected end of string")?;
+            self.at += 1;
+            match byte {
+                b'"' => return Ok(text),
+                b'\\' => self.escaped(&mut text)?,
+                _ => text.push(byte),
+            }
+        }
+    }
+
+    fn escaped(&mut self, text: &mut Vec<u8>) -> std::result::Result<(), &'static str> {
+        let byte = *self.text.get(self.at).ok_or("unexpected end of string")?;
+        self.at += 1;
+        text.push(match byte {
+            b'"' | b'\\' | b'/' => byte,
+            b'b' => 8,
+            b'f' => 12,
+            b'n' => b'\n',
+            b'r' => b'\r',
+            b't' => b'\t',
+            b'u' => {
+                let letter = self.letter().ok_or("invalid unicode escape code")?;
+                text.extend(letter.encode_utf8(&mut [0; 4]).bytes());
+                return Ok(());
+            }
+            _ => return Err("invalid escape code"),
+        });
+        Ok(())
+    }
+
+    /// A letter as one group of four digits, or as two.
+    fn letter(&mut self) -> Option<char> {
+        let high = self.four_digits()?;
+        if !(0xD800..0xDC00).contains(&high) {
+            return char::from_u32(high);
+        }
+        if self.text.get(self.at..self.at + 2)? != b"\\u" {
+            return None;
+        }
+        self.at += 2;
+        let low = self.four_digits()?.checked_sub(0xDC00).filter(|low| *low < 0x400)?;
+        char::from_u32(0x1_0000 + ((high - 0xD800) << 10) + low)
+    }
+
+    fn four_digits(&mut self) -> Option<u32> {
+        let digits = std::str::from_utf8(self.text.get(self.at..self.at + 4)?).ok()?;
+        self.at += 4;
+        digits.bytes().all(|byte| byte.is_ascii_hexdigit()).then_some(())?;
+        u32::from_str_radix(digits, 16).ok()
+    }
+}

@@ -1,0 +1,488 @@
+//! The interpreter of scripts.
+//!
+//! Each run gets a new one, so nothing of an earlier run can change a later one. What scripts can see does not depend on
+//! the machine: there are no clocks, files and addresses.
+
+mod bits;
+mod budget;
+mod bytecode;
+mod compile;
+mod error;
+mod json;
+mod library;
+mod msgpack;
+mod numbers;
+mod packed;
+mod pattern;
+mod server;
+mod stack;
+#[cfg(test)]
+mod tests;
+mod values;
+
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeSet;
+use std::rc::Rc;
+
+use mlua::{Function, Lua, LuaOptions, LuaString, StdLib, Table, Value};
+
+pub use self::budget::WORK_MAX;
+pub use self::numbers::ScriptRandom;
+
+pub use self::library::is_name;
+
+use self::budget::{
+    CALL_COST, COMMAND_COST, COPIED_BYTES, OUT_OF_MEMORY, ScriptBudget, TRACEBACK_COST,
+};
+use self::compile::{OperandMeters, SandboxChunk};
+use self::error::ScriptError;
+use crate::keys::library::LibraryFunction;
+use crate::resp::Args;
+use crate::resp3::Reply;
+use crate::rules::Since;
+use crate::rules::version::Release;
+use crate::text::log::Level;
+
+const STRICT_SANDBOX: Since = Since::redis(7, 0);
+/// Errors are tables with an `err` field, and their text starts with an error code.
+const STRUCTURED_ERRORS: Since = Since::redis(7, 0);
+/// Errors omit the digest, and name the command that killed the script.
+const REWORDED_ERRORS: Since = Since::valkey(9, 0);
+
+/// What a script asks the server for.
+pub trait ScriptHost {
+    /// Carries out a command. An error says why the script must not do that.
+    fn call(&mut self, command: Args) -> Result<Reply, String>;
+    /// Returns an estimate of the bytes that commands have scanned or allocated since the last call.
+    fn take_processed_bytes(&mut self) -> u64;
+    /// Reports the size of the Lua heap, and returns the size to which it may grow.
+    fn heap_allowance(&mut self, heap: u64) -> u64;
+    /// Returns true if the memory budget has refused a command of this script.
+    fn is_out_of_memory(&self) -> bool;
+    /// Whether the client may say this command.
+    fn allows(&self, command: &Args) -> Result<bool, String>;
+    /// Writes a line into the log.
+    fn log(&mut self, level: Level, text: &[u8]);
+    /// What follows goes to the replicas, or does not.
+    fn set_replication(&mut self, goes: bool);
+}
+
+/// What is to be done with a text.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum TextUse {
+    /// It is a script that is carried out.
+    Script,
+    /// It is a library, whose functions are of interest.
+    Library,
+    /// It is a library, of which a function is called.
+    Function,
+}
+
+/// A script with what it is given.
+#[derive(Debug, Clone, Copy)]
+pub struct ScriptCall<'a> {
+    /// How the text is used.
+    pub goal: TextUse,
+    /// The Lua source.
+    pub text: &'a [u8],
+    /// Its digest, by which errors name it; or the name of the function that is called.
+    pub digest: &'a str,
+    /// KEYS
+    pub keys: &'a [Vec<u8>],
+    /// ARGV
+    pub arguments: &'a [Vec<u8>],
+    /// The release whose API and errors are modelled.
+    pub release: Release,
+    /// The work budget, in units of about one instruction.
+    pub work: u64,
+}
+
+/// How a script has ended.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ScriptEnding {
+    /// It returned a value or raised an error.
+    Finished,
+    /// It spent its work budget. The reply is that of a killed script.
+    Endless,
+    /// It exceeded the memory budget of the run.
+    OutOfMemory,
+}
+
+/// Scripts run on their own stack, so that the depth limits of Lua and of [`budget`] are safe on any thread.
+const STACK_BYTES: usize = 32 << 20;
+
+static METERED: SandboxChunk = SandboxChunk::new(include_str!("metered.lua"));
+static SANDBOX: SandboxChunk = SandboxChunk::new(include_str!("sandbox.lua"));
+
+/// A run of a script, as the functions of the server see it.
+struct ScriptRun<'a> {
+    call: ScriptCall<'a>,
+    host: RefCell<&'a mut dyn ScriptHost>,
+    random: &'a Cell<ScriptRandom>,
+    /// Replies have the types of RESP3.
+    has_types: Cell<bool>,
+    budget: Rc<ScriptBudget>,
+    /// The tables that no script can change.
+    protected: RefCell<BTreeSet<usize>>,
+    /// The functions that a library has registered.
+    registered: RefCell<Vec<LibraryFunction>>,
+    /// Why the library is refused although nothing in it has failed.
+    refusal: RefCell<Option<String>>,
+}
+
+/// Checks the syntax of a script, and returns the compiler's message if it is invalid.
+pub fn check(text: &[u8]) -> Result<(), String> {
+    compile::check_syntax(text, TextUse::Script.chunk_name())
+}
+
+impl TextUse {
+    fn chunk_name(self) -> &'static str {
+        if self == TextUse::Script { "@user_script" } else { "@user_function" }
+    }
+}
+
+/// Runs a script whose syntax is valid.
+pub fn run(
+    call: ScriptCall<'_>,
+    host: &mut dyn ScriptHost,
+    random: &Cell<ScriptRandom>,
+) -> (Reply, ScriptEnding) {
+    let run = ScriptRun::new(call, host, random);
+    (run.reply(), run.ending())
+}
+
+/// Loads a library and returns its functions, or the error for the client.
+pub fn functions_of(
+    call: ScriptCall<'_>,
+    host: &mut dyn ScriptHost,
+    random: &Cell<ScriptRandom>,
+) -> (Result<Vec<LibraryFunction>, String>, ScriptEnding) {
+    let run = ScriptRun::new(call, host, random);
+    let functions = match run.reply() {
+        Reply::Error(error) => Err(error),
+        _ => run.refusal.take().map_or_else(|| Ok(run.registered.take()), Err),
+    };
+    (functions, run.ending())
+}
+
+impl<'a> ScriptRun<'a> {
+    fn new(
+        call: ScriptCall<'a>,
+        host: &'a mut dyn ScriptHost,
+        random: &'a Cell<ScriptRandom>,
+    ) -> ScriptRun<'a> {
+        let kill_message = match (REWORDED_ERRORS.is_in(call.release), call.goal) {
+            (true, TextUse::Script) => "Script killed by user with SCRIPT KILL.",
+            (true, _) => "Script killed by user with FUNCTION KILL.",
+            (false, _) => "Script killed by user with SCRIPT KILL...",
+        };
+        ScriptRun {
+            call,
+            host: RefCell::new(host),
+            random,
+            has_types: Cell::new(false),
+            budget: Rc::new(ScriptBudget::new(call.work, kill_message)),
+            protected: RefCell::default(),
+            registered: RefCell::default(),
+            refusal: RefCell::default(),
+        }
+    }
+}
+
+impl ScriptRun<'_> {
+    fn reply(&self) -> Reply {
+        stacker::grow(STACK_BYTES, || self.carry_out()).unwrap_or_else(|error| {
+            let error = ScriptError::from(&error);
+            // Outside of a protected call, only a limit or a failed allocation raises an error.
+            let _ = self.check_limits(error.text.as_bytes());
+            Reply::err(error.text)
+        })
+    }
+
+    fn ending(&self) -> ScriptEnding {
+        let is_heap_over_budget = self.budget.is_out_of_memory() && self.budget.is_heap_reduced();
+        if is_heap_over_budget || self.host.borrow().is_out_of_memory() {
+            ScriptEnding::OutOfMemory
+        } else if self.budget.is_spent() {
+            ScriptEnding::Endless
+        } else {
+            ScriptEnding::Finished
+        }
+    }
+
+    /// Reports the size of the heap to the host, and limits it to the rest of the run's memory budget.
+    fn share_memory(&self, lua: &Lua) -> mlua::Result<()> {
+        let mut host = self.host.borrow_mut();
+        if host.is_out_of_memory() {
+            return Err(self.budget.run_out_of_memory());
+        }
+        self.budget.limit_heap(lua, host.heap_allowance(lua.used_memory() as u64))
+    }
+
+    fn carry_out(&self) -> mlua::Result<Reply> {
+        let libraries = StdLib::TABLE | StdLib::STRING | StdLib::MATH;
+        let lua = Lua::new_with(libraries, LuaOptions::new())?;
+        self.budget.install(&lua)?;
+        self.share_memory(&lua)?;
+        lua.scope(|scope| {
+            let native = lua.create_table()?;
+            self.set_words(&lua, &native)?;
+            let locate = |lua: &Lua, error: Value| {
+                let message: LuaString = lua.unpack(self.caught(lua, error)?)?;
+                lua.create_string(stack::locate(lua, &message.as_bytes()))
+            };
+            native.raw_set("locate", scope.create_function(locate)?)?;
+            let meters = install_meters(&lua, &native)?;
+            native.raw_set("library", budget::function(&lua, library)?)?;
+            native
+                .raw_set("random", scope.create_function(|lua, args| self.random(lua, &args))?)?;
+            let seed = |_: &Lua, seed: f64| {
+                self.budget.spend(CALL_COST)?;
+                self.random.set(ScriptRandom::seeded(numbers::truncated(seed)));
+                Ok(())
+            };
+            native.raw_set("randomseed", scope.create_function(seed)?)?;
+            native
+                .raw_set("caught", scope.create_function(|lua, error| self.caught(lua, error))?)?;
+            let protect = |_: &Lua, table: Table| {
+                self.protected.borrow_mut().insert(table.to_pointer() as usize);
+                Ok(())
+            };
+            native.raw_set("protect", scope.create_function(protect)?)?;
+            native.raw_set("rep", scope.create_function(|lua, args| self.repeat(lua, args))?)?;
+            native
+                .raw_set("rawset", scope.create_function(|lua, args| self.raw_set(lua, args))?)?;
+            let set_metatable = scope.create_function(|lua, args| self.set_metatable(lua, args))?;
+            native.raw_set("setmetatable", set_metatable)?;
+            native.raw_set("globals", server::globals(self, &lua, scope)?)?;
+
+            let goal = self.call.goal;
+            let mut script =
+                match compile::metered(&lua, self.call.text, goal.chunk_name(), meters)? {
+                    Ok(script) => script,
+                    Err(mistake) if goal == TextUse::Script => return Ok(Reply::err(mistake)),
+                    Err(mistake) => {
+                        return Ok(Reply::err(format!("Error compiling function: {mistake}")));
+                    }
+                };
+            let (protected_call, open): (Function, Function) = SANDBOX.load(&lua)?.call(native)?;
+            let describe = |lua: &Lua, error: Value| Ok(self.describe(lua, &error));
+            let describe = scope.create_function(describe)?;
+            if goal != TextUse::Script {
+                let callbacks = lua.create_table()?;
+                let api = self.library_api(&lua, scope, &callbacks)?;
+                let load = open.call((script, api, callbacks, self.call.digest))?;
+                script = load;
+            }
+            let outcome: (bool, Value) = protected_call.call((script, describe))?;
+            // The error handler is not called for a failed allocation.
+            if let (false, Value::String(error)) = &outcome {
+                let _ = self.check_limits(&error.as_bytes());
+            }
+            Ok(match outcome {
+                (true, value) => {
+                    values::reply(&lua, &value, self.call.release, self.has_types.get())?
+                }
+                _ if self.budget.is_out_of_memory() => Reply::err(OUT_OF_MEMORY),
+                (false, Value::String(error)) => {
+                    Reply::Error(error.to_string_lossy().replace(['\r', '\n'], " "))
+                }
+                (false, _) => Reply::err("the script failed"),
+            })
+        })
+    }
+
+    /// Fails if the script has exceeded a limit, given the message of an error that it has raised.
+    fn check_limits(&self, message: &[u8]) -> mlua::Result<()> {
+        match message == OUT_OF_MEMORY.as_bytes() {
+            true => Err(self.budget.run_out_of_memory()),
+            false => self.budget.spend(COMMAND_COST + message.len() / COPIED_BYTES),
+        }
+    }
+
+    /// `string.rep(text, times)`, which can take long with a single instruction.
+    fn repeat(&self, lua: &Lua, (text, times): (LuaString, f64)) -> mlua::Result<LuaString> {
+        let times = usize::try_from(numbers::truncated(times)).unwrap_or_default();
+        let length = text.as_bytes().len().saturating_mul(times);
+        self.budget.check_buffer(lua, length)?;
+        // The string is built here and then copied into the heap.
+        self.budget.spend(CALL_COST + 2 * length / COPIED_BYTES)?;
+        lua.create_string(text.as_bytes().repeat(times))
+    }
+
+    /// What depends on the release, and what the script is given.
+    fn set_words(&self, lua: &Lua, native: &Table) -> mlua::Result<()> {
+        let release = self.call.release;
+        let mut removed = vec!["dofile", "loadfile", "require", "module", "package"];
+        if STRICT_SANDBOX.is_in(release) {
+            removed.extend(["getfenv", "setfenv", "newproxy", "print"]);
+        }
+        native.raw_set("removed", removed)?;
+        if self.call.goal == TextUse::Function {
+            native.raw_set("keys", server::sequence(lua, self.call.keys)?)?;
+            native.raw_set("arguments", server::sequence(lua, self.call.arguments)?)?;
+        }
+        native.raw_set("null", Value::NULL)
+    }
+
+    /// `math.random([from,] [to])`
+    fn random(&self, lua: &Lua, args: &mlua::Variadic<f64>) -> mlua::Result<f64> {
+        self.budget.spend(CALL_COST * (1 + args.len()))?;
+        let mut random = self.random.get();
+        let part = random.next();
+        self.random.set(random);
+        let (from, to) = match args[..] {
+            [] => return Ok(part),
+            [to] => (1.0, to.trunc()),
+            [from, to] => (from.trunc(), to.trunc()),
+            _ => return Err(ScriptError::located(lua, "wrong number of arguments")),
+        };
+        match from <= to {
+            true => Ok((part * (to - from + 1.0)).floor() + from),
+            false => Err(error::argument(lua, args.len(), "random", "interval is empty")),
+        }
+    }
+
+    /// What a script gets that has caught an error.
+    fn caught(&self, lua: &Lua, error: Value) -> mlua::Result<Value> {
+        let error = match (ScriptError::of(&error), &error) {
+            (Some(error), _) => {
+                self.budget.spend(TRACEBACK_COST)?;
+                Value::String(lua.create_string(error.text)?)
+            }
+            (None, Value::Table(table)) if STRUCTURED_ERRORS.is_in(self.call.release) => {
+                let text = table.raw_get::<Value>("err")?;
+                if text.is_string() { text } else { error }
+            }
+            (None, _) => error,
+        };
+        let Value::String(message) = &error else {
+            return self.check_limits(&[]).map(|()| error);
+        };
+        self.check_limits(&message.as_bytes())?;
+        match stack::without_sandbox(lua, &message.as_bytes()) {
+            Some(message) => lua.create_string(message).map(Value::String),
+            None => Ok(error),
+        }
+    }
+
+    fn is_protected(&self, table: &Table) -> bool {
+        self.protected.borrow().contains(&(table.to_pointer() as usize))
+    }
+
+    fn raw_set(&self, _: &Lua, (table, key, value): (Table, Value, Value)) -> mlua::Result<Table> {
+        self.budget.spend(CALL_COST)?;
+        if self.is_protected(&table) {
+            return Err(ScriptError::plain("Attempt to modify a readonly table"));
+        }
+        table.raw_set(key, value)?;
+        Ok(table)
+    }
+
+    fn set_metatable(
+        &self,
+        lua: &Lua,
+        (table, meta): (Table, Option<Table>),
+    ) -> mlua::Result<Table> {
+        self.budget.spend(CALL_COST)?;
+        if self.is_protected(&table) {
+            return Err(ScriptError::plain("Attempt to modify a readonly table"));
+        }
+        let before = table.metatable().map(|meta| meta.raw_get::<Value>("__metatable"));
+        if before.transpose()?.is_some_and(|protection| !protection.is_nil()) {
+            return Err(ScriptError::located(lua, "cannot change a protected metatable"));
+        }
+        table.set_metatable(meta)?;
+        Ok(table)
+    }
+
+    /// What a client is told of an error that the script has not caught.
+    fn describe(&self, lua: &Lua, error: &Value) -> String {
+        let place = stack::error_place(lua);
+        let text = match (ScriptError::of(error), error) {
+            (Some(own), _) => own,
+            (None, Value::String(text)) => {
+                let bytes = text.as_bytes();
+                let moved = stack::without_sandbox(lua, &bytes);
+                let text = String::from_utf8_lossy(moved.as_deref().unwrap_or(&bytes));
+                ScriptError { text: text.into_owned(), is_coded: false }
+            }
+            (None, error) => self.describe_value(error),
+        };
+        let _ = self.check_limits(text.text.as_bytes());
+        let digest = self.call.digest;
+        if self.call.goal == TextUse::Library {
+            let code = if text.is_coded { "" } else { "ERR " };
+            return format!("ERR Error registering functions: {code}{}", text.text);
+        }
+        if !STRUCTURED_ERRORS.is_in(self.call.release) {
+            let place =
+                if matches!(error, Value::Table(_) | Value::Nil) { HANDLER } else { &place };
+            return format!(
+                "ERR Error running script (call to f_{digest}): {place}: {}",
+                text.text
+            );
+        }
+        let code = if text.is_coded { "" } else { "ERR " };
+        let script = match REWORDED_ERRORS.is_in(self.call.release) {
+            true => String::new(),
+            false => format!("{digest}, "),
+        };
+        format!("{code}{} script: {script}on {place}.", text.text)
+    }
+
+    /// An error that is no text.
+    fn describe_value(&self, error: &Value) -> ScriptError {
+        if !STRUCTURED_ERRORS.is_in(self.call.release) {
+            let kind = error.type_name();
+            let text =
+                format!("{}: attempt to concatenate local 'err' (a {kind} value)", &HANDLER[1..]);
+            return ScriptError { text, is_coded: false };
+        }
+        let text = match error {
+            Value::Table(table) => table.raw_get::<Option<String>>("err").ok().flatten(),
+            _ => None,
+        };
+        let is_coded = text.is_some();
+        let text = text.unwrap_or_else(|| error.to_string().unwrap_or_default());
+        ScriptError { text, is_coded }
+    }
+}
+
+/// Where Redis 6.2 itself stumbles over errors that are no text.
+const HANDLER: &str = "@err_handler_def:9";
+
+/// Wraps Lua's library functions so that they charge the budget, and returns the meters for instrumented code.
+fn install_meters(lua: &Lua, native: &Table) -> mlua::Result<OperandMeters> {
+    native.raw_set("COPIED_BYTES", COPIED_BYTES)?;
+    native.raw_set("HOOK_PERIOD", budget::HOOK_PERIOD)?;
+    let spend = |lua: &Lua, units: f64| ScriptBudget::of(lua).spend(units as usize);
+    native.raw_set("spend", lua.create_function(spend)?)?;
+    let to_int = |_: &Lua, number: f64| Ok(numbers::truncated(number) as i32);
+    native.raw_set("to_int", budget::function(lua, to_int)?)?;
+    pattern::register(lua, native)?;
+    let meters: OperandMeters = METERED.load(lua)?.call(native)?;
+    let shared = meters.clone();
+    let compile = move |lua: &Lua, (text, name): (LuaString, LuaString)| {
+        let name = name.to_string_lossy();
+        // A chunk name is a C string.
+        let name = name.split('\0').next().unwrap_or_default();
+        // A syntax error becomes `nil, message`.
+        compile::metered(lua, &text.as_bytes(), name, shared.clone())
+    };
+    native.raw_set("compile", budget::function(lua, compile)?)?;
+    Ok(meters)
+}
+
+/// A library that is made when a script asks for it.
+fn library(lua: &Lua, name: Value) -> mlua::Result<Option<Table>> {
+    let Value::String(name) = name else { return Ok(None) };
+    let make = match &*name.as_bytes() {
+        b"bit" => bits::library,
+        b"cjson" => json::library,
+        b"cmsgpack" => msgpack::library,
+        b"struct" => packed::library,
+        _ => return Ok(None),
+    };
+    make(lua).map(Some)
+}

@@ -1,0 +1,83 @@
+//! Numbers as C writes them, and random ones as the server draws them.
+
+/// A number with so many significant digits, as `%.17g` of C has it.
+pub(super) fn general(number: f64, digits: usize) -> String {
+    if number.is_nan() {
+        return "-nan".to_owned();
+    }
+    if number.is_infinite() {
+        return if number > 0.0 { "inf" } else { "-inf" }.to_owned();
+    }
+    let digits = digits.max(1);
+    let scientific = format!("{number:.*e}", digits - 1);
+    // Rust always writes the exponent.
+    let (mantissa, exponent) = scientific.split_once('e').unwrap_or((&scientific, "0"));
+    let exponent: i32 = exponent.parse().unwrap_or_default();
+    if exponent < -4 || exponent >= digits as i32 {
+        let sign = if exponent < 0 { '-' } else { '+' };
+        return format!("{}e{sign}{:02}", without_zeros(mantissa), exponent.abs());
+    }
+    let places = usize::try_from(digits as i32 - 1 - exponent).unwrap_or_default();
+    without_zeros(&format!("{number:.places$}")).to_owned()
+}
+
+fn without_zeros(number: &str) -> &str {
+    match number.contains('.') {
+        true => number.trim_end_matches('0').trim_end_matches('.'),
+        false => number,
+    }
+}
+
+/// A number of Lua as an integer, as the processors of most servers convert it.
+pub(super) fn truncated(number: f64) -> i64 {
+    const LIMIT: f64 = 9_223_372_036_854_775_808.0;
+    if (-LIMIT..LIMIT).contains(&number) { number as i64 } else { i64::MIN }
+}
+
+/// The generator behind `math.random`: 48 bits, of which the upper 31 count.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct ScriptRandom(pub u64);
+
+impl ScriptRandom {
+    /// Returns the state after `math.randomseed(seed)`.
+    pub fn seeded(seed: i64) -> ScriptRandom {
+        ScriptRandom((seed as u64 & 0xFFFF_FFFF) << 16 | 0x330E)
+    }
+
+    /// The next number from 0 to below 1.
+    pub(super) fn next(&mut self) -> f64 {
+        const MAX: u64 = i32::MAX as u64;
+        self.0 = self.0.wrapping_mul(0x5_DEEC_E66D).wrapping_add(0xB) & 0xFFFF_FFFF_FFFF;
+        ((self.0 >> 17) % MAX) as f64 / MAX as f64
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn numbers_are_written_as_c_writes_them() {
+        for (number, digits, text) in [
+            (1.5, 17, "1.5"),
+            (0.1, 17, "0.10000000000000001"),
+            (12_345_678_901_234_567.0, 17, "12345678901234568"),
+            (1e20, 14, "1e+20"),
+            (1e14, 14, "1e+14"),
+            (1e13, 14, "10000000000000"),
+            (0.0001, 14, "0.0001"),
+            (0.00001234, 14, "1.234e-05"),
+            (0.0, 14, "0"),
+            (-2.0, 14, "-2"),
+            (9.999_999_999_999_999, 14, "10"),
+        ] {
+            assert_eq!(general(number, digits), text);
+        }
+    }
+
+    #[test]
+    fn what_no_integer_can_be_becomes_the_smallest() {
+        assert_eq!((truncated(-3.99), truncated(1e300)), (-3, i64::MIN));
+        assert_eq!(truncated(f64::NAN), i64::MIN);
+    }
+}

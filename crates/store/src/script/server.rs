@@ -1,0 +1,317 @@
+//! The library `redis`, by which a script talks to the server. Valkey calls it `server`, too.
+
+use mlua::{Lua, MultiValue, Result, Scope, Table, Value};
+
+use super::budget::{self, COMMAND_COST, COPIED_BYTES, VALUE_COST};
+use super::error::ScriptError;
+use super::numbers::general;
+use super::{Release, STRUCTURED_ERRORS, ScriptRun, TextUse, values};
+use crate::keys::footprint::Footprint;
+use crate::resp::Args;
+use crate::resp3::Reply;
+use crate::rules::{ByRelease, Since};
+use crate::text::log::Level;
+
+const INVALID_LEVEL: ByRelease<&str> =
+    ByRelease("Invalid debug level.", &[(Since::redis(7, 2), "Invalid log level.")]);
+const HAS_ACL_CHECK: Since = Since::redis(7, 0);
+const HAS_VERSION_CONSTANTS: Since = Since::redis(7, 0);
+const NO_ARGUMENTS: ByRelease<&str> = ByRelease(
+    "Please specify at least one argument for redis.call()",
+    &[
+        (Since::redis(7, 0), "Please specify at least one argument for this redis lib call"),
+        (Since::VALKEY, "Please specify at least one argument for this call"),
+    ],
+);
+const INVALID_ARGUMENT: ByRelease<&str> = ByRelease(
+    "Lua redis() command arguments must be strings or integers",
+    &[
+        (Since::redis(7, 0), "Lua redis lib command arguments must be strings or integers"),
+        (Since::VALKEY, "Command arguments must be strings or integers"),
+    ],
+);
+/// The API is also available as `server`, and reports the Valkey version.
+const HAS_SERVER_API: Since = Since::VALKEY;
+const HAS_OS_CLOCK: Since = Since::redis(8, 0).and_valkey(8, 0);
+
+const LEVELS: [(&str, Level); 4] = [
+    ("LOG_DEBUG", Level::Debug),
+    ("LOG_VERBOSE", Level::Verbose),
+    ("LOG_NOTICE", Level::Notice),
+    ("LOG_WARNING", Level::Warning),
+];
+
+const REPLICATION: [(&str, i64); 5] =
+    [("REPL_NONE", 0), ("REPL_AOF", 1), ("REPL_SLAVE", 2), ("REPL_REPLICA", 2), ("REPL_ALL", 3)];
+
+type NativeFunction = fn(&ScriptRun<'_>, &Lua, MultiValue) -> Result<Value>;
+
+const FUNCTIONS: [(&str, NativeFunction); 11] = [
+    ("call", |run, lua, args| run.call(lua, args, true)),
+    ("pcall", |run, lua, args| run.call(lua, args, false)),
+    ("error_reply", |run, lua, args| run.single(lua, &args, "err")),
+    ("status_reply", |run, lua, args| run.single(lua, &args, "ok")),
+    ("sha1hex", |run, lua, args| run.digest(lua, args)),
+    ("log", |run, lua, args| run.log(lua, args)),
+    ("setresp", |run, lua, args| run.set_protocol(lua, args)),
+    ("set_repl", |run, lua, args| run.set_replication(lua, args)),
+    ("replicate_commands", |_, _, _| Ok(Value::Boolean(true))),
+    ("breakpoint", |_, _, _| Ok(Value::Boolean(false))),
+    ("debug", |_, _, _| Ok(Value::Nil)),
+];
+
+/// What scripts find beside the libraries of Lua.
+pub(super) fn globals<'scope, 'env: 'scope>(
+    run: &'env ScriptRun<'_>,
+    lua: &Lua,
+    scope: &'scope Scope<'scope, 'env>,
+) -> Result<Table> {
+    let globals = lua.create_table()?;
+    // Functions get these as arguments.
+    if run.call.goal == TextUse::Script {
+        globals.raw_set("KEYS", sequence(lua, run.call.keys)?)?;
+        globals.raw_set("ARGV", sequence(lua, run.call.arguments)?)?;
+    }
+    let redis = lua.create_table()?;
+    for (name, function) in FUNCTIONS {
+        let function = scope.create_function(move |lua, args| {
+            run.budget.spend(budget::call_cost(&args))?;
+            function(run, lua, args)
+        })?;
+        redis.raw_set(name, function)?;
+    }
+    for (name, flags) in REPLICATION {
+        redis.raw_set(name, flags)?;
+    }
+    let release = run.call.release;
+    set_constants(&redis, release)?;
+    if HAS_ACL_CHECK.is_in(release) {
+        let allows = scope.create_function(move |lua, args| run.allows(lua, &args))?;
+        redis.raw_set("acl_check_cmd", allows)?;
+    }
+    globals.raw_set("redis", &redis)?;
+    if HAS_SERVER_API.is_in(release) {
+        globals.raw_set("server", &redis)?;
+    }
+    if HAS_OS_CLOCK.is_in(release) {
+        let os = lua.create_table()?;
+        os.raw_set("clock", budget::function(lua, |_, ()| Ok(0))?)?;
+        globals.raw_set("os", os)?;
+    }
+    Ok(globals)
+}
+
+/// The cost of building a reply and converting it to a Lua value.
+fn conversion_cost(reply: &Reply) -> usize {
+    match reply {
+        Reply::Array(items)
+        | Reply::Pairs(items)
+        | Reply::Set(items)
+        | Reply::Push(items)
+        | Reply::Map(items)
+        | Reply::PairedMap(items) => items.iter().map(|it| VALUE_COST + conversion_cost(it)).sum(),
+        _ => 2 * reply.footprint() as usize / COPIED_BYTES,
+    }
+}
+
+/// Some words, one behind the other.
+pub(super) fn sequence(lua: &Lua, words: &[Vec<u8>]) -> Result<Table> {
+    let table = lua.create_table_with_capacity(words.len(), 0)?;
+    for (at, word) in words.iter().enumerate() {
+        table.raw_set(at + 1, lua.create_string(word)?)?;
+    }
+    Ok(table)
+}
+
+/// The levels of log lines and the versions of the server.
+pub(super) fn set_constants(redis: &Table, release: Release) -> Result<()> {
+    for (at, (name, _)) in LEVELS.iter().enumerate() {
+        redis.raw_set(*name, at)?;
+    }
+    if HAS_VERSION_CONSTANTS.is_in(release) { set_versions(redis, release) } else { Ok(()) }
+}
+
+fn set_versions(redis: &Table, release: Release) -> Result<()> {
+    let set = |name: &str, (major, minor, patch): (u8, u8, u8)| {
+        redis.raw_set(format!("{name}_VERSION"), format!("{major}.{minor}.{patch}"))?;
+        let number = i64::from(major) << 16 | i64::from(minor) << 8 | i64::from(patch);
+        redis.raw_set(format!("{name}_VERSION_NUM"), number)
+    };
+    if !HAS_SERVER_API.is_in(release) {
+        return set("REDIS", release.number());
+    }
+    // Valkey reports the Redis version from which it was forked.
+    set("REDIS", (7, 2, 4))?;
+    set("VALKEY", release.number())?;
+    redis.raw_set("SERVER_NAME", "valkey")
+}
+
+impl ScriptRun<'_> {
+    /// An error of one of these functions. Redis 6.2 names the line instead of a code.
+    fn refusal(&self, lua: &Lua, text: &str) -> String {
+        if STRUCTURED_ERRORS.is_in(self.call.release) {
+            return format!("ERR {text}");
+        }
+        let place = lua.inspect_stack(1, |frame| {
+            let line = frame.current_line().map_or(-1, |line| line as i64);
+            format!("{}: {line}: ", frame.source().source.unwrap_or_default())
+        });
+        place.unwrap_or_default() + text
+    }
+
+    /// An error that Redis 6.2 raises without the line.
+    fn mistake(&self, text: &str) -> mlua::Error {
+        match STRUCTURED_ERRORS.is_in(self.call.release) {
+            true => ScriptError::coded(format!("ERR {text}")),
+            false => ScriptError::plain(text),
+        }
+    }
+
+    /// `redis.call` and `redis.pcall`
+    fn call(&self, lua: &Lua, args: MultiValue, raises: bool) -> Result<Value> {
+        self.charge_copy(lua, &args)?;
+        let command = self.words(&args);
+        // mlua can refer to only 8,000 values at once, and the reply needs some of them.
+        drop(args);
+        self.share_memory(lua)?;
+        let reply = command.and_then(|command| self.host.borrow_mut().call(command));
+        self.share_memory(lua)?;
+        let processed = self.host.borrow_mut().take_processed_bytes();
+        self.budget.spend(usize::try_from(processed).unwrap_or(usize::MAX) / COPIED_BYTES)?;
+        if let Ok(reply) = &reply {
+            self.budget.spend(conversion_cost(reply))?;
+        }
+        let (error, is_coded) = match reply {
+            Ok(Reply::Error(error)) => (error, true),
+            Ok(reply) if self.has_types.get() => return values::to_lua(lua, reply, &Value::Nil),
+            Ok(reply) => {
+                return values::to_lua(lua, reply.into_resp2().into(), &Value::Boolean(false));
+            }
+            Err(text) => (self.refusal(lua, &text), STRUCTURED_ERRORS.is_in(self.call.release)),
+        };
+        match raises {
+            true => Err(mlua::Error::external(ScriptError { text: error, is_coded })),
+            false => values::field(lua, "err", error),
+        }
+    }
+
+    /// Charges for a command or log line that copies these arguments, before they are copied.
+    fn charge_copy(&self, lua: &Lua, args: &MultiValue) -> Result<usize> {
+        let lengths = args.iter().filter_map(Value::as_string).map(|text| text.as_bytes().len());
+        let bytes = lengths.fold(0, usize::saturating_add);
+        self.budget.spend(COMMAND_COST + bytes / COPIED_BYTES)?;
+        self.budget.check_buffer(lua, bytes).map(|()| bytes)
+    }
+
+    /// The words of a command.
+    fn words(&self, args: &MultiValue) -> std::result::Result<Args, String> {
+        let release = self.call.release;
+        if args.is_empty() {
+            return Err(NO_ARGUMENTS.get(release).to_owned());
+        }
+        let word = |value: &Value| match value {
+            Value::Number(number) => Ok(general(*number, 17).into_bytes()),
+            // Lua writes numbers above 2^53 as inexactly as it stores them.
+            Value::Integer(number) => Ok(general(*number as f64, 17).into_bytes()),
+            Value::String(text) => Ok(text.as_bytes().to_vec()),
+            _ => Err(INVALID_ARGUMENT.get(release).to_owned()),
+        };
+        args.iter().map(word).collect()
+    }
+
+    /// `redis.error_reply(text)` and `redis.status_reply(text)`
+    fn single(&self, lua: &Lua, args: &MultiValue, name: &str) -> Result<Value> {
+        let (Some(Value::String(text)), 1) = (args.front(), args.len()) else {
+            let text = self.refusal(lua, "wrong number or type of arguments");
+            return values::field(lua, "err", text);
+        };
+        if name == "ok" || !STRUCTURED_ERRORS.is_in(self.call.release) {
+            return values::field(lua, name, text);
+        }
+        self.budget.spend(text.as_bytes().len())?;
+        let text = text.to_string_lossy();
+        let text = text.strip_prefix('-').unwrap_or(&text);
+        // A single word is no code.
+        let code = if text.contains(' ') { "" } else { "ERR " };
+        values::field(lua, name, format!("{code}{text}"))
+    }
+
+    fn digest(&self, lua: &Lua, args: MultiValue) -> Result<Value> {
+        let text =
+            args.front().map(|value| lua.coerce_string(value.clone())).transpose()?.flatten();
+        let (Some(text), 1) = (text, args.len()) else {
+            return Err(self.mistake("wrong number of arguments"));
+        };
+        self.budget.spend(COMMAND_COST + text.as_bytes().len())?;
+        let digest = crate::keys::digest::of_script(&text.as_bytes());
+        Ok(Value::String(lua.create_string(digest)?))
+    }
+
+    /// What the library is called in errors.
+    pub(super) fn own_name(&self) -> &'static str {
+        if HAS_SERVER_API.is_in(self.call.release) { "server" } else { "redis" }
+    }
+
+    /// `redis.log(level, text, …)`
+    pub(super) fn log(&self, lua: &Lua, args: MultiValue) -> Result<Value> {
+        // The line stays in memory until the run ends, so it costs more than a copy.
+        let bytes = self.charge_copy(lua, &args)?;
+        self.budget.spend(COMMAND_COST + 2 * bytes)?;
+        let args: Vec<Value> = args.into_iter().collect();
+        let [level, words @ ..] = &args[..] else { return Err(self.log_needs_more()) };
+        if words.is_empty() {
+            return Err(self.log_needs_more());
+        }
+        let Some(level) = lua.coerce_integer(level.clone())? else {
+            return Err(self.mistake("First argument must be a number (log level)."));
+        };
+        let Some((_, level)) = usize::try_from(level).ok().and_then(|level| LEVELS.get(level))
+        else {
+            return Err(self.mistake(INVALID_LEVEL.get(self.call.release)));
+        };
+        let words = words.iter().filter_map(|word| lua.coerce_string(word.clone()).ok().flatten());
+        let words: Vec<Vec<u8>> = words.map(|word| word.as_bytes().to_vec()).collect();
+        self.host.borrow_mut().log(*level, &words.join(&b' '));
+        Ok(Value::Nil)
+    }
+
+    fn log_needs_more(&self) -> mlua::Error {
+        self.mistake(&format!("{}.log() requires two arguments or more.", self.own_name()))
+    }
+
+    /// `redis.setresp(3)`
+    fn set_protocol(&self, lua: &Lua, args: MultiValue) -> Result<Value> {
+        let (Some(version), 1) = (args.front(), args.len()) else {
+            let text = format!("{}.setresp() requires one argument.", self.own_name());
+            return Err(self.mistake(&text));
+        };
+        match lua.coerce_integer(version.clone())? {
+            Some(version @ (2 | 3)) => self.has_types.set(version == 3),
+            _ => return Err(self.mistake("RESP version must be 2 or 3.")),
+        }
+        Ok(Value::Nil)
+    }
+
+    /// `redis.set_repl(redis.REPL_NONE)`
+    fn set_replication(&self, lua: &Lua, args: MultiValue) -> Result<Value> {
+        let flags = args.front().map(|flags| lua.coerce_integer(flags.clone())).transpose()?;
+        match flags.flatten() {
+            Some(flags @ 0..=3) => {
+                self.host.borrow_mut().set_replication(flags & 2 != 0);
+                Ok(Value::Nil)
+            }
+            _ => Err(self.mistake(
+                "Invalid replication flags. Use REPL_AOF, REPL_REPLICA, REPL_ALL or REPL_NONE.",
+            )),
+        }
+    }
+
+    /// `redis.acl_check_cmd(command, …)`
+    fn allows(&self, lua: &Lua, args: &MultiValue) -> Result<bool> {
+        self.budget.spend(budget::call_cost(args))?;
+        self.charge_copy(lua, args)?;
+        let command = self.words(args);
+        let allowed = command.and_then(|command| self.host.borrow().allows(&command));
+        allowed.map_err(|text| self.mistake(&text))
+    }
+}
