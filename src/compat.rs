@@ -115,6 +115,19 @@ extend! {
     shell = sim_scenario::shell { pub use self::RefusedCommand as Refused; }
     scenario = sim_scenario {
         pub use sim_runner::runner::{self, record};
+        pub use self::plan::Added;
+        pub fn compose(
+            name: &str,
+            bytes: &[u8],
+            overrides: &[String],
+            cluster: &listing::ListedCluster,
+            lines: &[Added<'_>],
+            files: Files<'_>,
+        ) -> Result<plan::Plan, Box<diagnostic::Rejected>> {
+            let mut script = plan::ScriptBuilder::new(load_with_cluster(name, bytes, overrides, cluster, &files)?);
+            script.parse(lines);
+            script.finish()
+        }
         extend! {
             plan = sim_scenario::plan {
                 extend! { lesson = sim_scenario::plan::lesson { pub use self::QuizQuestion as Question; } }

@@ -160,6 +160,9 @@ impl WhatifRun<'_> {
             return Ok(outcome);
         }
         self.on_bench(None, |bench| self.question.advise(bench, &mut answer));
+        for error in answer.untested.iter().filter_map(|rejected| rejected.diagnostics.first()) {
+            tell(&[format!("a mitigation was not tested: {}: {}", error.message, error.label)]);
+        }
         if self.args.format == WhatifFormat::Text {
             let report = WhatifReport { question: self.question, answer: &answer };
             report.text_about(&name(&self.args.nodes), width(), out)?;

@@ -326,3 +326,13 @@ fn a_cluster_that_is_down_already_is_mended_first() {
     assert!(said.contains("No majority of the 3 masters"), "{said}");
     assert!(said.contains("cluster failover takeover"), "{said}");
 }
+
+#[test]
+fn a_mitigation_that_cannot_be_tested_is_an_error() {
+    let mut question = question("kill host 10.0.0.5", 1);
+    assert!(answer(&question).untested.is_empty());
+    // The fault fits into the limit, but the wait before a mitigation does not.
+    question.set = vec!["limit=130s".to_owned()];
+    let untested = answer(&question).untested;
+    assert!(untested[0].diagnostics[0].message.contains("time limit"), "{untested:?}");
+}

@@ -11,6 +11,20 @@
 //!
 //! Rules are cited by their number (`§6.3`); `docs/rules.md` lists them.
 
+/// Logs a formatted line at the `notice` level.
+macro_rules! notice {
+    ($node:expr, $ctx:expr, $($text:tt)+) => {
+        $node.log($ctx, sim_store::text::log::Level::Notice, format_args!($($text)+))
+    };
+}
+
+/// Logs a formatted line at the `warning` level.
+macro_rules! warning {
+    ($node:expr, $ctx:expr, $($text:tt)+) => {
+        $node.log($ctx, sim_store::text::log::Level::Warning, format_args!($($text)+))
+    };
+}
+
 pub mod bus;
 pub mod clients;
 pub mod config;
@@ -25,7 +39,7 @@ pub mod table;
 pub mod wire;
 
 pub use self::slot_migration::Milestone;
-use crate::bus::{Bus, Todo};
+use crate::bus::Bus;
 use crate::clients::client::Clients;
 use crate::clients::{command, info};
 use crate::config::{Config, Mode};
@@ -92,7 +106,7 @@ impl Node {
                 // What is sent waits for what is saved, so a save cannot be put off, unless nothing was sent.
                 let can_wait = packet.kind == MessageType::Fail
                     && self.config.version.has(Rule::FailureActsAtOnce);
-                ctx.out.reads_on && (can_wait || !self.bus.todo.any(Todo::SAVE))
+                ctx.out.reads_on && (can_wait || !self.bus.must_save())
             }
             input => {
                 self.count_input(ctx, &input);
@@ -141,9 +155,11 @@ impl Node {
             Input::BootStep | Input::Packet(..) | Input::PassEnds => {}
             Input::LoadStep => self.load_step(ctx),
             Input::ReadTimeout => self.read_timeout(ctx),
-            Input::LinkUp(end) => self.link_up(ctx, &end),
-            Input::LinkLost(end, loss) => self.link_lost(ctx, &end, loss),
-            Input::Accepted(end) => self.link_accepted(ctx, &end),
+            Input::LinkUp(end) => self.with_bus(ctx, |bus, ctx| bus.link_up(ctx, &end)),
+            Input::LinkLost(end, loss) => {
+                self.with_bus(ctx, |bus, ctx| bus.link_lost(ctx, &end, loss))
+            }
+            Input::Accepted(end) => self.with_bus(ctx, |bus, ctx| bus.link_accepted(ctx, &end)),
             Input::ReplUp(_)
             | Input::ReplLost(..)
             | Input::ReplAccepted(_)
@@ -159,10 +175,11 @@ impl Node {
             Input::Command(client, args) => {
                 self.process.cached_time = ctx.now.millis();
                 self.clients.speaks = Some(client);
-                let met = self.bus.met.len();
+                let met = self.bus.pending_meetings();
                 command::execute(self, client, &args, ctx);
-                if let Some(&stranger) = self.bus.met.get(met) {
-                    self.tell_of_meeting(ctx, stranger);
+                if self.bus.pending_meetings() > met {
+                    let client = self.requester();
+                    self.with_bus(ctx, |bus, ctx| bus.log_meeting(ctx, met, &client));
                 }
             }
             Input::ClientGone(client) => command::client_gone(self, client, ctx),
@@ -203,7 +220,7 @@ impl Node {
         }
         let stall = ctx.now.millis() - self.process.cached_time;
         if stall > STALL {
-            self.bus.stalled = ctx.now.millis();
+            self.bus.note_stall(ctx.now.millis());
             ctx.out.belief(|| Notice::Stalled(stall));
         }
         self.process.cached_time = ctx.now.millis();
@@ -219,7 +236,7 @@ impl Node {
             self.replication_cron(ctx);
         }
         if self.in_cluster_mode() && self.every(CLUSTER_CRON_PERIOD) {
-            self.cluster_cron(ctx);
+            self.with_bus(ctx, Bus::cluster_cron);
             self.slot_migration_cron(ctx);
         }
         self.process.cron_loops += 1;
@@ -276,7 +293,7 @@ impl Node {
     }
 
     /// The letter of my log lines: a node is a replica here if a master is configured for replication (§13.1).
-    pub(crate) fn log_role(&self) -> Role {
+    fn log_role(&self) -> Role {
         if self.replication.master.is_some() { Role::Replica } else { Role::Master }
     }
 }

@@ -7,6 +7,7 @@ use crate::plan::listing_mistakes;
 use crate::source::Source;
 use crate::units::several;
 use crate::{reject, text};
+use sim_store::rules::majority;
 
 /// Reads the listing of a cluster from a file.
 ///
@@ -103,7 +104,7 @@ fn victim(cluster: &ListedCluster) -> Option<(&ListedNode, &ListedNode)> {
     let nodes = &cluster.nodes;
     let masters: Vec<&ListedNode> = nodes.iter().filter(|node| node.slots().is_some()).collect();
     let alive = masters.iter().filter(|master| master.is_up).count();
-    if (alive.saturating_sub(1)) * 2 <= masters.len() {
+    if alive.saturating_sub(1) < majority(masters.len()) {
         return None;
     }
     let heirs = |master: &ListedNode| {

@@ -42,6 +42,13 @@ pub struct Inquiry {
 }
 
 impl Inquiry {
+    /// Returns a command that is sent once, and may get any reply but an error.
+    #[must_use]
+    pub fn new(asked: Asked, command: Vec<String>) -> Inquiry {
+        let (command, test) = (command.into_iter().map(Counted::plain).collect(), Test::Answered);
+        Inquiry { negated: false, times: 1, counts: false, asked, command, field: None, test }
+    }
+
     /// The command when it was sent `n` times before.
     pub fn command_at(&self, n: u64) -> impl Iterator<Item = String> + '_ {
         self.command.iter().map(move |word| word.at(n))
@@ -200,15 +207,7 @@ fn opening(cursor: &mut Cursor<'_>) -> Result<Inquiry, Diagnostic> {
         times = cursor.value("how often", |text| units::count(text, 1, TIMES_MAX))?;
         cursor.keyword("times")?;
     }
-    let begin = |asked| Inquiry {
-        negated: false,
-        times,
-        counts,
-        asked,
-        command: Vec::new(),
-        field: None,
-        test: Test::Answered,
-    };
+    let begin = |asked| Inquiry { times, counts, ..Inquiry::new(asked, Vec::new()) };
     if cursor.take_if("via").is_some() {
         return Ok(begin(Asked::Cluster(cursor.node()?)));
     }

@@ -2,7 +2,7 @@
 //!
 //! The loader ([`load`]) turns text into a [`Plan`]:
 //! checked, resolved, plain data made before anything runs. Every mistake it finds is a
-//! [`Diagnostic`] that points at words. [`runner`] carries out the steps of a plan.
+//! [`Diagnostic`] that points at words. `sim_runner` carries out the steps of a plan.
 //!
 //! *Architecture invariant:* a step only says what is to be done. Nothing here runs, and nothing knows of terminals,
 //! colours or output formats.
@@ -11,7 +11,6 @@
 
 mod aliases;
 mod characters;
-mod composed;
 pub mod condition;
 pub mod diagnostic;
 pub mod draft;
@@ -44,11 +43,12 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 use toml::Spanned;
 
-pub use crate::composed::{Added, compose, compose_from};
 use crate::diagnostic::{Diagnostic, Rejected, Topic};
-use crate::file::ScenarioFile;
+use crate::file::{ScenarioFile, ScriptTable};
 use crate::imports::Imports;
 pub use crate::imports::{FileSource, Files};
+use crate::listing::ListedCluster;
+use crate::located::Located;
 use crate::plan::Plan;
 use crate::source::Source;
 use crate::tree::TreeTable;
@@ -89,11 +89,34 @@ pub fn load_from(
     finish(file, source, mistakes, files)
 }
 
-/// Makes a plan of tables that a program has filled in. Nothing in it can point at a text, so it is for runs without
-/// messages. None, if anything is wrong with them: [`load`] of their text says what.
-pub fn load_tables(file: ScenarioFile) -> Option<Plan> {
-    let no_files: Files<'_> = &|_| Err(String::new());
-    finish(file, Source::new("", String::new()), Vec::new(), &no_files).ok()
+/// Loads generated tables without their steps, for a [`ScriptBuilder`](plan::ScriptBuilder) to continue.
+///
+/// # Errors
+/// Returns the errors in the tables. They have no location, because there is no text.
+pub fn load_settings(mut file: ScenarioFile) -> Result<Plan, Box<Rejected>> {
+    let no_files: Files<'_> = &|_| Err("no files can be read here".to_owned());
+    file.script = Located::new(ScriptTable { steps: Vec::new(), ..file.script.value });
+    finish(file, Source::new("", String::new()), Vec::new(), &no_files)
+}
+
+/// Like [`load_from`], with the nodes of an existing cluster. The script may be empty.
+///
+/// # Errors
+/// Returns all errors in the scenario and its files.
+pub fn load_with_cluster(
+    name: &str,
+    bytes: &[u8],
+    overrides: &[String],
+    cluster: &ListedCluster,
+    files: &dyn FileSource,
+) -> Result<Plan, Box<Rejected>> {
+    let (mut file, mut source, mistakes) = read(name, bytes, overrides)?;
+    let listing = cluster.to_string();
+    let start = source.add("the listing", listing.clone());
+    let table = file.cluster.get_or_insert_default();
+    table.value.nodes = Some(Located { span: start..start + listing.len(), value: listing });
+    file.script = Located::new(file.script.value);
+    finish(file, source, mistakes, files)
 }
 
 fn finish(

@@ -1,6 +1,6 @@
 //! An in-memory copy of the files that a scenario imports.
 //!
-//! A session loads its scenario again for every step and every reset. It does so from this copy, so no request on the
+//! A session loads its scenario again for every replay and every reset. It does so from this copy, so no request on the
 //! control port can read a file.
 
 use std::cell::RefCell;

@@ -413,3 +413,14 @@ fn cluster_slots_does_not_show_which_nodes_are_down() {
     let with_nodes = diagnosis(&[&text, HEALTHY]);
     assert!(printed(&with_nodes, &with_nodes.findings()).starts_with("Healthy"));
 }
+
+#[test]
+fn a_remedy_that_cannot_be_tested_is_not_reported_as_useless() {
+    // No simulated node can have this port: its bus port would be out of range.
+    let text = changed(&[DOWN, ("10.0.0.1:6380@16380", "10.0.0.1:60000@16380")]);
+    let diagnosis = diagnosis(&[&text]);
+    let findings = diagnosis.findings();
+    let said = in_one_line(&printed(&diagnosis, &findings));
+    assert!(findings[0].remedy.is_none() && findings[0].error.is_some(), "{said}");
+    assert!(said.contains("No remedy could be tested") && said.contains("out of range"), "{said}");
+}

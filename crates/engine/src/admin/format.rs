@@ -5,6 +5,9 @@ mod json;
 use super::options::{ReplyFormat, ToolOptions};
 use super::release::ToolRelease;
 use sim_store::resp3::Reply;
+use sim_store::rules::Since;
+
+const BREAKS_BEFORE_NESTED_VALUES: Since = Since::redis(7, 0);
 
 /// The text of a reply, in the format that the options ask for. `verbatim` replies (INFO,
 /// CLUSTER NODES, …) are printed as they are in every format.
@@ -105,7 +108,7 @@ impl Formatter {
             self.push(name, &inner, text);
             text.pop();
             text.extend(b" => ");
-            if self.release.is_since_7() && has_lines(value) {
+            if self.release.has(BREAKS_BEFORE_NESTED_VALUES) && has_lines(value) {
                 text.push(b'\n');
                 text.extend(inner.bytes());
             }

@@ -6,7 +6,7 @@
 //! sends commands, reads replies, prints, asks and waits like the real program, mistakes included.
 //! Its rules have numbers of their own (`cli §9.2`).
 //!
-//! What a shell would give its output to, `grep` and the like, is in [`shell`](sim_scenario::shell).
+//! What a shell would give its output to, `grep` and the like, is in `sim_scenario::shell`.
 //!
 //! Floats are allowed in this one place: `redis-cli` computes its plans and percentages with 32-bit
 //! floats, which IEEE 754 makes as deterministic as integers.

@@ -8,9 +8,14 @@
 use super::Shell;
 use super::host::Address;
 use super::numbers::{atof, atoi, strtol};
-use super::release::ToolRelease;
+use super::release::{MOVES_SLOT_RANGES, SAYS_PRIMARY, ToolRelease};
 use sim_store::resp::{Args, args};
+use sim_store::rules::Since;
 use sim_store::time::Span;
+
+const HELP_SUCCEEDS: Since = Since::redis(7, 0);
+const HAS_JSON: Since = Since::redis(7, 0);
+const HAS_RESP2_FLAG: Since = Since::redis(7, 0);
 
 /// Everything the command line says.
 #[derive(Debug, Clone)]
@@ -264,7 +269,7 @@ impl<'a> Parser<'a> {
     fn read_flag(&mut self, word: &str) -> Result<bool, OptionError> {
         let options = &mut self.options;
         match word {
-            "--help" if self.release.is_since_7() => {
+            "--help" if self.release.has(HELP_SUCCEEDS) => {
                 return Err(OptionError::Help(self.release.usage()));
             }
             "--help" => return Err(self.usage()),
@@ -277,7 +282,7 @@ impl<'a> Parser<'a> {
             "--raw" => options.format = ReplyFormat::Raw,
             "--no-raw" => options.format = ReplyFormat::Formatted,
             "--csv" => options.format = ReplyFormat::Csv,
-            "--json" | "--quoted-json" if self.release.is_since_7() => {
+            "--json" | "--quoted-json" if self.release.has(HAS_JSON) => {
                 let is_quoted = word == "--quoted-json";
                 options.format =
                     if is_quoted { ReplyFormat::QuotedJson } else { ReplyFormat::Json };
@@ -286,7 +291,7 @@ impl<'a> Parser<'a> {
                 }
             }
             "-3" => options.resp3 = Resp3::Yes,
-            "-2" if self.release.is_since_7() => options.resp2 = true,
+            "-2" if self.release.has(HAS_RESP2_FLAG) => options.resp2 = true,
             "--quoted-input" => options.quoted_input = true,
             "--verbose" => options.verbose = true,
             "--latency" | "--latency-dist" | "--mono" | "--latency-history" | "--slave"
@@ -304,16 +309,18 @@ impl<'a> Parser<'a> {
         let (options, release) = (&mut self.cluster, self.release);
         // valkey-cli knows both names.
         let word = match word {
-            "--cluster-only-primaries" if release.is_valkey() => "--cluster-only-masters",
-            "--cluster-replica" if release.is_valkey() => "--cluster-slave",
-            "--cluster-use-empty-primaries" if release.is_valkey() => "--cluster-use-empty-masters",
-            "--cluster-fix-with-unreachable-primaries" if release.is_valkey() => {
+            "--cluster-only-primaries" if release.has(SAYS_PRIMARY) => "--cluster-only-masters",
+            "--cluster-replica" if release.has(SAYS_PRIMARY) => "--cluster-slave",
+            "--cluster-use-empty-primaries" if release.has(SAYS_PRIMARY) => {
+                "--cluster-use-empty-masters"
+            }
+            "--cluster-fix-with-unreachable-primaries" if release.has(SAYS_PRIMARY) => {
                 "--cluster-fix-with-unreachable-masters"
             }
             word => word,
         };
         let flag = match word {
-            "--cluster-use-atomic-slot-migration" if release.is_valkey_9_1() => {
+            "--cluster-use-atomic-slot-migration" if release.has(MOVES_SLOT_RANGES) => {
                 &mut options.use_atomic_slot_migration
             }
             "--cluster-only-masters" => &mut options.only_masters,
@@ -342,7 +349,9 @@ impl<'a> Parser<'a> {
     ) -> Result<Option<usize>, OptionError> {
         let Some(value) = after.first() else {
             return match word {
-                "-h" if self.release.is_since_7() => Err(OptionError::Help(self.release.usage())),
+                "-h" if self.release.has(HELP_SUCCEEDS) => {
+                    Err(OptionError::Help(self.release.usage()))
+                }
                 "-h" | "--cluster" => Err(self.usage()),
                 _ => Ok(None),
             };
@@ -386,7 +395,7 @@ impl<'a> Parser<'a> {
         match word {
             "--cluster-replicas" => options.replicas = atoi(value),
             "--cluster-master-id" => options.master_id = Some(value.to_owned()),
-            "--cluster-primary-id" if self.release.is_valkey() => {
+            "--cluster-primary-id" if self.release.has(SAYS_PRIMARY) => {
                 options.master_id = Some(value.to_owned());
             }
             "--cluster-from" => options.from = Some(value.to_owned()),

@@ -1,7 +1,23 @@
-//! Which program the operator uses. The tool is written after redis-cli 6.2.3; what later releases and valkey-cli do or
-//! say otherwise is asked here.
+//! The release of redis-cli or valkey-cli, and how each differs from redis-cli 6.2.3, which the code follows.
 
 use sim_store::rules::version::Release;
+use sim_store::rules::{ByRelease, Since};
+
+/// valkey-cli prints "primary" and "replica", and accepts both words in its options.
+pub(super) const SAYS_PRIMARY: Since = Since::VALKEY;
+/// `del-node` also removes unreachable nodes.
+pub(super) const REMOVES_UNREACHABLE: Since = Since::valkey(8, 1);
+/// `reshard` and `rebalance` plan slot ranges, and can migrate them atomically.
+pub(super) const MOVES_SLOT_RANGES: Since = Since::valkey(9, 1);
+
+const USAGE: ByRelease<&str> = ByRelease(
+    include_str!("usage/redis-6.2.txt"),
+    &[
+        (Since::redis(7, 0), include_str!("usage/redis-7.0.txt")),
+        (Since::redis(8, 0), include_str!("usage/redis-8.10.txt")),
+        (Since::VALKEY, include_str!("usage/valkey.txt")),
+    ],
+);
 
 /// The release of the tool.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -41,54 +57,20 @@ static VALKEY: Words = Words {
 };
 
 impl ToolRelease {
-    pub(super) const fn is_valkey(self) -> bool {
-        matches!(self.0, Release::Valkey(..))
+    pub(super) const fn has(self, behaviour: Since) -> bool {
+        behaviour.is_in(self.0)
     }
 
     pub(super) fn words(self) -> &'static Words {
-        if self.is_valkey() { &VALKEY } else { &REDIS }
-    }
-
-    /// Whether it came with Redis 7.0 or later, or with Valkey.
-    pub(super) const fn is_since_7(self) -> bool {
-        !self.0.is_before_7()
-    }
-
-    /// Whether `create` takes a single node, too.
-    pub(super) const fn creates_of_one(self) -> bool {
-        matches!(
-            self.0,
-            Release::Redis(7, 4.., _) | Release::Redis(8.., ..) | Release::Valkey(8.., ..)
-        )
-    }
-
-    /// Whether it moves slots with all their keys at once by itself, if the nodes can.
-    pub(super) const fn imports_at_once(self) -> bool {
-        matches!(self.0, Release::Redis(8, 10.., _) | Release::Redis(9.., ..))
-    }
-
-    /// Whether it removes nodes that cannot be reached, too.
-    pub(super) const fn removes_absent(self) -> bool {
-        matches!(self.0, Release::Valkey(8, 1.., _) | Release::Valkey(9.., ..))
-    }
-
-    /// Whether it is valkey-cli 9.1, which plans ranges of slots, and can have them exported at once.
-    pub(super) const fn is_valkey_9_1(self) -> bool {
-        matches!(self.0, Release::Valkey(9, 1.., _) | Release::Valkey(10.., ..))
+        if self.has(SAYS_PRIMARY) { &VALKEY } else { &REDIS }
     }
 
     /// All that any tool can do, for reading words before it is known which tool gets them.
     pub(super) const ANY: ToolRelease = ToolRelease(Release::Valkey(9, 1, 2));
 
-    /// What it prints for `--help`, and if the options make no sense.
+    /// Returns the text for `--help` and for invalid options.
     pub(super) fn usage(self) -> String {
-        let text = match self.0 {
-            Release::Valkey(..) => include_str!("usage/valkey.txt"),
-            Release::Redis(8.., ..) => include_str!("usage/redis-8.10.txt"),
-            Release::Redis(7, ..) => include_str!("usage/redis-7.0.txt"),
-            Release::Redis(..) => include_str!("usage/redis-6.2.txt"),
-        };
-        self.title() + "\n" + text
+        self.title() + "\n" + USAGE.get(self.0)
     }
 
     /// The name and number that it gives for itself.

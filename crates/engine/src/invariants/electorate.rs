@@ -22,7 +22,7 @@ use sim_node::effect::Notice;
 use sim_node::effect::notice::{Mandate, NodeRole, Order};
 use sim_node::wire::packet::Epoch;
 use sim_store::id::NodeIx;
-use sim_store::rules::Rule;
+use sim_store::rules::{Rule, majority};
 use sim_store::slot::Slot;
 use sim_store::time::{Span, Time};
 
@@ -235,7 +235,8 @@ impl Electorate {
             let Some(side) = sides.iter().find(|side| side.contains(&heir)) else { return false };
             let is_there = |&&name: &&NodeIx| view.named(name).is_some_and(|no| side.contains(&no));
             let masters = settled.iter().filter(is_there).count();
-            let is_unheard = *until >= at && !side.contains(&old) && 2 * masters <= settled.len();
+            let is_unheard =
+                *until >= at && !side.contains(&old) && masters < majority(settled.len());
             *until = UNTIL_HEALED;
             is_unheard
         });

@@ -9,8 +9,10 @@ use crate::world::observe::{Fault, What};
 use crate::world::view::NodeView;
 use sim_node::effect::notice::{FailEvidence, NodeRole, Notice};
 use sim_store::id::NodeIx;
-use sim_store::rules::Rule;
+use sim_store::rules::{Rule, Since, majority};
 use sim_store::time::{Span, Time};
+
+const UPDATES_STATE_AFTER_IMPORT: Since = Since::VALKEY;
 
 /// How much later than it is decided something may be seen here: a gossip entry is under way, a cron is late.
 const SLACK: Span = Span::millis(500);
@@ -207,7 +209,7 @@ impl FailureChecks {
             return None;
         }
         let masters = scene.electorate.fewest(scene.view, node);
-        let is_majority = |reports: usize| 2 * reports > masters;
+        let is_majority = |reports: usize| reports >= majority(masters);
         // A report may come with the first slots of its sender. It counts at once, and the masters are counted after that
         // (§6.6.4).
         let comes_with_slots =
@@ -248,7 +250,7 @@ impl FailureChecks {
             "reports were counted that were too old"
         } else if scene.record.at < first_look + SLACK {
             "it had not counted the masters since its start"
-        } else if 2 * valid.len() > scene.view.node(node).voters().len() {
+        } else if valid.len() >= majority(scene.view.node(node).voters().len()) {
             "it counts other masters than there are, and a minority has reported it"
         } else {
             "fewer than a majority were counted"
@@ -279,8 +281,8 @@ impl FailureChecks {
         // hear, which is the subject of `isolation.rs`.
         let counted = its.voters();
         let reached = counted.iter().filter(|&&master| reaches(master)).count();
-        let in_minority =
-            2 * reached <= counted.len() && !scene.electorate.are_most(scene.view, node, reaches);
+        let in_minority = reached < majority(counted.len())
+            && !scene.electorate.are_most(scene.view, node, reaches);
         let since = memory.minority_since.filter(|_| in_minority).or(in_minority.then_some(now));
         if let Some(before) = std::mem::replace(&mut memory.minority_since, since)
             && !in_minority
@@ -294,7 +296,7 @@ impl FailureChecks {
         // It takes imported slots at the end of a pass. Valkey looks at its state in the next one, and Redis when it learns of a
         // failure or of other masters (§6.6).
         let has_imported = std::mem::take(&mut memory.has_imported);
-        let looks_soon = its.settings().version.is_valkey();
+        let looks_soon = UPDATES_STATE_AFTER_IMPORT.is_in(its.settings().version.release());
         memory.has_not_looked |= has_imported && !looks_soon;
         if (has_imported || memory.has_not_looked) && in_minority && its.state_ok() {
             memory.news = looks_soon.then_some(now);

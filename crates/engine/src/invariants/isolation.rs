@@ -14,6 +14,7 @@ use crate::world::schedule::{Ground, Way};
 use crate::world::view::View;
 use sim_node::effect::notice::{NodeRole, Notice};
 use sim_store::id::NodeIx;
+use sim_store::rules::majority;
 use sim_store::time::{Span, Time};
 
 /// What a node may need beyond one and a half node timeouts: others may have told it of pongs that are half a
@@ -218,7 +219,7 @@ impl Isolation {
         let view = scene.view.node(node);
         let counted = view.voters();
         let reached = counted.iter().filter(|&&master| can_reach(scene, node, master)).count();
-        let counts_others = 2 * reached > counted.len();
+        let counts_others = reached >= majority(counted.len());
         // A node that has counted other masters may be in a minority by its own count from now on.
         let before = its.isolated.filter(|before| counts_others || !before.counts_others);
         // A master that is back makes up for one whose loss the node has not noticed yet.

@@ -9,6 +9,7 @@ use crate::world::observe::What;
 use sim_node::effect::notice::{Mandate, Notice};
 use sim_node::wire::packet::Epoch;
 use sim_store::id::{GroupIx, NodeIx};
+use sim_store::rules::majority;
 use sim_store::slot::owners::OwnedRun;
 use sim_store::time::Time;
 
@@ -147,7 +148,7 @@ impl Votes {
         let mut counted = counted.to_vec();
         counted.sort_unstable();
         counted.dedup();
-        let is_own_majority = 2 * counted.len() > scene.view.node(winner).voters().len();
+        let is_own_majority = counted.len() >= majority(scene.view.node(winner).voters().len());
         // A master may have been replaced since it voted.
         let are_most =
             |votes: &[NodeIx]| scene.electorate.were_most(scene.view, winner, asked.at, votes);

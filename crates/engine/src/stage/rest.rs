@@ -133,7 +133,7 @@ impl World {
         let Some(first) = members.first() else { return false };
         let alive: BTreeSet<NodeIx> =
             members.iter().map(|bus| bus.table.node(bus.myself)).collect();
-        if running.iter().any(|node| node.lacks_master())
+        if running.iter().any(|node| node.replication.lacks_master())
             || !members.iter().all(|bus| is_content(bus, &alive))
         {
             return false;

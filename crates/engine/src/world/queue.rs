@@ -149,7 +149,7 @@ impl<T> Queue<T> {
         self.soon.pop()
     }
 
-    /// When the earliest item is due; [`Key::NEVER`] if there is none.
+    /// When the earliest item is due; [`EventKey::NEVER`] if there is none.
     #[must_use]
     #[inline]
     pub fn peek(&self) -> EventKey {

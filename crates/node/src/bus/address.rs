@@ -2,10 +2,9 @@
 
 use std::net::IpAddr;
 
-use crate::Node;
-use crate::bus::{Bus, BusLine, Todo};
+use crate::bus::{Bus, BusCtx, BusLine, Decision, Todo};
 use crate::config::Config;
-use crate::effect::{Ctx, LinkEnd};
+use crate::effect::LinkEnd;
 use crate::table::PeerIx;
 use crate::wire::flags::Flags;
 use crate::wire::packet::{MessageType, Packet};
@@ -16,7 +15,7 @@ use sim_store::id::{Endpoint, EndpointIx, Ids};
 pub struct Announced(Option<(Endpoint, EndpointIx)>);
 
 /// What a node of this configuration announces (§1.2.1).
-pub(crate) fn announced_endpoint(config: &Config) -> Endpoint {
+pub(super) fn announced_endpoint(config: &Config) -> Endpoint {
     let or = |announced: u16, real: u16| if announced == 0 { real } else { announced };
     Endpoint {
         ip: config.announce_ip,
@@ -28,7 +27,7 @@ pub(crate) fn announced_endpoint(config: &Config) -> Endpoint {
 
 impl Bus {
     /// The endpoint that my headers carry (§1.2.2).
-    pub(crate) fn announced(&mut self, ids: &mut Ids, config: &Config) -> EndpointIx {
+    pub(super) fn announced(&mut self, ids: &mut Ids, config: &Config) -> EndpointIx {
         let wanted = announced_endpoint(config);
         match self.announced.0 {
             Some((endpoint, ix)) if endpoint == wanted => ix,
@@ -51,62 +50,64 @@ impl Bus {
     }
 
     /// The address of a packet's sender: the announced one, else where the connection comes from.
-    pub(crate) fn sender_endpoint(ids: &Ids, end: &LinkEnd, packet: &Packet) -> Endpoint {
+    pub(super) fn sender_endpoint(ids: &Ids, end: &LinkEnd, packet: &Packet) -> Endpoint {
         let header = ids.endpoint(packet.endpoint);
         Endpoint { ip: header.ip.or(Some(end.remote_ip)), ..header }
     }
-}
 
-impl Node {
     /// Learns my own address from the connection that a MEET, or the first PING, came in on
     /// (§5.3.1).
-    pub(crate) fn learn_my_address(&mut self, ctx: &mut Ctx<'_>, end: &LinkEnd, kind: MessageType) {
-        if self.config.announce_ip.is_some() {
+    pub(super) fn learn_my_address(
+        &mut self,
+        ctx: &mut BusCtx<'_>,
+        end: &LinkEnd,
+        kind: MessageType,
+    ) {
+        if ctx.config.announce_ip.is_some() {
             return;
         }
-        let mine = self.bus.my_endpoint(ctx.ids).ip;
+        let mine = self.my_endpoint(ctx.ids).ip;
         if mine == Some(end.local_ip) || (kind != MessageType::Meet && mine.is_some()) {
             return;
         }
-        self.bus.set_my_ip(ctx.ids, Some(end.local_ip));
-        self.bus.todo.add(Todo::SAVE);
-        self.log_cluster(ctx, BusLine::MyAddress { ip: end.local_ip });
+        self.set_my_ip(ctx.ids, Some(end.local_ip));
+        self.todo.add(Todo::SAVE);
+        self.log(ctx, BusLine::MyAddress { ip: end.local_ip });
     }
 
     /// Follows a change of `cluster-announce-ip` (§7.1).
-    pub(crate) fn sync_announced_ip(&mut self, ctx: &mut Ctx<'_>) {
-        if self.bus.announced_ip_seen != self.config.announce_ip {
-            self.bus.announced_ip_seen = self.config.announce_ip;
-            self.bus.set_my_ip(ctx.ids, self.config.announce_ip);
+    pub(super) fn sync_announced_ip(&mut self, ctx: &mut BusCtx<'_>) {
+        if self.announced_ip_seen != ctx.config.announce_ip {
+            self.announced_ip_seen = ctx.config.announce_ip;
+            self.set_my_ip(ctx.ids, self.announced_ip_seen);
         }
     }
 
-    /// Stores a known sender's address if it is not what I thought. Returns whether it changed
-    /// (§5.4).
-    pub(crate) fn update_address(
+    /// Stores a known sender's address if it changed (§5.4).
+    pub(super) fn update_address(
         &mut self,
-        ctx: &mut Ctx<'_>,
+        ctx: &mut BusCtx<'_>,
         peer: PeerIx,
         end: &LinkEnd,
         packet: &Packet,
-    ) -> bool {
-        if self.bus.table.link(peer) == Some(end.id) {
-            return false;
+    ) {
+        if self.table.link(peer) == Some(end.id) {
+            return;
         }
         let endpoint = Bus::sender_endpoint(ctx.ids, end, packet);
-        if endpoint == ctx.ids.endpoint(self.bus.table.endpoint(peer)) {
-            return false;
+        if endpoint == ctx.ids.endpoint(self.table.endpoint(peer)) {
+            return;
         }
         let ix = ctx.ids.intern_endpoint(endpoint);
-        self.bus.table.set_endpoint(peer, ix);
-        self.bus.close_link(ctx, peer);
-        self.bus.table.clear_flags(peer, Flags::NOADDR);
-        let node = self.bus.id_of(ctx.ids, peer);
-        self.log_cluster(ctx, BusLine::NewAddress { node, at: endpoint });
-        if !self.bus.is_master() && self.bus.my_master() == Some(peer) {
-            self.follow(ctx, endpoint);
+        self.table.set_endpoint(peer, ix);
+        self.close_link(ctx, peer);
+        self.table.clear_flags(peer, Flags::NOADDR);
+        self.todo.add(Todo::SAVE | Todo::UPDATE);
+        let node = self.id_of(ctx.ids, peer);
+        self.log(ctx, BusLine::NewAddress { node, at: endpoint });
+        if !self.is_master() && self.my_master() == Some(peer) {
+            ctx.decide(Decision::Follow(endpoint));
         }
-        true
     }
 }
 
@@ -146,13 +147,13 @@ mod tests {
             remote_ip: ip(4),
             remote_port: 40_000,
         };
-        lab.act(0, |node, ctx| node.learn_my_address(ctx, &end, MessageType::Ping));
+        lab.on_bus(0, |bus, ctx| bus.learn_my_address(ctx, &end, MessageType::Ping));
         assert!(lab.logged(0, "IP address for this node updated to 10.0.0.4"));
         let elsewhere = LinkEnd { local_ip: ip(8), ..end };
-        lab.act(0, |node, ctx| node.learn_my_address(ctx, &elsewhere, MessageType::Ping));
+        lab.on_bus(0, |bus, ctx| bus.learn_my_address(ctx, &elsewhere, MessageType::Ping));
         assert!(lab.line(0, 0).contains(" 10.0.0.4:"));
         lab.forget_records();
-        lab.act(0, |node, ctx| node.learn_my_address(ctx, &elsewhere, MessageType::Meet));
+        lab.on_bus(0, |bus, ctx| bus.learn_my_address(ctx, &elsewhere, MessageType::Meet));
         assert!(lab.line(0, 0).contains(" 10.0.0.9:"), "a MEET always does");
         assert_eq!(lab.saves, [(0, false)]);
     }

@@ -1,49 +1,55 @@
 //! What is done before the process sleeps again (§0.4).
 
-use crate::Node;
-use crate::bus::{PongTo, Todo};
-use crate::effect::{Ctx, Effect};
+use crate::bus::{Bus, BusCtx, PongTo, Todo};
 use sim_store::rules::Rule;
 
-impl Node {
-    /// Works off the to-do set, again and again while there are messages to be written: these wake
-    /// the event loop for another pass, and what a pass adds to the set is done in the next (§0.4).
-    /// What is left then waits for the next input.
+impl Bus {
     #[inline]
-    pub(crate) fn before_sleep(&mut self, ctx: &mut Ctx<'_>) {
-        loop {
-            if self.bus.todo != Todo::NOTHING {
-                self.work_off(ctx);
-            }
-            if std::mem::take(&mut self.bus.queued) == 0 || self.bus.todo == Todo::NOTHING {
-                return;
-            }
-            ctx.out.effects.push(Effect::PassEnds);
-        }
+    pub(crate) fn has_deferred_work(&self) -> bool {
+        self.todo != Todo::NOTHING
+    }
+
+    /// Schedules work for the end of this pass.
+    pub(crate) fn defer(&mut self, work: Todo) {
+        self.todo.add(work);
+    }
+
+    /// Returns true if nodes.conf has to be written before the process sleeps.
+    #[inline]
+    pub(crate) fn must_save(&self) -> bool {
+        self.todo.any(Todo::SAVE)
+    }
+
+    /// Returns true if messages were queued since the last call.
+    #[inline]
+    pub(crate) fn take_queued(&mut self) -> bool {
+        std::mem::take(&mut self.queued) > 0
     }
 
     #[inline(never)]
-    fn work_off(&mut self, ctx: &mut Ctx<'_>) {
-        let todo = std::mem::take(&mut self.bus.todo);
-        let state_first = self.bus.rules.version.has(Rule::FailureActsAtOnce);
+    pub(crate) fn run_deferred_work(&mut self, ctx: &mut BusCtx<'_>) {
+        let todo = std::mem::take(&mut self.todo);
+        let state_first = self.rules.version.has(Rule::FailureActsAtOnce);
         if todo.any(Todo::UPDATE) && state_first {
             self.update_state(ctx);
         }
-        if todo.any(Todo::MANUAL_FAILOVER) && !self.bus.is_master() {
+        if todo.any(Todo::MANUAL_FAILOVER) && !self.is_master() {
             self.manual_failover_step(ctx);
             self.failover_step(ctx);
         } else if todo.any(Todo::FAILOVER) {
             self.failover_step(ctx);
         }
-        if todo.any(Todo::UPDATE) && !state_first {
-            self.update_state(ctx);
-        }
-        if todo.any(Todo::SAVE) {
-            self.save_config(ctx, todo.any(Todo::FSYNC));
-        }
-        if todo.any(Todo::TELL_ALL) {
-            self.broadcast_pong(ctx, PongTo::All);
-        }
+        self.then(ctx, move |bus, ctx| {
+            if todo.any(Todo::UPDATE) && !state_first {
+                bus.update_state(ctx);
+            }
+            if todo.any(Todo::SAVE) {
+                bus.save_config(ctx, todo.any(Todo::FSYNC));
+            }
+            if todo.any(Todo::TELL_ALL) {
+                bus.broadcast_pong(ctx, PongTo::All);
+            }
+        });
     }
 }
 
@@ -70,7 +76,7 @@ mod tests {
         lab.forget_records();
         lab.act(0, |node, ctx| {
             node.bus.todo.add(Todo::SAVE | Todo::FSYNC);
-            node.save_config(ctx, false);
+            node.bus.save_config(ctx, false);
             assert_eq!(node.bus.todo, Todo::FSYNC);
         });
         assert_eq!(lab.saves, [(0, false)]);

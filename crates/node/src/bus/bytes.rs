@@ -3,18 +3,15 @@
 use std::fmt::{self, Write as _};
 
 use crate::wire::packet::{MessageType, Packet};
-use sim_store::rules::version::Release;
+use sim_store::rules::Since;
+
+pub(super) const COUNTS_BYTES: Since = Since::valkey(9, 1);
 
 /// The bytes of both directions.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct BusBytes {
     pub(crate) sent: BytesOneWay,
     pub(crate) received: BytesOneWay,
-}
-
-/// Whether a release tells them. The others need not count.
-pub(crate) const fn are_told(release: Release) -> bool {
-    matches!(release, Release::Valkey(9, 1.., _) | Release::Valkey(10.., ..))
 }
 
 /// The bytes of one direction.
@@ -28,7 +25,7 @@ pub(crate) struct BytesOneWay {
 impl BytesOneWay {
     /// Counts a message.
     #[inline]
-    pub(crate) fn add(&mut self, packet: &Packet) {
+    pub(super) fn add(&mut self, packet: &Packet) {
         let bytes = u64::from(packet.wire_bytes());
         self.all += bytes;
         if matches!(packet.kind, MessageType::Publish | MessageType::Module) {
@@ -39,7 +36,7 @@ impl BytesOneWay {
 
 impl BusBytes {
     /// Writes the lines of CLUSTER INFO.
-    pub(crate) fn write_to(&self, out: &mut String) -> fmt::Result {
+    pub(super) fn write_to(&self, out: &mut String) -> fmt::Result {
         let (sent, received) = (self.sent, self.received);
         for (kind, sent, received) in [
             ("", sent.all, received.all),

@@ -2,16 +2,16 @@
 
 use std::sync::Arc;
 
-use crate::Node;
-use crate::bus::{Bus, BusLine, Todo};
-use crate::effect::Ctx;
+use crate::bus::{Bus, BusCtx, BusLine, Decision, Todo};
 use crate::effect::end::Bug;
 use crate::table::PeerIx;
 use crate::wire::flags::Flags;
 use crate::wire::packet::{Body, Epoch, Packet};
-use sim_store::rules::version::Release::Valkey;
-use sim_store::rules::{Defect, Rule};
+use sim_store::rules::{Defect, Rule, Since};
 use sim_store::slot::{Slot, SlotSet};
+
+const LOGS_MOVED_SLOTS: Since = Since::VALKEY;
+const LOGS_SLOT_RANGES: Since = Since::valkey(9, 0);
 
 /// Where the number of slots stands in the record of a node.
 const OFFSET_OF_NUMSLOTS: u64 = 0x848;
@@ -24,8 +24,7 @@ struct Rebound {
     from_my_shard: u16,
     /// Slots that were mine.
     mine: SlotSet,
-    /// Those of them that still hold keys.
-    dirty: Vec<Slot>,
+
     /// Whether I keep a slot that I have just imported from the claimer.
     defended: bool,
     /// Slots that nodes of other shards claimed until now, if my release tells of them.
@@ -49,9 +48,9 @@ impl Bus {
     }
 
     /// The first of some slots whose owner has a greater epoch than this, and its owner (§5.6.7, §8.4).
-    pub(crate) fn newer_owner(&self, slots: &SlotSet, epoch: Epoch) -> Option<(Slot, PeerIx)> {
+    pub(super) fn newer_owner(&self, slots: &SlotSet, epoch: Epoch) -> Option<(Slot, PeerIx)> {
         let parts = slots.runs().flat_map(|run| self.slots.parts(run));
-        let is_claimed = |slot: &Slot| !self.unclaimed().contains(slot);
+        let is_claimed = |slot: &Slot| !self.unclaimed.contains(slot);
         let owners = parts.filter_map(|((first, last), owner)| Some((first, last, owner?)));
         let mut newer = owners.filter(|&(_, _, owner)| self.table.peer(owner).config_epoch > epoch);
         newer.find_map(|(first, last, owner)| Some((first.up_to(last).find(is_claimed)?, owner)))
@@ -71,13 +70,13 @@ impl Bus {
     }
 
     /// The slots of a node, as far as it claims them itself.
-    pub(crate) fn claimed_slots(&self, of: PeerIx) -> Arc<SlotSet> {
+    pub(super) fn claimed_slots(&self, of: PeerIx) -> Arc<SlotSet> {
         let slots = &self.table.peer(of).slots;
-        if self.unclaimed().is_empty() {
+        if self.unclaimed.is_empty() {
             return Arc::clone(slots);
         }
         let mut claimed = SlotSet::clone(slots);
-        self.unclaimed().iter().for_each(|&slot| claimed.remove(slot));
+        self.unclaimed.iter().for_each(|&slot| claimed.remove(slot));
         Arc::new(claimed)
     }
 
@@ -86,19 +85,12 @@ impl Bus {
         if self.rules.version.has(Rule::UnclaimedSlotsAreFree) {
             self.claimed_again(|slot| claimed.contains(slot));
             let left = self.table.peer(claimer).slots.without(claimed);
-            self.add_unclaimed(&left);
+            self.unclaimed.extend(left.iter());
         }
     }
 
-    /// Binds every claimed slot to the claimer, unless its owner has the same or a greater epoch (§5.8.3). `has_keys`
-    /// says whether I hold keys of a slot.
-    fn rebind(
-        &mut self,
-        claimer: PeerIx,
-        epoch: Epoch,
-        claimed: &SlotSet,
-        has_keys: impl Fn(Slot) -> bool,
-    ) -> Rebound {
+    /// Binds every claimed slot to the claimer, unless its owner has the same or a greater epoch (§5.8.3).
+    fn rebind(&mut self, claimer: PeerIx, epoch: Epoch, claimed: &SlotSet) -> Rebound {
         let my_shard = self.slot_speaker(self.myself);
         let epochs_count = !self.rules.defects.has(Defect::ClaimsIgnoreEpochs);
         let keeps = |owner| epochs_count && self.table.peer(owner).config_epoch >= epoch;
@@ -106,16 +98,16 @@ impl Bus {
         let mut taken = SlotSet::default();
         let wanted = claimed.without(&self.table.peer(claimer).slots);
         let imports_stay = !self.rules.version.has(Rule::ImportsFollowFailovers);
-        let tells = self.rules.version.is_valkey();
+        let tells = LOGS_MOVED_SLOTS.is_in(self.rules.version.release());
         for ((first, last), owner) in wanted.runs().flat_map(|run| self.slots.parts(run)) {
             let is_kept = owner.is_some_and(keeps);
             if let Some(owner) = owner.filter(|_| tells && !is_kept)
                 && !self.same_shard(owner, claimer)
-                && !self.unclaimed().contains(&first)
+                && !self.unclaimed.contains(&first)
             {
                 rebound.moved.push((first, last, owner));
             }
-            if is_kept && self.unclaimed().is_empty() {
+            if is_kept && self.unclaimed.is_empty() {
                 continue;
             }
             let mine = owner == Some(self.myself);
@@ -127,13 +119,12 @@ impl Bus {
                 taken.insert_run(first, last);
                 if mine {
                     rebound.mine.insert_run(first, last);
-                    rebound.dirty.extend(first.up_to(last).filter(|&slot| has_keys(slot)));
                 }
                 continue;
             }
             for slot in first.up_to(last) {
                 let is_imported = imports_stay && self.slots.importing.contains_key(&slot);
-                if is_imported || is_kept && !self.unclaimed().contains(&slot) {
+                if is_imported || is_kept && !self.unclaimed.contains(&slot) {
                     continue;
                 }
                 if mine && self.imported.get(&slot).is_some_and(|(from, _)| *from == claimer) {
@@ -142,7 +133,6 @@ impl Bus {
                 }
                 if mine {
                     rebound.mine.insert(slot);
-                    rebound.dirty.extend(has_keys(slot).then_some(slot));
                 }
                 rebound.from_my_shard += u16::from(from_my_shard);
                 taken.insert(slot);
@@ -154,122 +144,100 @@ impl Bus {
         }
         rebound
     }
-}
 
-impl Node {
-    /// Compares what a known sender claims with what I know, takes over what is newer and tells it
-    /// what is older (§5.6.5-§5.6.8).
-    pub(crate) fn compare_claim(&mut self, ctx: &mut Ctx<'_>, sender: PeerIx, packet: &Packet) {
-        let is_master = self.bus.table.flags(sender).is_master();
-        if !is_master && self.bus.rules.version.has(Rule::ReplicasClaimNothing) {
+    /// Compares the sender's slots with the local view: adopts newer claims and corrects stale ones (§5.6.5-§5.6.8).
+    pub(super) fn compare_claim(&mut self, ctx: &mut BusCtx<'_>, sender: PeerIx, packet: &Packet) {
+        let is_master = self.table.flags(sender).is_master();
+        if !is_master && self.rules.version.has(Rule::ReplicasClaimNothing) {
             return;
         }
-        if self.bus.claim_differs(sender, &packet.slots) {
-            let (by, shard) = (self.bus.id_of(ctx.ids, sender), self.bus.shard_id(ctx.ids, sender));
-            self.log_cluster(ctx, BusLine::OtherSlots { by, shard });
-            if is_master || self.bus.rules.defects.has(Defect::ReplicasClaimSlots) {
-                self.update_slots(ctx, sender, packet.config_epoch, &packet.slots);
-                self.bus.note_unclaimed(sender, &packet.slots);
+        let epoch = packet.config_epoch;
+        if self.claim_differs(sender, &packet.slots) {
+            let (by, shard) = self.id_and_shard(ctx.ids, sender);
+            self.log(ctx, BusLine::OtherSlots { by, shard });
+            let may_claim = is_master || self.rules.defects.has(Defect::ReplicasClaimSlots);
+            if may_claim {
+                self.update_slots(ctx, sender, epoch, &packet.slots);
             }
-            let foreign = packet.slots.without(&self.bus.table.peer(sender).slots);
-            let newer = self.bus.newer_owner(&foreign, packet.config_epoch);
-            let owner = newer.map(|(_, owner)| owner);
-            if let Some(owner) = owner.or_else(|| self.bus.dead_rival(sender, packet, &foreign)) {
-                self.correct_claim(ctx, sender, owner);
+            self.then_with(ctx, packet, move |bus, ctx, packet| {
+                if may_claim {
+                    bus.note_unclaimed(sender, &packet.slots);
+                }
+                bus.correct_claim(ctx, sender, packet);
+            });
+        }
+        self.then(ctx, move |bus, ctx| {
+            // An old packet may carry an epoch that its sender has left behind.
+            let has_epoch = |ix| bus.table.peer(ix).config_epoch == epoch;
+            if is_master && has_epoch(bus.myself) && has_epoch(sender) && bus.is_master() {
+                bus.resolve_epoch_collision(ctx, sender);
             }
-        }
-        let mine = self.bus.table.peer(self.bus.myself).config_epoch;
-        // An old packet may carry an epoch that its sender has left behind.
-        let theirs = self.bus.table.peer(sender).config_epoch;
-        let collides = packet.config_epoch == mine && theirs == mine;
-        if self.bus.is_master() && is_master && collides {
-            self.resolve_epoch_collision(ctx, sender);
-        }
+        });
     }
 
-    /// Tells a sender of old claims about one owner of its slots (§5.6.7).
-    fn correct_claim(&mut self, ctx: &mut Ctx<'_>, sender: PeerIx, owner: PeerIx) {
-        let by = self.bus.id_of(ctx.ids, sender);
-        self.log_cluster(ctx, BusLine::OldClaim { by, owner: self.bus.id_of(ctx.ids, owner) });
+    /// Sends an UPDATE if the sender claims a slot that has a newer owner (§5.6.7).
+    fn correct_claim(&mut self, ctx: &mut BusCtx<'_>, sender: PeerIx, packet: &Packet) {
+        let foreign = packet.slots.without(&self.table.peer(sender).slots);
+        let newer = self.newer_owner(&foreign, packet.config_epoch).map(|(_, owner)| owner);
+        let Some(owner) = newer.or_else(|| self.dead_rival(sender, packet, &foreign)) else {
+            return;
+        };
+        let by = self.id_of(ctx.ids, sender);
+        self.log(ctx, BusLine::OldClaim { by, owner: self.id_of(ctx.ids, owner) });
         self.send_update(ctx, sender, owner);
     }
 
-    /// Takes over a claim of slots, and follows it if it took the last slot of my shard (§5.8).
-    fn update_slots(&mut self, ctx: &mut Ctx<'_>, by: PeerIx, epoch: Epoch, claimed: &SlotSet) {
-        if by == self.bus.myself {
-            return self.log_cluster(ctx, BusLine::UpdateAboutMe);
+    /// Adopts a claim, and follows the claimer if it took the last slot of this node's shard (§5.8).
+    fn update_slots(&mut self, ctx: &mut BusCtx<'_>, by: PeerIx, epoch: Epoch, claimed: &SlotSet) {
+        if by == self.myself {
+            return self.log(ctx, BusLine::UpdateAboutMe);
         }
-        let my_shard = self.bus.slot_speaker(self.bus.myself);
-        let (keys, now) = (&self.keys, ctx.now.millis());
-        self.bus.imported.retain(|_, (_, until)| now < *until);
-        let rebound = self.bus.rebind(by, epoch, claimed, |slot| keys.count_in_slot(slot) > 0);
+        let my_shard = self.slot_speaker(self.myself);
+        self.imported.retain(|_, (_, until)| ctx.now.millis() < *until);
+        let rebound = self.rebind(by, epoch, claimed);
         if rebound.defended {
             self.bump_epoch_without_consensus(ctx);
         }
         self.tell_of_moved(ctx, by, &rebound.moved);
-        let is_migrated = !rebound.mine.is_empty() && self.slots_lost(ctx, &rebound.mine);
         let loses = rebound.from_my_shard > 0;
-        let left = match my_shard {
-            Some(ix) => self.bus.table.peer(ix).slot_count,
-            // It counts the slots of a master that it does not know.
-            None if loses => return self.crash(ctx, Bug::Segfault(OFFSET_OF_NUMSLOTS)),
-            None => 0,
-        };
-        let follow = self.config.allow_replica_migration || claimed.len() == rebound.from_my_shard;
-        let stays =
-            self.bus.is_master() && self.bus.rules.defects.has(Defect::OldMastersStayMasters);
-        if loses && left == 0 && follow && !stays {
-            let (of, shard) = (self.bus.id_of(ctx.ids, by), self.bus.shard_id(ctx.ids, by));
-            self.log_cluster(ctx, BusLine::NowReplica { of, shard });
-            let was_master = self.bus.is_master();
-            self.set_my_master(ctx, by);
-            if was_master {
-                self.data_was_the_masters();
+        // Redis reads the slot count of a master that it does not know.
+        let crashes = loses && my_shard.is_none();
+        let follows = loses
+            && my_shard.is_some_and(|ix| self.table.peer(ix).slot_count == 0)
+            && (ctx.config.allow_replica_migration || claimed.len() == rebound.from_my_shard)
+            && !(self.is_master() && self.rules.defects.has(Defect::OldMastersStayMasters));
+        let grandmaster = self.grandmaster(Rule::ReplicasFollowMasters);
+        if !rebound.mine.is_empty() {
+            let keeps_keys = crashes || follows || grandmaster.is_some();
+            ctx.decide(Decision::ReleaseSlots { slots: Box::new(rebound.mine), keeps_keys });
+        }
+        self.then(ctx, move |bus, ctx| {
+            if crashes {
+                ctx.decide(Decision::Crash(Bug::Segfault(OFFSET_OF_NUMSLOTS)));
+            } else if follows {
+                let was_master = bus.is_master();
+                bus.follow_new_owner(ctx, by);
+                if was_master {
+                    ctx.decide(Decision::KeepData);
+                }
+            } else if let Some(top) = grandmaster {
+                bus.follow_grandmaster(ctx, top);
             }
-            self.bus.todo.add(Todo::SAVE | Todo::UPDATE | Todo::FSYNC);
-        } else if let Some(top) = self.grandmaster(Rule::ReplicasFollowMasters) {
-            self.log_cluster(ctx, BusLine::SubReplica { of: self.bus.id_of(ctx.ids, top) });
-            self.set_my_master(ctx, top);
-            self.bus.todo.add(Todo::SAVE | Todo::UPDATE | Todo::FSYNC);
-        } else if is_migrated {
-            self.drop_migrated_keys(ctx, &rebound.dirty);
-        } else {
-            for slot in rebound.dirty {
-                self.keys.delete_slot(slot);
-            }
-        }
-    }
-
-    /// I have imported a slot. What was sent before the former owner had heard of it may say that it is still there.
-    pub(crate) fn defend_import(&mut self, ctx: &Ctx<'_>, slot: Slot, from: PeerIx) {
-        if self.bus.rules.version.has(Rule::ImportsAreDefended) {
-            let until = ctx.now.millis() + self.config.node_timeout;
-            self.bus.imported.insert(slot, (from, until));
-        }
-    }
-
-    /// What I have is what the shard had until now. How old that is counts from now on, in versions in which it counts
-    /// for an old master at all (`old-masters-have-fresh-data`).
-    fn data_was_the_masters(&mut self) {
-        self.replication.has_synced = true;
-        if self.bus.rules.version.has(Rule::OldMastersHaveFreshData) {
-            self.replication.down_since = self.unix_now();
-        }
+        });
     }
 
     /// Slots have gone to another shard, so an operator has moved them. I do not give them away any more.
-    fn tell_of_moved(&mut self, ctx: &mut Ctx<'_>, to: PeerIx, moved: &[(Slot, Slot, PeerIx)]) {
-        let in_ranges = matches!(self.bus.rules.version.release(), Valkey(9.., ..));
-        let (id, shard) = (self.bus.id_of(ctx.ids, to), self.bus.shard_id(ctx.ids, to));
+    fn tell_of_moved(&mut self, ctx: &mut BusCtx<'_>, to: PeerIx, moved: &[(Slot, Slot, PeerIx)]) {
+        let in_ranges = LOGS_SLOT_RANGES.is_in(self.rules.version.release());
+        let (id, shard) = self.id_and_shard(ctx.ids, to);
         for &(first, last, owner) in moved {
-            if !self.bus.same_shard(to, self.bus.myself) {
+            if !self.same_shard(to, self.myself) {
                 self.end_migrations(ctx, first, last);
             }
-            let (from, from_shard) =
-                (self.bus.id_of(ctx.ids, owner), self.bus.shard_id(ctx.ids, owner));
+            let (from, from_shard) = self.id_and_shard(ctx.ids, owner);
             let mut tell = |first, last| {
                 let line = BusLine::SlotsMoved { first, last, from, from_shard, to: id, shard };
-                self.log_cluster(ctx, line);
+                self.log(ctx, line);
             };
             match in_ranges {
                 true => tell(first, last),
@@ -278,51 +246,53 @@ impl Node {
         }
     }
 
-    fn end_migrations(&mut self, ctx: &mut Ctx<'_>, first: Slot, last: Slot) {
+    fn end_migrations(&mut self, ctx: &mut BusCtx<'_>, first: Slot, last: Slot) {
         let ended: Vec<(Slot, PeerIx)> =
-            self.bus.slots.migrating.range(first..=last).map(|(slot, to)| (*slot, *to)).collect();
+            self.slots.migrating.range(first..=last).map(|(slot, to)| (*slot, *to)).collect();
         for (slot, to) in ended {
-            self.bus.slots.migrating.remove(&slot);
-            let (to, shard) = (self.bus.id_of(ctx.ids, to), self.bus.shard_id(ctx.ids, to));
-            self.log_cluster(ctx, BusLine::MigrationEnds { slot, to, shard });
+            self.slots.migrating.remove(&slot);
+            let (to, shard) = self.id_and_shard(ctx.ids, to);
+            self.log(ctx, BusLine::MigrationEnds { slot, to, shard });
         }
     }
 
     /// The master of my master, if that has become a replica, and I go over to it by this rule.
-    pub(crate) fn grandmaster(&self, by: Rule) -> Option<PeerIx> {
-        let top = self.bus.table.peer(self.bus.my_master()?).replica_of()?;
-        (self.bus.rules.version.has(by) && top != self.bus.myself).then_some(top)
+    pub(super) fn grandmaster(&self, by: Rule) -> Option<PeerIx> {
+        let top = self.table.peer(self.my_master()?).replica_of()?;
+        (self.rules.version.has(by) && top != self.myself).then_some(top)
     }
 
     /// UPDATE: the sender tells me what another node owns (§5.10).
-    pub(crate) fn receive_update(&mut self, ctx: &mut Ctx<'_>, packet: &Packet) {
+    pub(super) fn receive_update(&mut self, ctx: &mut BusCtx<'_>, packet: &Packet) {
         let Body::Update { node, config_epoch, slots } = &packet.body else { return };
-        let Some(about) = self.bus.table.find(*node) else { return };
-        let old = self.bus.table.peer(about).config_epoch;
-        let mine = self.bus.table.peer(self.bus.myself).config_epoch;
-        let is_dead_rival = self.bus.rules.version.has(Rule::DeadOwnersAreToldOf)
-            && self.bus.is_master()
-            && about != self.bus.myself
+        let Some(about) = self.table.find(*node) else { return };
+        let old = self.table.peer(about).config_epoch;
+        let mine = self.table.peer(self.myself).config_epoch;
+        let is_dead_rival = self.rules.version.has(Rule::DeadOwnersAreToldOf)
+            && self.is_master()
+            && about != self.myself
             && mine == *config_epoch;
         if old >= *config_epoch && !is_dead_rival {
             return;
         }
-        if let Some(sender) = self.bus.table.find(packet.sender) {
-            let of = |ix| (self.bus.id_of(ctx.ids, ix), self.bus.shard_id(ctx.ids, ix));
+        if let Some(sender) = self.table.find(packet.sender) {
+            let of = |ix| self.id_and_shard(ctx.ids, ix);
             let ((by, by_shard), (about, shard)) = (of(sender), of(about));
             let new = *config_epoch;
             let line = BusLine::UpdateReceived { by, by_shard, about, shard, old, new };
-            self.log_cluster(ctx, line);
+            self.log(ctx, line);
         }
-        if self.bus.table.flags(about).is_replica() {
+        if self.table.flags(about).is_replica() {
             self.make_master(ctx, about);
         }
-        self.bus.set_config_epoch(ctx, about, old.max(*config_epoch));
-        self.bus.todo.add(Todo::SAVE | Todo::FSYNC);
+        self.set_config_epoch(ctx, about, old.max(*config_epoch));
+        self.todo.add(Todo::SAVE | Todo::FSYNC);
         self.update_slots(ctx, about, *config_epoch, slots);
-        if is_dead_rival && self.bus.is_master() {
-            self.leave_epoch(ctx, about);
-        }
+        self.then(ctx, move |bus, ctx| {
+            if is_dead_rival && bus.is_master() {
+                bus.leave_epoch(ctx, about);
+            }
+        });
     }
 }
 

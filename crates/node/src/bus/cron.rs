@@ -1,8 +1,7 @@
 //! The cluster cron, ten times a second (§7).
 
-use crate::Node;
-use crate::bus::{Bus, BusLine, Todo};
-use crate::effect::Ctx;
+use crate::bus::{Bus, BusCtx, BusLine, Decision, Todo};
+use crate::config::Config;
 use crate::table::PeerIx;
 use crate::wire::flags::Flags;
 use crate::wire::packet::MessageType;
@@ -14,17 +13,17 @@ const RANDOM_PING_CRONS: u64 = 10;
 /// Of so many draws the one that was silent for longest is pinged (§1.1).
 const RANDOM_PING_DRAWS: u32 = 5;
 
-impl Node {
+impl Bus {
     /// One run of the cluster cron (§7).
-    pub(crate) fn cluster_cron(&mut self, ctx: &mut Ctx<'_>) {
-        self.bus.cron_iteration += 1;
+    pub(crate) fn cluster_cron(&mut self, ctx: &mut BusCtx<'_>) {
+        self.cron_iteration += 1;
         self.sync_announced_ip(ctx);
-        self.bus.sync_names(&self.config);
-        self.sync_nofailover();
-        self.bus.pfail_nodes = self.bus.table.census().pfail;
+        self.sync_names(ctx.config);
+        self.sync_nofailover(ctx.config);
+        self.pfail_nodes = self.table.census().pfail;
         self.expire_handshakes(ctx);
         self.connect_missing(ctx);
-        if self.bus.cron_iteration.is_multiple_of(RANDOM_PING_CRONS) {
+        if self.cron_iteration.is_multiple_of(RANDOM_PING_CRONS) {
             self.ping_at_random(ctx);
             self.introduce_again(ctx);
         }
@@ -33,68 +32,65 @@ impl Node {
     }
 
     /// The part of the cluster cron that is about peers, when nothing else has to be done (§7.1-§7.4).
-    pub(crate) fn look_after_peers(&mut self, ctx: &mut Ctx<'_>) {
-        let topology = self.bus.table.topology();
-        self.bus.pfail_nodes = self.bus.table.census().pfail;
+    pub(crate) fn look_after_peers(&mut self, ctx: &mut BusCtx<'_>) {
+        self.cron_iteration += 1;
+        let topology = self.table.topology();
+        self.pfail_nodes = self.table.census().pfail;
         self.connect_missing(ctx);
         let suspects = self.check_peers(ctx);
-        if suspects || self.bus.table.topology() != topology {
+        if suspects || self.table.topology() != topology {
             self.end_cluster_cron(ctx, suspects);
         }
     }
 
-    /// What the cluster cron does behind the look at peers (§7.5-§7.8).
-    fn end_cluster_cron(&mut self, ctx: &mut Ctx<'_>, suspects: bool) {
+    /// The part of the cron after the peer checks (§7.5-§7.8).
+    fn end_cluster_cron(&mut self, ctx: &mut BusCtx<'_>, suspects: bool) {
         self.follow_known_master(ctx);
-        self.time_out_manual_failover(ctx);
-        if !self.bus.is_master() {
-            self.manual_failover_step(ctx);
-            self.failover_step(ctx);
-            self.consider_migration(ctx);
-        }
-        if suspects || !self.bus.state_ok {
-            self.update_state(ctx);
-        }
+        self.then(ctx, Bus::time_out_manual_failover);
+        self.then(ctx, |bus, ctx| {
+            if !bus.is_master() {
+                bus.manual_failover_step(ctx);
+                bus.failover_step(ctx);
+                bus.then(ctx, Bus::consider_migration);
+            }
+        });
+        self.then(ctx, move |bus, ctx| {
+            if suspects || !bus.state_ok {
+                bus.update_state(ctx);
+            }
+        });
     }
 
-    /// Makes my NOFAILOVER flag what the configuration says (§7.1).
-    pub(crate) fn sync_nofailover(&mut self) {
-        let me = self.bus.myself;
-        let wanted = self.config.replica_no_failover;
-        if self.bus.table.flags(me).any(Flags::NOFAILOVER) == wanted {
-            return;
+    /// Copies `cluster-replica-no-failover` into this node's flags (§7.1).
+    pub(super) fn sync_nofailover(&mut self, config: &Config) {
+        if self.set_nofailover(self.myself, config.replica_no_failover) {
+            self.todo.add(Todo::SAVE | Todo::UPDATE);
         }
-        if wanted {
-            self.bus.table.set_flags(me, Flags::NOFAILOVER);
-        } else {
-            self.bus.table.clear_flags(me, Flags::NOFAILOVER);
-        }
-        self.bus.todo.add(Todo::SAVE | Todo::UPDATE);
     }
 
     /// Pings the node that was silent for longest among a few drawn ones (§7.3).
-    fn ping_at_random(&mut self, ctx: &mut Ctx<'_>) {
-        let Some(ix) = self.bus.draw_silent() else { return };
-        let Some(link) = self.bus.table.link(ix) else { return };
-        let node = self.bus.id_of(ctx.ids, ix);
-        self.log_cluster(ctx, BusLine::Pinging { node });
+    fn ping_at_random(&mut self, ctx: &mut BusCtx<'_>) {
+        let Some(ix) = self.draw_silent() else { return };
+        let Some(link) = self.table.link(ix) else { return };
+        let node = self.id_of(ctx.ids, ix);
+        self.log(ctx, BusLine::Pinging { node });
         self.send_heartbeat(ctx, link, Some(ix), MessageType::Ping);
     }
 
     /// Looks at every peer that may need a ping, a new link, or PFAIL, in table order (§7.4): peers that were silent
     /// for half a timeout, have a ping pending or are anything else than well. Returns whether PFAIL was set.
-    fn check_peers(&mut self, ctx: &mut Ctx<'_>) -> bool {
+    fn check_peers(&mut self, ctx: &mut BusCtx<'_>) -> bool {
         #[cfg(test)]
-        if self.bus.naive {
+        if self.naive {
             return tests::check_peers_naively(self, ctx);
         }
         let now = ctx.now.millis();
         let mut silent = std::mem::take(&mut ctx.out.silent);
-        self.bus.table.silent_since(now - self.patience(), &mut silent);
-        if let Some(successor) = self.bus.successor() {
-            let rank = self.bus.table.rank(successor);
-            let at = silent.partition_point(|&ix| self.bus.table.rank(ix) < rank);
-            let known = self.bus.table.order().get(rank) == Some(&successor);
+        self.table.silent_since(now - Bus::ping_interval(ctx.config), &mut silent);
+        if let Some(successor) = self.successor() {
+            let rank = self.table.rank(successor);
+            let at = silent.partition_point(|&ix| self.table.rank(ix) < rank);
+            let known = self.table.order().get(rank) == Some(&successor);
             if known && silent.get(at) != Some(&successor) {
                 silent.insert(at, successor);
             }
@@ -104,25 +100,41 @@ impl Node {
             suspects |= self.check_peer(ctx, ix, now);
         }
         ctx.out.silent = silent;
-        self.bus.table.look_ahead(now - self.patience());
+        self.table.look_ahead(now - Bus::ping_interval(ctx.config));
         suspects
     }
 
-    /// A peer that was silent for so long may need a ping (§7.4.3).
-    pub(crate) fn patience(&self) -> Millis {
-        self.config.node_timeout.half() + Millis(1)
+    /// The silence after which a peer may need a ping (§7.4.3).
+    pub(crate) fn ping_interval(config: &Config) -> Millis {
+        config.node_timeout.half() + Millis(1)
+    }
+
+    /// Counts a cron run in which nothing was due.
+    #[inline]
+    pub(crate) fn skip_cron(&mut self) {
+        self.cron_iteration += 1;
+    }
+
+    /// Records that the process has just resumed after a stall.
+    pub(crate) fn note_stall(&mut self, now: Millis) {
+        self.stalled = now;
+    }
+
+    /// Returns true if this replica has no reason to start an election or to migrate.
+    pub(crate) fn is_idle_replica(&mut self, config: &Config) -> bool {
+        self.master_to_replace(config).is_none() && !self.is_needed_elsewhere(config)
     }
 
     /// Looks at one peer (§7.4.2-§7.4.6). Returns whether PFAIL was set.
-    fn check_peer(&mut self, ctx: &mut Ctx<'_>, ix: PeerIx, now: Millis) -> bool {
-        let timeout = self.config.node_timeout;
-        let table = &self.bus.table;
+    fn check_peer(&mut self, ctx: &mut BusCtx<'_>, ix: PeerIx, now: Millis) -> bool {
+        let timeout = ctx.config.node_timeout;
+        let table = &self.table;
         let flags = table.flags(ix);
         if flags.any(Flags::MYSELF | Flags::NOADDR | Flags::HANDSHAKE) {
             return false;
         }
         let ping_sent = table.ping_sent(ix);
-        let is_successor = self.bus.successor() == Some(ix);
+        let is_successor = self.successor() == Some(ix);
         if ping_sent.is_never() {
             if is_successor || now - table.pong_received(ix) > timeout.half() {
                 self.ping(ctx, ix);
@@ -131,10 +143,10 @@ impl Node {
         }
         let silence = (now - ping_sent).min(now - table.peer(ix).data_received);
         let is_lost =
-            self.bus.rules.version.has(Rule::LostPingsAreGivenUp) && now - ping_sent > timeout;
+            self.rules.version.has(Rule::LostPingsAreGivenUp) && now - ping_sent > timeout;
         let is_dead = is_lost || silence > timeout.half();
         if is_dead && now - table.peer(ix).link_ctime > timeout {
-            self.bus.close_link(ctx, ix);
+            self.close_link(ctx, ix);
         }
         if is_successor && self.ping(ctx, ix) {
             return false;
@@ -143,28 +155,25 @@ impl Node {
     }
 
     /// Pings a peer if I have a link to it. Says whether I have.
-    fn ping(&mut self, ctx: &mut Ctx<'_>, ix: PeerIx) -> bool {
-        let Some(link) = self.bus.table.link(ix) else { return false };
+    fn ping(&mut self, ctx: &mut BusCtx<'_>, ix: PeerIx) -> bool {
+        let Some(link) = self.table.link(ix) else { return false };
         self.send_heartbeat(ctx, link, Some(ix), MessageType::Ping);
         true
     }
 
     /// A replica that does not replicate yet begins as soon as it knows its master's address: this is
     /// how replication starts after a restart (§7.5).
-    fn follow_known_master(&mut self, ctx: &mut Ctx<'_>) {
-        if self.bus.is_master() || self.replication.master.is_some() {
+    fn follow_known_master(&mut self, ctx: &mut BusCtx<'_>) {
+        if self.is_master() || ctx.replication().has_master {
             return;
         }
-        if let Some(master) = self.bus.my_master()
-            && !self.bus.table.flags(master).any(Flags::NOADDR)
+        if let Some(master) = self.my_master()
+            && !self.table.flags(master).any(Flags::NOADDR)
         {
-            let endpoint = ctx.ids.endpoint(self.bus.table.endpoint(master));
-            self.follow(ctx, endpoint);
+            ctx.decide(Decision::Follow(ctx.ids.endpoint(self.table.endpoint(master))));
         }
     }
-}
 
-impl Bus {
     /// Draws a few nodes; of those that could be pinged, the one whose last pong is oldest (§7.3).
     fn draw_silent(&mut self) -> Option<PeerIx> {
         let mut lottery = self.table.lottery(&mut self.gossip_draws);
@@ -204,53 +213,53 @@ mod tests {
             let table = &mut lab.node(0).bus.table;
             table.set_ping_sent(peer, now - Millis(1_500));
             table.peer_mut(peer).data_received = now;
-            lab.act(0, |node, ctx| node.check_peers(ctx));
+            lab.on_bus(0, |bus, ctx| bus.check_peers(ctx));
             assert_eq!(lab.node(0).bus.table.link(peer).is_some(), is_open);
         }
     }
 
     /// §7.4 to the letter: every peer, every time.
-    pub(super) fn check_peers_naively(node: &mut Node, ctx: &mut Ctx<'_>) -> bool {
+    pub(super) fn check_peers_naively(bus: &mut Bus, ctx: &mut BusCtx<'_>) -> bool {
         let mut suspects = false;
-        for ix in node.bus.table.order().to_vec() {
+        for ix in bus.table.order().to_vec() {
             let now = ctx.now.millis();
-            let timeout = node.config.node_timeout;
-            let ping_sent = node.bus.table.ping_sent(ix);
-            if node.bus.table.flags(ix).any(Flags::MYSELF | Flags::NOADDR | Flags::HANDSHAKE) {
+            let timeout = ctx.config.node_timeout;
+            let ping_sent = bus.table.ping_sent(ix);
+            if bus.table.flags(ix).any(Flags::MYSELF | Flags::NOADDR | Flags::HANDSHAKE) {
                 continue;
             }
             let ping_delay = now - ping_sent;
-            let data_delay = now - node.bus.table.peer(ix).data_received;
-            if node.bus.table.link(ix).is_some()
-                && now - node.bus.table.peer(ix).link_ctime > timeout
+            let data_delay = now - bus.table.peer(ix).data_received;
+            if bus.table.link(ix).is_some()
+                && now - bus.table.peer(ix).link_ctime > timeout
                 && ping_sent.0 != 0
                 && ping_delay > timeout.half()
                 && data_delay > timeout.half()
             {
-                node.bus.close_link(ctx, ix);
+                bus.close_link(ctx, ix);
             }
-            if let Some(link) = node.bus.table.link(ix)
+            if let Some(link) = bus.table.link(ix)
                 && ping_sent.0 == 0
-                && now - node.bus.table.pong_received(ix) > timeout.half()
+                && now - bus.table.pong_received(ix) > timeout.half()
             {
-                node.send_heartbeat(ctx, link, Some(ix), MessageType::Ping);
+                bus.send_heartbeat(ctx, link, Some(ix), MessageType::Ping);
                 continue;
             }
-            if node.bus.manual_failover.runs()
-                && node.bus.is_master()
-                && node.bus.manual_failover.replica == Some(ix)
-                && let Some(link) = node.bus.table.link(ix)
+            if bus.manual_failover.runs()
+                && bus.is_master()
+                && bus.manual_failover.replica == Some(ix)
+                && let Some(link) = bus.table.link(ix)
             {
-                node.send_heartbeat(ctx, link, Some(ix), MessageType::Ping);
+                bus.send_heartbeat(ctx, link, Some(ix), MessageType::Ping);
                 continue;
             }
             if ping_sent.0 == 0 {
                 continue;
             }
             if ping_delay.min(data_delay) > timeout
-                && !node.bus.table.flags(ix).any(Flags::PFAIL | Flags::FAIL)
+                && !bus.table.flags(ix).any(Flags::PFAIL | Flags::FAIL)
             {
-                suspects |= node.set_pfail(ctx, ix, ping_delay.min(data_delay));
+                suspects |= bus.set_pfail(ctx, ix, ping_delay.min(data_delay));
             }
         }
         suspects
@@ -370,7 +379,7 @@ mod tests {
                     node.bus.table.set_ping_sent(successor, now);
                 }
                 node.bus.cron_iteration = 1;
-                node.cluster_cron(ctx);
+                node.with_bus(ctx, |bus, ctx| bus.cluster_cron(ctx));
             });
             assert_eq!(lab.count(0, 3, MessageType::Ping), 1);
         }

@@ -3,12 +3,17 @@
 use std::fmt::{self, Write};
 
 use crate::bus::Bus;
+use crate::bus::bytes::COUNTS_BYTES;
 use crate::table::PeerIx;
 use crate::wire::flags::Flags;
 use crate::wire::packet::{COUNTERS, Epoch};
 use sim_store::id::{Ids, NodeId};
-use sim_store::rules::version::Release;
+use sim_store::rules::Since;
 use sim_store::text::written;
+
+const SHOWS_FAILED_NODES: Since = Since::valkey(9, 0);
+const SHOWS_BUFFER_LIMIT: Since = Since::redis(7, 0);
+const SHOWS_SLOT_MIGRATIONS: Since = Since::redis(8, 4);
 
 /// How many slots are in which condition (§10.1).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -57,7 +62,7 @@ impl Bus {
         write!(out, "cluster_slots_pfail:{}\r\n", counts.pfail)?;
         write!(out, "cluster_slots_fail:{}\r\n", counts.fail)?;
         let release = self.rules.version.release();
-        if let Release::Valkey(9.., ..) = release {
+        if SHOWS_FAILED_NODES.is_in(release) {
             self.write_failed_nodes(out)?;
         }
         write!(out, "cluster_known_nodes:{}\r\n", self.table.len())?;
@@ -66,13 +71,13 @@ impl Bus {
         write!(out, "cluster_my_epoch:{}\r\n", self.shown_epoch(self.myself))?;
         write_counters(out, "sent", &self.sent)?;
         write_counters(out, "received", &self.received)?;
-        if super::bytes::are_told(release) {
+        if COUNTS_BYTES.is_in(release) {
             self.bytes.write_to(out)?;
         }
-        if !matches!(release, Release::Redis(..=6, ..)) {
+        if SHOWS_BUFFER_LIMIT.is_in(release) {
             out.write_str("total_cluster_links_buffer_limit_exceeded:0\r\n")?;
         }
-        if let Release::Redis(8, 4.., _) = release {
+        if SHOWS_SLOT_MIGRATIONS.is_in(release) {
             // Slots are not moved atomically here.
             for counter in [
                 "active_tasks",

@@ -1,7 +1,6 @@
 //! Epochs: the cluster's logical clock (§2.8, §5.11).
 
-use crate::Node;
-use crate::bus::{Bus, BusLine, Todo};
+use crate::bus::{Bus, BusCtx, BusLine, Todo};
 use crate::effect::{Ctx, Notice};
 use crate::table::PeerIx;
 use crate::wire::packet::Epoch;
@@ -19,7 +18,7 @@ impl Bus {
     }
 
     /// The epoch that the cluster is in when this one has been assigned to a node (§9.16).
-    pub(crate) fn epoch_after(&self, assigned: Epoch) -> Epoch {
+    pub(super) fn epoch_after(&self, assigned: Epoch) -> Epoch {
         if self.rules.defects.has(Defect::AssignedEpochsAreForgotten) {
             return self.current_epoch;
         }
@@ -27,13 +26,13 @@ impl Bus {
     }
 
     /// A node has this configEpoch now.
-    pub(crate) fn set_config_epoch(&mut self, ctx: &mut Ctx<'_>, ix: PeerIx, epoch: Epoch) {
+    pub(super) fn set_config_epoch(&mut self, ctx: &mut Ctx<'_>, ix: PeerIx, epoch: Epoch) {
         self.table.peer_mut(ix).config_epoch = epoch;
         ctx.out.belief(|| Notice::ConfigEpoch { of: self.table.node(ix), epoch });
     }
 
     /// The cluster is in this epoch now.
-    pub(crate) fn set_current_epoch(&mut self, ctx: &mut Ctx<'_>, epoch: Epoch) {
+    pub(super) fn set_current_epoch(&mut self, ctx: &mut Ctx<'_>, epoch: Epoch) {
         self.current_epoch = epoch;
         ctx.out.belief(|| Notice::CurrentEpoch(epoch));
     }
@@ -44,76 +43,83 @@ impl Bus {
         self.set_config_epoch(ctx, self.myself, self.current_epoch);
         self.current_epoch
     }
-}
 
-impl Node {
     /// Takes a new configEpoch without asking other nodes, unless mine is already the greatest. Returns whether it
     /// did (§2.8.2).
-    pub(crate) fn bump_epoch_without_consensus(&mut self, ctx: &mut Ctx<'_>) -> bool {
-        let mine = self.bus.table.peer(self.bus.myself).config_epoch;
-        if mine != Epoch(0) && mine == self.bus.max_epoch() || self.election_comes_first(ctx) {
+    pub(crate) fn bump_epoch_without_consensus(&mut self, ctx: &mut BusCtx<'_>) -> bool {
+        let mine = self.table.peer(self.myself).config_epoch;
+        if mine != Epoch(0) && mine == self.max_epoch() || self.election_comes_first(ctx) {
             return false;
         }
-        let epoch = self.bus.take_next_epoch(ctx);
-        if !self.bus.rules.defects.has(Defect::BumpsAreNotSaved) {
-            self.bus.todo.add(Todo::SAVE | Todo::FSYNC);
+        let epoch = self.take_next_epoch(ctx);
+        if !self.rules.defects.has(Defect::BumpsAreNotSaved) {
+            self.todo.add(Todo::SAVE | Todo::FSYNC);
         }
-        self.log_cluster(ctx, BusLine::EpochTaken { epoch });
+        self.log(ctx, BusLine::EpochTaken { epoch });
         self.tell_epoch();
         true
     }
 
     /// Whether a replica of mine, which has asked for votes, may be about to win, or have won without my knowledge
     /// (`elections-come-first`).
-    fn election_comes_first(&self, ctx: &Ctx<'_>) -> bool {
-        let bus = &self.bus;
-        let Some((heir, asked)) = bus.heir_asked.filter(|_| bus.is_master()) else { return false };
-        let over = asked + self.config.timing().election_timeout();
-        bus.rules.version.has(Rule::ElectionsComeFirst)
+    fn election_comes_first(&self, ctx: &BusCtx<'_>) -> bool {
+        let Some((heir, asked)) = self.heir_asked.filter(|_| self.is_master()) else {
+            return false;
+        };
+        let over = asked + ctx.config.timing().election_timeout();
+        self.rules.version.has(Rule::ElectionsComeFirst)
             && (ctx.now.millis() < over || !self.has_said_since(heir, over))
     }
 
     /// Whether a node has said something since then, or is not known any more.
     fn has_said_since(&self, node: NodeIx, then: Millis) -> bool {
-        let table = &self.bus.table;
+        let table = &self.table;
         table.find(node).is_none_or(|ix| table.peer(ix).data_received >= then)
     }
 
     /// Makes room for epochs that others have taken and I have not heard of, in versions that have one of these rules.
-    pub(crate) fn leap(&mut self, ctx: &mut Ctx<'_>, rules: &[Rule]) {
+    pub(super) fn leap(&mut self, ctx: &mut BusCtx<'_>, rules: &[Rule]) {
         const MISSED: u64 = 100;
-        if rules.iter().any(|&rule| self.bus.rules.version.has(rule)) {
-            let greatest = self.bus.max_epoch();
-            self.bus.set_current_epoch(ctx, Epoch(greatest.0 + MISSED));
+        if rules.iter().any(|&rule| self.rules.version.has(rule)) {
+            let greatest = self.max_epoch();
+            self.set_current_epoch(ctx, Epoch(greatest.0 + MISSED));
         }
     }
 
     /// Two masters have the same configEpoch: the one with the smaller id moves (§5.11).
-    pub(crate) fn resolve_epoch_collision(&mut self, ctx: &mut Ctx<'_>, other: PeerIx) {
-        let theirs = self.bus.id_of(ctx.ids, other);
-        let they_move = theirs <= self.bus.id_of(ctx.ids, self.bus.myself);
+    pub(super) fn resolve_epoch_collision(&mut self, ctx: &mut BusCtx<'_>, other: PeerIx) {
+        let theirs = self.id_of(ctx.ids, other);
+        let they_move = theirs <= self.id_of(ctx.ids, self.myself);
         if !they_move {
             self.leave_epoch(ctx, other);
         }
     }
 
     /// Takes another epoch, because this node has mine (§5.11).
-    pub(crate) fn leave_epoch(&mut self, ctx: &mut Ctx<'_>, other: PeerIx) {
-        if self.bus.rules.defects.has(Defect::CollisionsStay) {
+    pub(super) fn leave_epoch(&mut self, ctx: &mut BusCtx<'_>, other: PeerIx) {
+        if self.rules.defects.has(Defect::CollisionsStay) {
             return;
         }
-        let theirs = self.bus.id_of(ctx.ids, other);
-        let epoch = self.bus.take_next_epoch(ctx);
+        let theirs = self.id_of(ctx.ids, other);
+        let epoch = self.take_next_epoch(ctx);
         self.save_config(ctx, true);
-        self.log_cluster(ctx, BusLine::EpochCollision { with: theirs, epoch });
+        self.log(ctx, BusLine::EpochCollision { with: theirs, epoch });
         self.tell_epoch();
     }
 
-    /// Tells all others of my new epoch when it is saved, in versions that do.
+    /// Broadcasts the new epoch once it is saved (`epochs-are-told`).
     fn tell_epoch(&mut self) {
-        if self.bus.rules.version.has(Rule::EpochsAreTold) {
-            self.bus.todo.add(Todo::TELL_ALL);
+        if self.rules.version.has(Rule::EpochsAreTold) {
+            self.todo.add(Todo::TELL_ALL);
         }
+    }
+
+    /// CLUSTER SET-CONFIG-EPOCH, after its checks (§9.16).
+    pub(crate) fn assign_epoch(&mut self, ctx: &mut BusCtx<'_>, epoch: Epoch) {
+        self.set_config_epoch(ctx, self.myself, epoch);
+        self.set_current_epoch(ctx, self.epoch_after(epoch));
+        self.todo.add(Todo::UPDATE | Todo::SAVE);
+        self.log(ctx, BusLine::EpochAssigned { epoch });
     }
 }
 
@@ -140,10 +146,10 @@ mod tests {
         let mut lab = Lab::formed(3, 0, 3_000);
         lab.run(300);
         lab.forget_records();
-        assert!(lab.act(0, |node, ctx| node.bump_epoch_without_consensus(ctx)));
+        assert!(lab.on_bus(0, |bus, ctx| bus.bump_epoch_without_consensus(ctx)));
         assert!(lab.logged(0, "New configEpoch set to 4"));
         assert_eq!(lab.saves, [(0, true)]);
-        assert!(!lab.act(0, |node, ctx| node.bump_epoch_without_consensus(ctx)));
+        assert!(!lab.on_bus(0, |bus, ctx| bus.bump_epoch_without_consensus(ctx)));
         assert_eq!(lab.node(0).bus.current_epoch, Epoch(4));
     }
 
@@ -153,7 +159,7 @@ mod tests {
         lab.run(300);
         lab.forget_records();
         lab.mislead([Defect::BumpsAreNotSaved]);
-        assert!(lab.act(0, |node, ctx| node.bump_epoch_without_consensus(ctx)));
+        assert!(lab.on_bus(0, |bus, ctx| bus.bump_epoch_without_consensus(ctx)));
         assert!(lab.saves.is_empty());
         lab.kill(0);
         lab.boot(0);
@@ -170,7 +176,7 @@ mod tests {
             lab.run(300);
             let request = lab.message(3, MessageType::AuthRequest);
             lab.hear(0, 3, &request);
-            assert_eq!(lab.act(0, |node, ctx| node.bump_epoch_without_consensus(ctx)), is_taken);
+            assert_eq!(lab.on_bus(0, |bus, ctx| bus.bump_epoch_without_consensus(ctx)), is_taken);
         }
     }
 
@@ -186,7 +192,7 @@ mod tests {
                 lab.isolate(3);
             }
             lab.run(10_000);
-            let is_taken = lab.act(0, |node, ctx| node.bump_epoch_without_consensus(ctx));
+            let is_taken = lab.on_bus(0, |bus, ctx| bus.bump_epoch_without_consensus(ctx));
             assert_eq!(is_taken, !is_cut_off);
         }
     }
@@ -194,7 +200,7 @@ mod tests {
     #[test]
     fn an_epoch_of_zero_is_always_bumped_2_8_2() {
         let mut lab = Lab::alone(1);
-        assert!(lab.act(0, |node, ctx| node.bump_epoch_without_consensus(ctx)));
+        assert!(lab.on_bus(0, |bus, ctx| bus.bump_epoch_without_consensus(ctx)));
         assert_eq!(lab.node(0).bus.current_epoch, Epoch(1));
     }
 

@@ -6,10 +6,9 @@
 
 use std::sync::Arc;
 
-use crate::Node;
 use crate::bus::nodes_conf::{NodesConfEntry, NodesConfError};
-use crate::bus::{Bus, SlotMap};
-use crate::effect::{Ctx, LinkId};
+use crate::bus::{Bus, BusCtx, SlotMap};
+use crate::effect::LinkId;
 use crate::table::{Names, PeerIx};
 use crate::wire::flags::Flags;
 use crate::wire::packet::Epoch;
@@ -151,36 +150,28 @@ impl Bus {
             }
         }
     }
-}
 
-impl Node {
-    /// I have been in a formed cluster for some time: these are my links to its members, and each has answered me or
-    /// another node lately.
-    pub fn settle(&mut self, ctx: &mut Ctx<'_>, links: &[Option<LinkId>]) {
+    /// Starts in steady state: `links` lead to the members, all of which answered recently, and the cron has run
+    /// `cron_runs` times.
+    pub(crate) fn settle(
+        &mut self,
+        ctx: &mut BusCtx<'_>,
+        links: &[Option<LinkId>],
+        cron_runs: u64,
+    ) {
         let now = ctx.now.millis();
-        let mut draws = self.bus.gossip_draws.burst();
-        let longest = longest_silence(self.config.node_timeout, links.len());
+        let mut draws = self.gossip_draws.burst();
+        let longest = longest_silence(ctx.config.node_timeout, links.len());
         for (at, &link) in links.iter().enumerate() {
             let silence = draws.span(Span::ZERO, longest) + draws.span(Span::ZERO, longest);
             let answered = now - Millis(silence.as_millis() as i64 / 2);
-            self.bus.table.meet_again(PeerIx::nth(at), link, answered);
+            self.table.meet_again(PeerIx::nth(at), link, answered);
         }
-        // Crons of processes that were started at different times are not in step.
-        let loops = self.process.loop_draws.below(LOOPS_IN_STEP);
-        self.process.cron_loops = loops.into();
-        self.bus.cron_iteration = loops.into();
-        // The cron of replication comes once a second, and pings replicas each tenth time (A.4).
-        self.replication.cron_loops = (loops / LOOPS_IN_SECOND).into();
-        self.bus.first_state_check = now - self.config.timing().writable_delay();
+        self.cron_iteration = cron_runs;
+        self.first_state_check = now - ctx.config.timing().writable_delay();
         self.update_state(ctx);
     }
 }
-
-/// After how many crons everything that is done every so often has been done.
-const LOOPS_IN_STEP: u32 = 100;
-
-/// How many crons there are in a second, with the usual `hz`.
-const LOOPS_IN_SECOND: u32 = 10;
 
 /// For how long at most nothing was heard of a peer in a cluster that has settled. A peer that is silent for half of
 /// the timeout is pinged, and one of so many is each second (§7.3, §7.4). In between, most hear of a pong from
@@ -200,7 +191,7 @@ mod tests {
     #[test]
     fn a_formed_cluster_is_as_if_loaded_from_a_file_12_3() {
         let mut formed = Lab::formed(3, 4, 15_000);
-        formed.act(1, |node, ctx| node.save_config(ctx, false));
+        formed.act(1, |node, ctx| node.bus.save_config(ctx, false));
         let text = formed.saved[1].clone().unwrap();
         let disk = |_| Disk { nodes_conf: Some(text.clone()), ..Disk::default() };
         let mut loaded = Lab::start(1, disk, Config::default());

@@ -4,9 +4,7 @@
 //! a hundred entries. Drawing and merging touch nothing but the small arrays of the
 //! [table](crate::table).
 
-use crate::Node;
-use crate::bus::{Bus, BusLine};
-use crate::effect::Ctx;
+use crate::bus::{Bus, BusCtx, BusLine, Decision};
 use crate::table::{Drawn, PeerIx, Quota, Table};
 use crate::wire::flags::Flags;
 use crate::wire::packet::Packet;
@@ -23,7 +21,7 @@ const MANY: usize = 20;
 
 impl Bus {
     /// Chooses the nodes that a message speaks of (§4.4).
-    pub(crate) fn select_gossip(&mut self, drawn: &mut Drawn, section: &mut Section) {
+    pub(super) fn select_gossip(&mut self, drawn: &mut Drawn, section: &mut Section) {
         self.draw_gossip(drawn, section);
         if self.pfail_nodes > 0 {
             self.append_pfail(&mut drawn.failing);
@@ -120,41 +118,48 @@ impl Table {
     }
 }
 
-impl Node {
+impl Bus {
     /// Merges what a sender says of others (§5.9). An unknown sender is believed only about nodes that I know already
     /// (§5.3.2).
-    pub(crate) fn merge_gossip(
+    pub(super) fn merge_gossip(
         &mut self,
-        ctx: &mut Ctx<'_>,
+        ctx: &mut BusCtx<'_>,
         sender: Option<PeerIx>,
         packet: &Packet,
     ) {
         self.log_gossip(ctx, packet);
-        let limit = ((self.process.cached_time + PONG_TOLERANCE).0 as u64 / 1_000) as u32;
+        let limit = ((ctx.cached_time + PONG_TOLERANCE).0 as u64 / 1_000) as u32;
         let mut rest = std::mem::take(&mut ctx.out.drawn.rest);
         rest.reserve(packet.gossip.len());
-        self.bus.table.merge_briefs(&packet.gossip, limit, &mut rest);
+        self.table.merge_briefs(&packet.gossip, limit, &mut rest);
         self.merge_entries(ctx, sender, &rest, limit);
         rest.clear();
         ctx.out.drawn.rest = rest;
-        self.merge_entries(ctx, sender, packet.gossip.full(), limit);
+        self.then_with(ctx, packet.gossip.full(), move |bus, ctx, full| {
+            bus.merge_entries(ctx, sender, full, limit)
+        });
     }
 
     fn merge_entries(
         &mut self,
-        ctx: &mut Ctx<'_>,
+        ctx: &mut BusCtx<'_>,
         sender: Option<PeerIx>,
         mut entries: &[Gossip],
         limit: u32,
     ) {
         loop {
-            entries = &entries[self.bus.table.merge(entries, limit)..];
+            entries = &entries[self.table.merge(entries, limit)..];
             let Some((gossip, behind)) = entries.split_first() else { return };
             entries = behind;
-            match self.bus.table.find(gossip.node) {
+            match self.table.find(gossip.node) {
                 Some(ix) => self.merge_doubtful(ctx, sender, ix, gossip, limit),
                 None if sender.is_some() => self.add_gossiped(ctx, gossip),
                 None => {}
+            }
+            if ctx.is_waiting() {
+                let rest = entries.to_vec();
+                return self
+                    .then(ctx, move |bus, ctx| bus.merge_entries(ctx, sender, &rest, limit));
             }
         }
     }
@@ -163,69 +168,69 @@ impl Node {
     #[cold]
     fn merge_doubtful(
         &mut self,
-        ctx: &mut Ctx<'_>,
+        ctx: &mut BusCtx<'_>,
         sender: Option<PeerIx>,
         ix: PeerIx,
         gossip: &Gossip,
         limit: u32,
     ) {
         if let Some(sender) = sender
-            && (self.bus.table.flags(sender).is_master()
-                || self.bus.rules.version.has(Rule::SlotOwnersReport)
-                || self.bus.rules.defects.has(Defect::ReplicasReportFailures))
-            && ix != self.bus.myself
+            && (self.table.flags(sender).is_master()
+                || self.rules.version.has(Rule::SlotOwnersReport)
+                || self.rules.defects.has(Defect::ReplicasReportFailures))
+            && ix != self.myself
         {
             self.update_failure_report(ctx, sender, ix, gossip.flags.is_failing());
         }
         if gossip.flags.is_failing() {
             return;
         }
-        let idle = self.bus.table.ping_sent(ix).is_never();
+        let idle = self.table.ping_sent(ix).is_never();
         if idle && self.failure_report_count(ctx, ix) == 0 && gossip.pong_received <= limit {
-            self.bus.table.advance_pulse(ix, gossip.pong_received);
+            self.table.advance_pulse(ix, gossip.pong_received);
         }
-        if self.bus.table.flags(ix).is_failing() && !gossip.flags.any(Flags::NOADDR) {
+        if self.table.flags(ix).is_failing() && !gossip.flags.any(Flags::NOADDR) {
             self.try_other_address(ctx, ix, gossip);
         }
     }
 
     /// A failing node that others reach at another address is tried there (§5.9.2).
-    fn try_other_address(&mut self, ctx: &mut Ctx<'_>, ix: PeerIx, gossip: &Gossip) {
-        let mine = ctx.ids.endpoint(self.bus.table.endpoint(ix));
+    fn try_other_address(&mut self, ctx: &mut BusCtx<'_>, ix: PeerIx, gossip: &Gossip) {
+        let mine = ctx.ids.endpoint(self.table.endpoint(ix));
         let theirs = ctx.ids.endpoint(gossip.endpoint);
         if (mine.ip, mine.port, mine.cport) != (theirs.ip, theirs.port, theirs.cport) {
-            self.bus.close_link(ctx, ix);
-            self.bus.table.set_endpoint(ix, gossip.endpoint);
-            self.bus.table.clear_flags(ix, Flags::NOADDR);
-            let is_mine = !self.bus.is_master() && self.bus.my_master() == Some(ix);
-            if is_mine && self.bus.rules.version.has(Rule::MovedMastersAreFollowed) {
-                self.follow(ctx, theirs);
+            self.close_link(ctx, ix);
+            self.table.set_endpoint(ix, gossip.endpoint);
+            self.table.clear_flags(ix, Flags::NOADDR);
+            let is_mine = !self.is_master() && self.my_master() == Some(ix);
+            if is_mine && self.rules.version.has(Rule::MovedMastersAreFollowed) {
+                ctx.decide(Decision::Follow(theirs));
             }
         }
     }
 
     /// Adds a node that I hear of for the first time (§5.9.3).
     #[cold]
-    fn add_gossiped(&mut self, ctx: &mut Ctx<'_>, gossip: &Gossip) {
-        let cached_seconds = self.process.cached_time.0 / 1_000;
-        if gossip.flags.any(Flags::NOADDR) || self.bus.blacklisted(gossip.node, cached_seconds) {
+    fn add_gossiped(&mut self, ctx: &mut BusCtx<'_>, gossip: &Gossip) {
+        let cached_seconds = ctx.cached_time.0 / 1_000;
+        if gossip.flags.any(Flags::NOADDR) || self.blacklisted(gossip.node, cached_seconds) {
             return;
         }
         let now = ctx.now.millis();
-        if now < self.bus.hearsay_ignored_until {
+        if now < self.hearsay_ignored_until {
             return;
         }
-        let ix = self.bus.table.insert(ctx.ids, gossip.node, gossip.flags, gossip.endpoint, now);
-        self.bus.announce(ctx, ix);
+        let ix = self.table.insert(ctx.ids, gossip.node, gossip.flags, gossip.endpoint, now);
+        self.announce(ctx, ix);
     }
 
-    fn log_gossip(&self, ctx: &mut Ctx<'_>, packet: &Packet) {
-        if !self.logs(ctx, Level::Debug) {
+    fn log_gossip(&self, ctx: &mut BusCtx<'_>, packet: &Packet) {
+        if !ctx.logs(Level::Debug) {
             return;
         }
         for gossip in packet.gossip.iter() {
             let (about, at) = (ctx.ids.id(gossip.node), ctx.ids.endpoint(gossip.endpoint));
-            self.log_cluster(ctx, BusLine::Gossip { about, at, flags: gossip.flags });
+            self.log(ctx, BusLine::Gossip { about, at, flags: gossip.flags });
         }
     }
 }
@@ -384,9 +389,9 @@ mod tests {
         let before = tell(&mut lab, Flags::MASTER, 0);
         assert_eq!(tell(&mut lab, Flags::MASTER | Flags::FAIL, now), before);
         let third = lab.node(0).bus.myself;
-        lab.act(0, |node, ctx| node.update_failure_report(ctx, third, peer, true));
+        lab.on_bus(0, |bus, ctx| bus.update_failure_report(ctx, third, peer, true));
         assert_eq!(tell(&mut lab, Flags::MASTER, now), before);
-        lab.act(0, |node, ctx| node.update_failure_report(ctx, third, peer, false));
+        lab.on_bus(0, |bus, ctx| bus.update_failure_report(ctx, third, peer, false));
         lab.node(0).bus.table.set_ping_sent(peer, Millis(1));
         assert_eq!(tell(&mut lab, Flags::MASTER, now), before);
     }
@@ -430,7 +435,7 @@ mod tests {
         ping.sender = lab.ids.intern(id(1));
         lab.hear(0, 1, &ping);
         let added = lab.peer(0, 9);
-        lab.act(0, |node, ctx| node.forget(ctx, added));
+        lab.on_bus(0, |bus, ctx| bus.forget(ctx, added, ""));
         lab.hear(0, 1, &ping);
         assert_eq!(lab.find(0, 9), None);
     }

@@ -1,7 +1,6 @@
 //! How strangers become members, and how an impostor is found out (§3.8, §5.5).
 
-use crate::Node;
-use crate::bus::{Bus, BusLine, Todo};
+use crate::bus::{Bus, BusCtx, BusLine, Todo};
 use crate::effect::{Ctx, LinkEnd, Notice};
 use crate::table::PeerIx;
 use crate::wire::flags::Flags;
@@ -31,7 +30,7 @@ impl Bus {
     }
 
     /// Whether I am to call an unknown sender of this message (§5.3.2).
-    pub(crate) fn is_introduced(&self, by: MessageType) -> bool {
+    pub(super) fn is_introduced(&self, by: MessageType) -> bool {
         match by {
             MessageType::Meet => !self.rules.defects.has(Defect::MeetingsAreOneSided),
             _ => self.rules.defects.has(Defect::PingsIntroduce),
@@ -39,7 +38,7 @@ impl Bus {
     }
 
     /// An unknown node wants to meet me: I shall call it in turn (§5.3.2).
-    pub(crate) fn meet_back(&mut self, ctx: &mut Ctx<'_>, at: Endpoint) -> PeerIx {
+    pub(super) fn meet_back(&mut self, ctx: &mut Ctx<'_>, at: Endpoint) -> PeerIx {
         self.todo.add(Todo::SAVE);
         self.add_stranger(ctx, Flags::HANDSHAKE, at)
     }
@@ -53,55 +52,58 @@ impl Bus {
         self.announce(ctx, ix);
         ix
     }
-}
 
-impl Node {
-    /// Says that a client has told me to meet a node.
-    pub(crate) fn tell_of_meeting(&self, ctx: &mut Ctx<'_>, stranger: PeerIx) {
-        let at = ctx.ids.endpoint(self.bus.table.endpoint(stranger));
-        let client = self.requester();
-        self.log_cluster(ctx, BusLine::MeetingBegins { at, client: &client });
+    /// The number of nodes that CLUSTER MEET named and that have not answered yet.
+    #[inline]
+    pub(crate) fn pending_meetings(&self) -> usize {
+        self.met.len()
+    }
+
+    /// Logs that `client` requested the pending meeting at `index`.
+    pub(crate) fn log_meeting(&self, ctx: &mut BusCtx<'_>, index: usize, client: &str) {
+        let at = ctx.ids.endpoint(self.table.endpoint(self.met[index]));
+        self.log(ctx, BusLine::MeetingBegins { at, client });
     }
 
     /// A node that I was told to meet has sent something under its own name.
-    pub(crate) fn end_meeting(&mut self, ctx: &mut Ctx<'_>, sender: PeerIx) {
-        if let Some(place) = self.bus.met.iter().position(|&met| met == sender) {
-            self.bus.met.remove(place);
-            let node = self.bus.id_of(ctx.ids, sender);
-            self.log_cluster(ctx, BusLine::MeetingEnds { node });
+    pub(super) fn end_meeting(&mut self, ctx: &mut BusCtx<'_>, sender: PeerIx) {
+        if let Some(place) = self.met.iter().position(|&met| met == sender) {
+            self.met.remove(place);
+            let node = self.id_of(ctx.ids, sender);
+            self.log(ctx, BusLine::MeetingEnds { node });
         }
     }
 
     /// Deletes nodes whose handshake takes too long (§3.8.7).
-    pub(crate) fn expire_handshakes(&mut self, ctx: &mut Ctx<'_>) {
-        if self.bus.table.census().handshakes == 0 {
+    pub(super) fn expire_handshakes(&mut self, ctx: &mut BusCtx<'_>) {
+        if self.table.census().handshakes == 0 {
             return;
         }
-        let timeout = self.config.node_timeout.max(MIN_HANDSHAKE_TIMEOUT);
+        let timeout = ctx.config.node_timeout.max(MIN_HANDSHAKE_TIMEOUT);
         let now = ctx.now.millis();
         let expired = |&ix: &PeerIx| {
-            let table = &self.bus.table;
+            let table = &self.table;
             table.flags(ix).any(Flags::HANDSHAKE)
                 && !table.flags(ix).any(Flags::MYSELF | Flags::NOADDR)
                 && now - table.history(ix).ctime > timeout
         };
-        let expired: Vec<PeerIx> = self.bus.table.order().iter().copied().filter(expired).collect();
+        let expired: Vec<PeerIx> = self.table.order().iter().copied().filter(expired).collect();
         for ix in expired {
-            self.bus.remove_node(ctx, ix);
+            self.remove_node(ctx, ix);
         }
     }
 
     /// Checks which node answers on a link of mine. Returns whether the packet is to be processed further (§5.5).
-    pub(crate) fn identify(
+    pub(super) fn identify(
         &mut self,
-        ctx: &mut Ctx<'_>,
+        ctx: &mut BusCtx<'_>,
         end: &LinkEnd,
         peer: PeerIx,
         sender: Option<PeerIx>,
         packet: &Packet,
     ) -> bool {
-        if !self.bus.table.flags(peer).any(Flags::HANDSHAKE) {
-            let genuine = self.bus.table.node(peer) == packet.sender;
+        if !self.table.flags(peer).any(Flags::HANDSHAKE) {
+            let genuine = self.table.node(peer) == packet.sender;
             if !genuine {
                 self.lose_address(ctx, peer);
             }
@@ -109,53 +111,42 @@ impl Node {
         }
         match sender {
             None => self.complete_handshake(ctx, peer, packet),
-            Some(known) => self.drop_duplicate(ctx, end, peer, known, packet),
+            // The handshake reached a node that is already known (§3.8.6).
+            Some(known) => {
+                self.log(ctx, BusLine::KnownAlready { node: ctx.ids.id(packet.sender) });
+                self.update_address(ctx, known, end, packet);
+                self.then(ctx, move |bus, ctx| bus.remove_node(ctx, peer));
+            }
         }
         sender.is_none()
     }
 
     /// A stranger has told its id (§3.8.4).
-    fn complete_handshake(&mut self, ctx: &mut Ctx<'_>, peer: PeerIx, packet: &Packet) {
-        let (from, node) = (self.bus.id_of(ctx.ids, peer), ctx.ids.id(packet.sender));
-        self.log_cluster(ctx, BusLine::Renamed { from, to: node });
-        ctx.out.notice(Notice::Forgotten(self.bus.table.node(peer)));
-        self.bus.table.rename(ctx.ids, peer, packet.sender);
-        self.log_cluster(ctx, BusLine::HandshakeCompleted { node });
+    fn complete_handshake(&mut self, ctx: &mut BusCtx<'_>, peer: PeerIx, packet: &Packet) {
+        let (from, node) = (self.id_of(ctx.ids, peer), ctx.ids.id(packet.sender));
+        self.log(ctx, BusLine::Renamed { from, to: node });
+        ctx.out.notice(Notice::Forgotten(self.table.node(peer)));
+        self.table.rename(ctx.ids, peer, packet.sender);
+        self.log(ctx, BusLine::HandshakeCompleted { node });
         let role = packet.flags.intersection(Flags::MASTER | Flags::REPLICA);
-        self.bus.table.clear_flags(peer, Flags::HANDSHAKE);
-        self.bus.table.set_flags(peer, role);
-        self.bus.announce(ctx, peer);
-        self.bus.todo.add(Todo::SAVE);
-    }
-
-    /// The stranger turns out to be a node that I know (§3.8.6).
-    fn drop_duplicate(
-        &mut self,
-        ctx: &mut Ctx<'_>,
-        end: &LinkEnd,
-        stranger: PeerIx,
-        known: PeerIx,
-        packet: &Packet,
-    ) {
-        self.log_cluster(ctx, BusLine::KnownAlready { node: ctx.ids.id(packet.sender) });
-        if self.update_address(ctx, known, end, packet) {
-            self.bus.todo.add(Todo::SAVE | Todo::UPDATE);
-        }
-        self.bus.remove_node(ctx, stranger);
+        self.table.clear_flags(peer, Flags::HANDSHAKE);
+        self.table.set_flags(peer, role);
+        self.announce(ctx, peer);
+        self.todo.add(Todo::SAVE);
     }
 
     /// Another node answers at a node's address: the node is not there any more (§5.5.4).
-    fn lose_address(&mut self, ctx: &mut Ctx<'_>, peer: PeerIx) {
-        let node = self.bus.id_of(ctx.ids, peer);
-        let age = ctx.now.millis() - self.bus.table.history(peer).ctime;
-        let flags = self.bus.table.flags(peer).0;
-        self.log_cluster(ctx, BusLine::OtherNodeAnswers { node, age, flags });
-        self.bus.table.set_flags(peer, Flags::NOADDR);
-        self.bus.table.set_endpoint(peer, Ids::NOWHERE);
-        self.bus.close_link(ctx, peer);
-        self.bus.todo.add(Todo::SAVE);
-        if self.bus.rules.version.has(Rule::OtherIdMeansFail)
-            && !self.bus.table.flags(peer).any(Flags::FAIL)
+    fn lose_address(&mut self, ctx: &mut BusCtx<'_>, peer: PeerIx) {
+        let node = self.id_of(ctx.ids, peer);
+        let age = ctx.now.millis() - self.table.history(peer).ctime;
+        let flags = self.table.flags(peer).0;
+        self.log(ctx, BusLine::OtherNodeAnswers { node, age, flags });
+        self.table.set_flags(peer, Flags::NOADDR);
+        self.table.set_endpoint(peer, Ids::NOWHERE);
+        self.close_link(ctx, peer);
+        self.todo.add(Todo::SAVE);
+        if self.rules.version.has(Rule::OtherIdMeansFail)
+            && !self.table.flags(peer).any(Flags::FAIL)
         {
             self.mark_failing(ctx, peer);
         }
@@ -281,7 +272,7 @@ mod tests {
         let mut lab = Lab::formed(3, 0, 3_000);
         lab.run(2_000);
         let peer = lab.peer(0, 1);
-        lab.act(1, |node, ctx| node.reset_cluster(ctx, true));
+        lab.on_bus(1, |bus, ctx| bus.reset_cluster(ctx, true, ""));
         lab.run(4_000);
         let node = lab.nodes[0].as_ref().unwrap();
         let line = node.bus.node_line(&lab.ids, peer);
@@ -294,7 +285,7 @@ mod tests {
         let mut lab = Lab::formed(3, 0, 3_000);
         lab.run(2_000);
         let peer = lab.peer(0, 1);
-        lab.act(0, |node, ctx| node.lose_address(ctx, peer));
+        lab.on_bus(0, |bus, ctx| bus.lose_address(ctx, peer));
         lab.run(3_000);
         let node = lab.nodes[0].as_ref().unwrap();
         assert!(node.bus.node_line(&lab.ids, peer).contains(" 10.0.0.2:7000@17000 master - "));

@@ -4,13 +4,15 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use crate::Node;
 use crate::bus::{Bus, Todo};
 use crate::config::Config;
 use crate::table::PeerIx;
 use crate::wire::packet::Packet;
 use crate::wire::section::GivenNames;
 use sim_store::id::{Ids, NodeId, NodeIx};
+use sim_store::rules::Since;
+
+const HAS_HOST_NAMES: Since = Since::redis(7, 0);
 
 /// The names of nodes that have some.
 #[derive(Debug, Clone, Default)]
@@ -18,7 +20,7 @@ pub(crate) struct HostNames(BTreeMap<NodeIx, Arc<GivenNames>>);
 
 impl Bus {
     /// The names that a node was given, if it was given any.
-    pub(crate) fn names_of(&self, ix: PeerIx) -> Option<&Arc<GivenNames>> {
+    pub(super) fn names_of(&self, ix: PeerIx) -> Option<&Arc<GivenNames>> {
         self.host_names.0.get(&self.table.node(ix))
     }
 
@@ -28,7 +30,7 @@ impl Bus {
     }
 
     /// Whether any node has a name.
-    pub(crate) fn has_names(&self) -> bool {
+    pub(super) fn has_names(&self) -> bool {
         !self.host_names.0.is_empty()
     }
 
@@ -45,7 +47,7 @@ impl Bus {
     }
 
     /// Takes over the names that the configuration gives me.
-    pub(crate) fn sync_names(&mut self, config: &Config) {
+    pub(super) fn sync_names(&mut self, config: &Config) {
         let (host, human) = configured(config);
         let is_same = match self.names_of(self.myself) {
             Some(names) => names.host == host && names.human == human,
@@ -60,7 +62,7 @@ impl Bus {
 
     /// Takes over the names of the nodes of a cluster that I know.
     pub(crate) fn know_names(&mut self, ids: &mut Ids, names: Vec<(NodeId, Arc<GivenNames>)>) {
-        if !self.rules.version.release().is_before_7() {
+        if HAS_HOST_NAMES.is_in(self.rules.version.release()) {
             let names = names.into_iter().map(|(id, names)| (ids.intern(id), names));
             self.host_names.0.extend(names);
         }
@@ -98,13 +100,14 @@ impl GivenNames {
     }
 }
 
-impl Node {
+impl Bus {
     /// A sender tells its names, or that it has none.
-    pub(crate) fn learn_names(&mut self, sender: PeerIx, packet: &Packet) {
+    pub(super) fn learn_names(&mut self, sender: PeerIx, packet: &Packet) {
         let names = packet.gossip.extensions.names.as_ref();
-        let is_old = self.config.version.release().is_before_7();
-        if (names.is_some() || self.bus.has_names()) && !is_old {
-            self.bus.set_names(sender, names);
+        if (names.is_some() || self.has_names())
+            && HAS_HOST_NAMES.is_in(self.rules.version.release())
+        {
+            self.set_names(sender, names);
         }
     }
 }
@@ -144,7 +147,7 @@ mod tests {
     fn names_are_read_again_from_nodes_conf() {
         for version in ["redis-7.0", "redis-8.2", "valkey-9.1"] {
             let mut lab = named(version);
-            lab.act(0, |node, ctx| node.save_config(ctx, false));
+            lab.act(0, |node, ctx| node.bus.save_config(ctx, false));
             let names = GivenNames::in_nodes_conf(lab.saved[0].as_ref().unwrap());
             let names: Vec<&str> = names.iter().map(|(_, names)| names.host.as_str()).collect();
             assert_eq!(names, ["b.example"], "{version}");

@@ -8,9 +8,8 @@
 //! me, and I send MEET once more. A forgotten node is taken in at once then: only gossip minds what was forgotten. The others
 //! tell each other of it, and forget it again, until they may add it (§2.9).
 
-use crate::Node;
-use crate::bus::BusLine;
-use crate::effect::{Ctx, Effect, LinkEnd, LinkId};
+use crate::bus::{Bus, BusCtx, BusLine};
+use crate::effect::{Effect, LinkEnd, LinkId};
 use crate::table::PeerIx;
 use crate::wire::flags::Flags;
 use crate::wire::packet::MessageType;
@@ -55,67 +54,67 @@ impl Introductions {
     }
 
     /// A connection that another node has opened is lost.
-    pub(crate) fn lost(&mut self, link: LinkId, now: Millis) {
+    pub(super) fn lost(&mut self, link: LinkId, now: Millis) {
         for inbound in self.all.iter_mut().filter(|inbound| inbound.link == Some(link)) {
             *inbound = Inbound { link: None, missing_since: now };
         }
     }
 }
 
-impl Node {
+impl Bus {
     /// A node that I know has pinged me. If it sends MEET while I wait for an answer, my own connection to it does not work any
     /// more.
-    pub(crate) fn note_ping(
+    pub(super) fn note_ping(
         &mut self,
-        ctx: &mut Ctx<'_>,
+        ctx: &mut BusCtx<'_>,
         end: &LinkEnd,
         sender: PeerIx,
         kind: MessageType,
     ) {
-        let version = self.bus.rules.version;
+        let version = self.rules.version;
         if !version.has(Rule::OldConnectionsEnd) && !version.has(Rule::MeetingsAreRepeated) {
             return;
         }
         // During a planned failover a master pings its replica on the connection that this one has opened.
         if end.peer.is_none() {
-            let before = self.bus.introductions.of(sender).link.replace(end.id);
+            let before = self.introductions.of(sender).link.replace(end.id);
             if let Some(old) = before.filter(|&old| old != end.id)
                 && version.has(Rule::OldConnectionsEnd)
             {
                 ctx.out.effects.push(Effect::Close(old));
             }
         }
-        let waits = !self.bus.table.ping_sent(sender).is_never();
+        let waits = !self.table.ping_sent(sender).is_never();
         if kind == MessageType::Meet && waits && version.has(Rule::MeetingsAreRepeated) {
-            let node = self.bus.id_of(ctx.ids, sender);
-            self.log_cluster(ctx, BusLine::LinkIsOld { node });
-            self.bus.close_link(ctx, sender);
+            let node = self.id_of(ctx.ids, sender);
+            self.log(ctx, BusLine::LinkIsOld { node });
+            self.close_link(ctx, sender);
         }
     }
 
     /// Sends MEET to nodes that I reach and that have no connection to me.
-    pub(crate) fn introduce_again(&mut self, ctx: &mut Ctx<'_>) {
-        if !self.bus.rules.version.has(Rule::MeetingsAreRepeated) {
+    pub(super) fn introduce_again(&mut self, ctx: &mut BusCtx<'_>) {
+        if !self.rules.version.has(Rule::MeetingsAreRepeated) {
             return;
         }
         let now = ctx.now.millis();
-        let patience = self.config.node_timeout.max(SHORTEST_SILENCE);
-        let begun = *self.bus.introductions.begun.get_or_insert(now);
-        for place in 0..self.bus.table.order().len() {
-            let ix = self.bus.table.order()[place];
-            let Some(link) = self.bus.table.link(ix) else { continue };
+        let patience = ctx.config.node_timeout.max(SHORTEST_SILENCE);
+        let begun = *self.introductions.begun.get_or_insert(now);
+        for place in 0..self.table.order().len() {
+            let ix = self.table.order()[place];
+            let Some(link) = self.table.link(ix) else { continue };
             let away = Flags::MYSELF | Flags::NOADDR | Flags::HANDSHAKE;
-            if self.bus.table.flags(ix).any(away) {
+            if self.table.flags(ix).any(away) {
                 continue;
             }
-            let reached = self.bus.table.peer(ix).link_ctime.max(begun);
-            let inbound = self.bus.introductions.of(ix);
+            let reached = self.table.peer(ix).link_ctime.max(begun);
+            let inbound = self.introductions.of(ix);
             if inbound.link.is_none() && now - inbound.missing_since.max(reached) > patience {
                 inbound.missing_since = now;
-                let node = self.bus.id_of(ctx.ids, ix);
-                self.log_cluster(ctx, BusLine::MeetingRepeated { node });
-                if !self.bus.met.contains(&ix) {
-                    self.bus.met.push(ix);
+                let node = self.id_of(ctx.ids, ix);
+                self.log(ctx, BusLine::MeetingRepeated { node });
+                if !self.met.contains(&ix) {
+                    self.met.push(ix);
                 }
                 self.send_heartbeat(ctx, link, Some(ix), MessageType::Meet);
             }

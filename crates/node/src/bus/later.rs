@@ -70,7 +70,7 @@ fn a_shard_waits_for_failed_ones_with_a_smaller_id() {
     let waits = |lab: &mut Lab| {
         mark_failing(lab, 4, 0);
         let master = mark_failing(lab, 4, 1);
-        lab.act(4, |node, ctx| node.schedule_election(ctx, master));
+        lab.on_bus(4, |bus, ctx| bus.schedule_election(ctx, master));
         lab.node(4).bus.election.shard_rank
     };
     assert_eq!(without_and_with(Rule::ShardsTakeTurns, waits), (0, 1));
@@ -86,7 +86,7 @@ fn of_two_equal_replicas_the_one_with_the_smaller_id_goes_first() {
         let mine = lab.node(replica).replication.processed_offset();
         let other = lab.peer(replica, 3 - replica);
         lab.node(replica).bus.table.peer_mut(other).repl_offset = mine;
-        lab.act(replica, |node, ctx| node.rank(ctx.ids, master))
+        lab.on_bus(replica, |bus, ctx| bus.rank(ctx, master))
     };
     assert_eq!([1, 2].map(|replica| rank(None, replica)), [0, 0]);
     assert_eq!([1, 2].map(|replica| rank(Some(Rule::TiesGoById), replica)), [0, 1]);
@@ -99,7 +99,7 @@ fn the_best_replica_demands_votes() {
         lab.run(1_500);
         mark_failing(lab, 3, 0);
         lab.node(3).bus.siblings.i_know = true;
-        lab.act(3, |node, ctx| node.ask_for_votes(ctx));
+        lab.on_bus(3, |bus, ctx| bus.ask_for_votes(ctx));
         lab.message(3, MessageType::AuthRequest).force_ack
     };
     assert_eq!(without_and_with(Rule::BestReplicaForcesVotes, demands), (false, true));
@@ -110,7 +110,8 @@ fn a_failed_master_without_slots_is_to_be_replaced() {
     let is_replaced = |lab: &mut Lab| {
         let master = mark_failing(lab, 3, 0);
         lab.node(3).bus.del_node_slots(master);
-        lab.node(3).master_to_replace().is_some()
+        let node = lab.node(3);
+        node.bus.master_to_replace(&node.config).is_some()
     };
     assert_eq!(without_and_with(Rule::EmptyMastersAreReplaced, is_replaced), (false, true));
 }
@@ -125,7 +126,7 @@ fn a_master_that_was_just_started_does_not_vote() {
         let bus = &mut lab.node(1).bus;
         (bus.state_ok, bus.first_state_check, bus.current_epoch) = (false, now, Epoch(9));
         let from = lab.peer(1, 3);
-        lab.act(1, |node, ctx| node.vote(ctx, from, &request));
+        lab.on_bus(1, |bus, ctx| bus.vote(ctx, from, &request));
         lab.count(1, 3, MessageType::AuthAck)
     };
     assert_eq!(without_and_with(Rule::RestartedMastersDoNotVote, votes), (1, 0));

@@ -7,24 +7,35 @@
 use std::fmt::{self, Write};
 use std::net::IpAddr;
 
-use crate::Node;
 use crate::bus::election::Obstacle;
-use crate::effect::{Ctx, Effect};
+use crate::bus::{Bus, BusCtx};
+use crate::effect::Effect;
 use crate::table::PeerIx;
 use crate::wire::flags::Flags;
 use crate::wire::packet::{Epoch, Packet};
 use sim_store::id::{Endpoint, NodeId};
-use sim_store::rules::version::Release::{self, Redis, Valkey};
+use sim_store::rules::Since;
+use sim_store::rules::version::Release;
 use sim_store::slot::Slot;
-use sim_store::text::log::Level;
+use sim_store::text::log::{Level, Role};
 use sim_store::text::written;
 use sim_store::time::Millis;
+
+// The releases in the `only` and `in` columns of the table, each with its successors. The first `in` that applies wins.
+const VALKEY: Since = Since::VALKEY;
+const VALKEY_8_1: Since = Since::valkey(8, 1);
+const VALKEY_9: Since = Since::valkey(9, 0);
+const VALKEY_9_1: Since = Since::valkey(9, 1);
+const REDIS_7_2_ONLY: Since = Since::redis_only(7, 2);
+const REDIS_7_4_AND_VALKEY: Since = Since::redis(7, 4).and_valkey(7, 2);
+
+const NAME_DEFAULTS_TO_ADDRESS: Since = Since::valkey(9, 1);
 
 /// One table for all lines. What is behind a text is worked out only if the line is written.
 macro_rules! lines {
     ($(
-        $line:ident $({ $($field:ident: $kind:ty),+ })? $(only $having:pat)?
-            = $level:ident($($text:tt)+) $(, in $releases:pat = $its_level:ident($($its_text:tt)+))*;
+        $line:ident $({ $($field:ident: $kind:ty),+ })? $(only $having:ident)?
+            = $level:ident($($text:tt)+) $(, in $releases:ident = $its_level:ident($($its_text:tt)+))*;
     )+) => {
         /// A line about the cluster.
         #[derive(Debug, Clone, Copy)]
@@ -36,7 +47,7 @@ macro_rules! lines {
             /// Whether a release has this line.
             fn is_in(&self, release: Release) -> bool {
                 match self {
-                    $($(BusLine::$line { .. } => matches!(release, $having),)?)+
+                    $($(BusLine::$line { .. } => $having.is_in(release),)?)+
                     _ => true,
                 }
             }
@@ -45,7 +56,7 @@ macro_rules! lines {
             fn level(&self, release: Release) -> Level {
                 match self {
                     $(BusLine::$line { .. } => match release {
-                        $($releases => Level::$its_level,)*
+                        $(_ if $releases.is_in(release) => Level::$its_level,)*
                         _ => Level::$level,
                     },)+
                 }
@@ -54,7 +65,7 @@ macro_rules! lines {
             fn write(&self, release: Release, out: &mut String) -> fmt::Result {
                 match self {
                     $(BusLine::$line $({ $($field),+ })? => match release {
-                        $($releases => write!(out, $($its_text)+),)*
+                        $(_ if $releases.is_in(release) => write!(out, $($its_text)+),)*
                         _ => write!(out, $($text)+),
                     },)+
                 }
@@ -96,13 +107,13 @@ lines! {
         = Debug("GOSSIP {about} {}:{}@{} {flags}", at.ip_text(), at.port, at.cport);
 
     // Members and their addresses (§3.8, §5.3, §5.5).
-    MeetingBegins { at: Endpoint, client: &'a str } only Valkey(8, 1.., _) | Valkey(9.., ..)
+    MeetingBegins { at: Endpoint, client: &'a str } only VALKEY_8_1
         = Notice("Cluster meet {}:{} (user request from '{client}').", at.ip_text(), at.port);
-    MeetingRepeated { node: NodeId } only Valkey(8, 1.., _) | Valkey(9.., ..)
+    MeetingRepeated { node: NodeId } only VALKEY_8_1
         = Notice("Sending MEET packet to node {node} because there is no inbound link for it");
-    LinkIsOld { node: NodeId } only Valkey(8, 1.., _) | Valkey(9.., ..)
+    LinkIsOld { node: NodeId } only VALKEY_8_1
         = Notice("Freeing outbound link to node {node} after receiving a MEET packet from this known node");
-    MeetingEnds { node: NodeId } only Valkey(8, 1.., _) | Valkey(9.., ..)
+    MeetingEnds { node: NodeId } only VALKEY_8_1
         = Notice("Successfully completed handshake with {node}");
     Renamed { from: NodeId, to: NodeId } = Debug("Renaming node {from} into {to}");
     HandshakeCompleted { node: NodeId } = Debug("Handshake with node {node} completed.");
@@ -120,19 +131,21 @@ lines! {
     SuspectedHere { node: NodeId } = Notice("NODE {node} possibly failing.");
     ReportedFailing { by: NodeId, node: NodeId }
         = Verbose("Node {by} reported node {node} as not reachable."),
-        in Valkey(8, ..) = Notice("Node {by} reported node {node} as not reachable.");
+        in VALKEY_9 = Verbose("Node {by} reported node {node} as not reachable."),
+        in VALKEY = Notice("Node {by} reported node {node} as not reachable.");
     ReportedBack { by: NodeId, node: NodeId } = Verbose("Node {by} reported node {node} is back online."),
-        in Valkey(8, ..) = Notice("Node {by} reported node {node} is back online.");
+        in VALKEY_9 = Verbose("Node {by} reported node {node} is back online."),
+        in VALKEY = Notice("Node {by} reported node {node} is back online.");
     MarkedFailing { node: NodeId } = Notice("Marking node {node} as failing (quorum reached).");
     FailReceived { by: NodeId, node: NodeId } = Notice("FAIL message received from {by} about {node}");
     FailIgnored { by: NodeId, node: NodeId }
         = Notice("Ignoring FAIL message from unknown node {by} about {node}");
     ReplicaBack { node: NodeId }
         = Notice("Clear FAIL state for node {node}: replica is reachable again."),
-        in Redis(7, 2.., _) | Redis(8.., ..) = Notice("Clear FAIL state for node {node}:replica is reachable again.");
+        in REDIS_7_2_ONLY = Notice("Clear FAIL state for node {node}:replica is reachable again.");
     EmptyMasterBack { node: NodeId }
         = Notice("Clear FAIL state for node {node}: master without slots is reachable again."),
-        in Redis(7, 2.., _) | Redis(8.., ..) = Notice("Clear FAIL state for node {node}:master without slots is reachable again.");
+        in REDIS_7_2_ONLY = Notice("Clear FAIL state for node {node}:master without slots is reachable again.");
     MasterBack { node: NodeId }
         = Notice("Clear FAIL state for node {node}: is reachable again and nobody is serving its slots after \
                   some time.");
@@ -147,74 +160,74 @@ lines! {
     OldClaim { by: NodeId, owner: NodeId }
         = Verbose("Node {by} has old slots configuration, sending an UPDATE message about {owner}");
     UpdateReceived { by: NodeId, by_shard: ShardId, about: NodeId, shard: ShardId, old: Epoch, new: Epoch }
-        only Valkey(9.., ..)
+        only VALKEY_9
         = Notice("Processing UPDATE message received from {by} in shard {by_shard} about node {about} in shard {shard}. \
                   old configEpoch {old}, new configEpoch {new}");
     UpdateAboutMe = Warning("Discarding UPDATE message about myself.");
     NowReplica { of: NodeId, shard: ShardId }
         = Warning("Configuration change detected. Reconfiguring myself as a replica of {of}"),
-        in Valkey(..)
+        in VALKEY
         = Warning("Configuration change detected. Reconfiguring myself as a replica of node {of} in shard {shard}");
     SubReplica { of: NodeId }
         = Warning("I'm a sub-replica! Reconfiguring myself as a replica of grandmaster {of}");
-    NowReplicaOf { node: NodeId, of: NodeId, shard: ShardId } only Valkey(..)
+    NowReplicaOf { node: NodeId, of: NodeId, shard: ShardId } only VALKEY
         = Notice("Node {node} is now a replica of node {of} in shard {shard}");
-    NowMaster { node: NodeId, shard: ShardId } only Valkey(9.., ..)
+    NowMaster { node: NodeId, shard: ShardId } only VALKEY_9
         = Notice("Reconfiguring node {node} as primary for shard {shard}");
-    OtherSlots { by: NodeId, shard: ShardId } only Valkey(9.., ..)
+    OtherSlots { by: NodeId, shard: ShardId } only VALKEY_9
         = Notice("Mismatch in topology information for sender node {by} in shard {shard}");
-    OldRole { by: NodeId, shard: ShardId, epoch: Epoch, newer: Epoch } only Redis(7, 4.., _) | Redis(8.., ..) | Valkey(..)
+    OldRole { by: NodeId, shard: ShardId, epoch: Epoch, newer: Epoch } only REDIS_7_4_AND_VALKEY
         = Notice("Ignore stale message from {by} in shard {shard}; gossip config epoch: {epoch}, current config \
                   epoch: {newer}");
-    LeavesShard { node: NodeId, shard: ShardId, count: u16 } only Redis(7, 4.., _) | Redis(8.., ..) | Valkey(..)
+    LeavesShard { node: NodeId, shard: ShardId, count: u16 } only REDIS_7_4_AND_VALKEY
         = Notice("Node {node} is no longer master of shard {shard}; removed all {count} slot(s) it used to own");
-    JoinsShard { node: NodeId, shard: ShardId } only Redis(7, 4.., _) | Redis(8.., ..) | Valkey(..)
+    JoinsShard { node: NodeId, shard: ShardId } only REDIS_7_4_AND_VALKEY
         = Notice("Node {node} is now part of shard {shard}");
-    SlotsHandedOver { by: NodeId, to: NodeId, shard: ShardId, count: u16, epoch: Epoch } only Redis(7, 4.., _) | Redis(8.., ..) | Valkey(..)
+    SlotsHandedOver { by: NodeId, to: NodeId, shard: ShardId, count: u16, epoch: Epoch } only REDIS_7_4_AND_VALKEY
         = Notice("A failover occurred in shard {shard}; node {by} lost {count} slot(s) to node {to} with a config \
                   epoch of {epoch}"),
-        in Valkey(..)
+        in VALKEY
         = Notice("A failover occurred in shard {shard}; node {by} lost {count} slot(s) and failed over to node {to} \
                   with a config epoch of {epoch}");
-    DirtySlot { slot: Slot, me: NodeId, shard: ShardId } only Valkey(9.., ..)
+    DirtySlot { slot: Slot, me: NodeId, shard: ShardId } only VALKEY_9
         = Notice("Deleting keys in dirty slot {slot} on node {me} in shard {shard}");
     SlotsMoved { first: Slot, last: Slot, from: NodeId, from_shard: ShardId, to: NodeId, shard: ShardId }
-        only Valkey(..)
+        only VALKEY
         = Notice("Slot {first} is migrated from node {from} in shard {from_shard} to node {to} in shard {shard}."),
-        in Valkey(9.., ..)
+        in VALKEY_9
         = Notice("Slot range [{first}, {last}] is migrated from node {from} in shard {from_shard} to node {to} in \
                   shard {shard}.");
-    MigrationEnds { slot: Slot, to: NodeId, shard: ShardId } only Valkey(..)
+    MigrationEnds { slot: Slot, to: NodeId, shard: ShardId } only VALKEY
         = Notice("Slot {slot} is no longer being migrated to node {to} in shard {shard}.");
     Migrating { to: NodeId } = Warning("Migrating to orphaned master {to}");
     EpochTaken { epoch: Epoch } = Warning("New configEpoch set to {epoch}");
     EpochCollision { with: NodeId, epoch: Epoch }
         = Verbose("WARNING: configEpoch collision with node {with}. configEpoch set to {epoch}");
-    SlotMigrating { slot: Slot, to: NodeId } only Valkey(..)
+    SlotMigrating { slot: Slot, to: NodeId } only VALKEY
         = Notice("Migrating slot {slot} to node {to}");
-    SlotImporting { slot: Slot, from: NodeId } only Valkey(..)
+    SlotImporting { slot: Slot, from: NodeId } only VALKEY
         = Notice("Importing slot {slot} from node {from}");
-    SlotAssigned { slot: Slot, to: NodeId, shard: ShardId } only Valkey(..)
+    SlotAssigned { slot: Slot, to: NodeId, shard: ShardId } only VALKEY
         = Notice("Assigning slot {slot} to node {to} in shard {shard}");
-    SlotStable { slot: Slot } only Valkey(..) = Notice("Marking slot {slot} stable");
+    SlotStable { slot: Slot } only VALKEY = Notice("Marking slot {slot} stable");
     EpochAfterImport { slot: Slot } = Warning("configEpoch updated after importing slot {slot}"),
-        in Valkey(..) = Warning("ConfigEpoch updated after importing slot {slot}");
+        in VALKEY = Warning("ConfigEpoch updated after importing slot {slot}");
     EpochAssigned { epoch: Epoch } = Warning("configEpoch set to {epoch} via CLUSTER SET-CONFIG-EPOCH");
     EpochReset = Warning("configEpoch set to 0 via CLUSTER RESET HARD");
-    Forgets { node: NodeId, client: &'a str } only Valkey(8, 1.., _) | Valkey(9.., ..)
+    Forgets { node: NodeId, client: &'a str } only VALKEY_8_1
         = Notice("Cluster forget {node} (user request from '{client}').");
-    Resets { client: &'a str } only Valkey(8, 1.., _) | Valkey(9.., ..)
+    Resets { client: &'a str } only VALKEY_8_1
         = Notice("Cluster reset (user request from '{client}').");
-    LeavesMaster { client: &'a str } only Valkey(9.., ..)
+    LeavesMaster { client: &'a str } only VALKEY_9
         = Notice("Stop replication and turning myself into empty primary (request from '{client}').");
-    NewShard { shard: ShardId } only Valkey(9, 1.., _) | Valkey(10.., ..)
+    NewShard { shard: ShardId } only VALKEY_9_1
         = Notice("Moving myself to a new shard {shard}.");
     HardReset { me: NodeId } = Notice("Node hard reset, now I'm {me}");
 
     // Elections (§8.2, §8.3).
     ElectionDelayed { delay: Millis, rank: u32, shard_rank: u32, offset: u64 }
         = Warning("Start of election delayed for {delay} milliseconds (rank #{rank}, offset {offset})."),
-        in Valkey(..)
+        in VALKEY
         = Warning("Start of election delayed for {delay} milliseconds (rank #{rank}, primary rank \
                    #{shard_rank}, offset {offset}).");
     RankRaised { rank: u32, added: Millis }
@@ -228,7 +241,7 @@ lines! {
                    equal or higher epoch {newer}. Resetting the election since we cannot win an election in the past.");
     ElectionStarts { epoch: Epoch, own: Epoch }
         = Warning("Starting a failover election for epoch {epoch}."),
-        in Valkey(..)
+        in VALKEY
         = Warning("Starting a failover election for epoch {epoch}, node config epoch is {own}");
     ElectionWon = Warning("Failover election won: I'm the new master.");
     EpochWon { epoch: Epoch } = Warning("configEpoch set to {epoch} after successful failover");
@@ -242,62 +255,63 @@ lines! {
     AlreadyVoted { to: NodeId, epoch: Epoch }
         = Warning("Failover auth denied to {to}: already voted for epoch {epoch}");
     MasterAsks { to: NodeId, epoch: Epoch } = Warning("Failover auth denied to {to}: it is a master node"),
-        in Valkey(..) = Warning("Failover auth denied to {to} for epoch {epoch}: it is a master node");
+        in VALKEY = Warning("Failover auth denied to {to} for epoch {epoch}: it is a master node");
     MasterUnknown { to: NodeId, epoch: Epoch } = Warning("Failover auth denied to {to}: I don't know its master"),
-        in Valkey(..) = Warning("Failover auth denied to {to} for epoch {epoch}: I don't know its master");
+        in VALKEY = Warning("Failover auth denied to {to} for epoch {epoch}: I don't know its master");
     NotSafeToVote { to: NodeId }
         = Warning("Failover auth denied to {to}: it is not safe to vote in this moment)");
     MasterUp { to: NodeId, epoch: Epoch } = Warning("Failover auth denied to {to}: its master is up"),
-        in Valkey(..) = Warning("Failover auth denied to {to} for epoch {epoch}: its master is up");
+        in VALKEY = Warning("Failover auth denied to {to} for epoch {epoch}: its master is up");
     VotedLately { to: NodeId, rest: Millis }
         = Warning("Failover auth denied to {to}: can't vote about this master before {rest} milliseconds");
     OldSlot { to: NodeId, slot: Slot, newer: Epoch, epoch: Epoch }
         = Warning("Failover auth denied to {to}: slot {slot} epoch ({newer}) > reqEpoch ({epoch})"),
-        in Valkey(..) = Warning("Failover auth denied to {to}: slot {slot} epoch ({newer}) > reqConfigEpoch ({epoch})");
+        in VALKEY = Warning("Failover auth denied to {to}: slot {slot} epoch ({newer}) > reqConfigEpoch ({epoch})");
 
     // Manual failovers (§8.5).
     TakesOver { client: &'a str } = Warning("Taking over the master (user request)."),
-        in Valkey(..) = Notice("Taking over the master (user request from '{client}').");
+        in VALKEY = Notice("Taking over the master (user request from '{client}').");
     FailoverAccepted { client: &'a str } = Warning("Manual failover user request accepted."),
-        in Valkey(..) = Notice("Manual failover user request accepted (user request from '{client}').");
+        in VALKEY = Notice("Manual failover user request accepted (user request from '{client}').");
     ForceAcceptedFromMaster { client: &'a str }
         = Notice("Forced failover primary request accepted (primary request from '{client}').");
     ForceAccepted { client: &'a str } = Warning("Forced failover user request accepted."),
-        in Valkey(..) = Notice("Forced failover user request accepted (user request from '{client}').");
+        in VALKEY = Notice("Forced failover user request accepted (user request from '{client}').");
     FailoverRequested { by: NodeId } = Warning("Manual failover requested by replica {by}.");
     PausedOffset { offset: u64 }
         = Warning("Received replication offset for paused master manual failover: {offset}");
     StreamProcessed = Warning("All master replication stream processed, manual failover can start.");
     VotesSoFar { needed: u32, votes: u32 }
         = Notice("Needed quorum: {needed}. Number of votes received so far: {votes}");
-    NewMaster { shard: ShardId, old: NodeId } only Valkey(..)
+    NewMaster { shard: ShardId, old: NodeId } only VALKEY
         = Notice("Setting myself to primary in shard {shard} after failover; my old primary is {old}");
     FailoverTimedOut = Warning("Manual failover timed out.");
 }
 
-impl Node {
+impl Bus {
     /// Writes a line about the cluster, as my release words it, if it is wanted.
     #[inline(always)]
-    pub(crate) fn log_cluster(&self, ctx: &mut Ctx<'_>, line: BusLine<'_>) {
+    pub(crate) fn log(&self, ctx: &mut BusCtx<'_>, line: BusLine<'_>) {
         if ctx.out.log_level.is_some() {
-            self.log_cluster_by_level(ctx, line);
+            self.log_by_level(ctx, line);
         }
     }
 
     #[inline]
-    fn log_cluster_by_level(&self, ctx: &mut Ctx<'_>, line: BusLine<'_>) {
-        let release = self.config.version.release();
+    fn log_by_level(&self, ctx: &mut BusCtx<'_>, line: BusLine<'_>) {
+        let release = ctx.config.version.release();
         let is_later = release.names_nodes();
         let level = match line.level(release) {
             Level::Warning if is_later && !line.is_trouble() => Level::Notice,
             level => level,
         };
-        if self.logs(ctx, level) && line.is_in(release) {
+        if ctx.logs(level) && line.is_in(release) {
             let mut text = written(|out| line.write(release, out));
             if is_later && line.names_nodes() {
                 text = self.with_names(ctx, &release.words(level, text).1);
             }
-            ctx.out.effects.push(Effect::Log { level, role: self.log_role(), text });
+            let role = if ctx.replication().has_master { Role::Replica } else { Role::Master };
+            ctx.out.effects.push(Effect::Log { level, role, text });
         }
     }
 }
@@ -336,23 +350,22 @@ impl BusLine<'_> {
     }
 }
 
-impl Node {
+impl Bus {
     /// Puts the name of each node behind its id, as later versions do. If no operator has given it any, that is empty, or
     /// its address from Valkey 9.1 on.
-    fn with_names(&self, ctx: &Ctx<'_>, line: &str) -> String {
+    fn with_names(&self, ctx: &BusCtx<'_>, line: &str) -> String {
         const DIGITS: usize = 40;
-        let has_address =
-            matches!(self.config.version.release(), Valkey(9, 1.., _) | Valkey(10.., ..));
+        let has_address = NAME_DEFAULTS_TO_ADDRESS.is_in(ctx.config.version.release());
         let mut named = String::new();
         for word in line.split_inclusive(' ') {
             let id = word.get(..DIGITS).and_then(|digits| digits.parse::<NodeId>().ok());
-            let peer = id.and_then(|id| self.bus.table.find_id(ctx.ids, id));
+            let peer = id.and_then(|id| self.table.find_id(ctx.ids, id));
             let Some(ix) = peer else {
                 named.push_str(word);
                 continue;
             };
-            let at = ctx.ids.endpoint(self.bus.table.endpoint(ix));
-            let given = self.bus.names_of(ix).map_or("", |names| names.human.as_str());
+            let at = ctx.ids.endpoint(self.table.endpoint(ix));
+            let given = self.names_of(ix).map_or("", |names| names.human.as_str());
             let name = match has_address && given.is_empty() {
                 true => format!("{}:{}", at.ip_text(), at.port),
                 false => given.to_owned(),
@@ -411,6 +424,7 @@ mod tests {
     use super::*;
     use crate::lab::{Lab, id};
     use sim_store::rules::Version;
+    use sim_store::rules::version::Release::{Redis, Valkey};
 
     #[test]
     fn a_release_may_word_a_line_otherwise_and_give_it_another_level() {
@@ -428,7 +442,7 @@ mod tests {
         {
             let mut lab = Lab::formed(3, 0, 3_000);
             lab.follow_version(Version::named(version).unwrap());
-            lab.act(0, |node, ctx| node.log_cluster(ctx, BusLine::MarkedFailing { node: id(1) }));
+            lab.on_bus(0, |bus, ctx| bus.log(ctx, BusLine::MarkedFailing { node: id(1) }));
             let expected = format!("Marking node {}{name} as failing (quorum reached).", id(1));
             assert!(
                 lab.logged(0, &expected),

@@ -1,7 +1,6 @@
 //! My outbound links, and those that others open to me (§3).
 
-use crate::Node;
-use crate::bus::{Bus, BusLine};
+use crate::bus::{Bus, BusCtx, BusLine};
 use crate::effect::{Ctx, Effect, LinkEnd, LinkLoss};
 use crate::table::PeerIx;
 use crate::wire::flags::Flags;
@@ -12,7 +11,7 @@ use sim_store::time::Millis;
 
 impl Bus {
     /// Closes my link to a node, if there is one (§3.6).
-    pub(crate) fn close_link(&mut self, ctx: &mut Ctx<'_>, ix: PeerIx) {
+    pub(super) fn close_link(&mut self, ctx: &mut Ctx<'_>, ix: PeerIx) {
         if let Some(link) = self.table.link(ix) {
             self.table.set_link(ix, None);
             ctx.out.effects.push(match self.rules.version.has(Rule::UnsentMessagesAreLost) {
@@ -21,32 +20,30 @@ impl Bus {
             });
         }
     }
-}
 
-impl Node {
     /// Begins to connect to every node that I have no link to (§3.1).
-    pub(crate) fn connect_missing(&mut self, ctx: &mut Ctx<'_>) {
+    pub(super) fn connect_missing(&mut self, ctx: &mut BusCtx<'_>) {
         let mut from = 0;
-        for _ in 0..self.bus.table.census().unlinked {
-            let Some(place) = self.bus.table.next_unlinked(from) else { return };
-            self.connect(ctx, self.bus.table.at(place));
+        for _ in 0..self.table.census().unlinked {
+            let Some(place) = self.table.next_unlinked(from) else { return };
+            self.connect(ctx, self.table.at(place));
             from = place + 1;
         }
     }
 
     /// Begins to connect. The link exists from now on, although the peer has not answered yet (§3.1.3).
-    fn connect(&mut self, ctx: &mut Ctx<'_>, ix: PeerIx) {
+    fn connect(&mut self, ctx: &mut BusCtx<'_>, ix: PeerIx) {
         let now = ctx.now.millis();
-        let to = ctx.ids.endpoint(self.bus.table.endpoint(ix));
+        let to = ctx.ids.endpoint(self.table.endpoint(ix));
         if to.ip.is_none() {
-            if self.bus.table.ping_sent(ix).is_never() {
-                self.bus.table.set_ping_sent(ix, now);
+            if self.table.ping_sent(ix).is_never() {
+                self.table.set_ping_sent(ix, now);
             }
-            return self.log_cluster(ctx, BusLine::NoAddress { cport: to.cport });
+            return self.log(ctx, BusLine::NoAddress { cport: to.cport });
         }
         let link = ctx.out.new_link();
-        self.bus.table.set_link(ix, Some(link));
-        self.bus.table.peer_mut(ix).link_ctime = now;
+        self.table.set_link(ix, Some(link));
+        self.table.peer_mut(ix).link_ctime = now;
         ctx.out.effects.push(Effect::Connect { link, peer: ix, to });
     }
 
@@ -54,46 +51,46 @@ impl Node {
     ///
     /// # Panics
     /// If it is not my link to the peer that it was opened for.
-    pub(crate) fn link_up(&mut self, ctx: &mut Ctx<'_>, end: &LinkEnd) {
+    pub(crate) fn link_up(&mut self, ctx: &mut BusCtx<'_>, end: &LinkEnd) {
         // The node that accepts a connection is told so by another input.
         let peer = end.peer.expect("only the opener is told that a link is up");
-        assert_eq!(self.bus.table.link(peer), Some(end.id), "a closed link never comes up");
-        let before = self.bus.table.ping_sent(peer);
-        let meet = self.bus.table.flags(peer).any(Flags::MEET);
+        assert_eq!(self.table.link(peer), Some(end.id), "a closed link never comes up");
+        let before = self.table.ping_sent(peer);
+        let meet = self.table.flags(peer).any(Flags::MEET);
         let kind = if meet { MessageType::Meet } else { MessageType::Ping };
         self.send_heartbeat(ctx, end.id, Some(peer), kind);
         if before != Millis::NEVER {
-            self.bus.table.set_ping_sent(peer, before);
+            self.table.set_ping_sent(peer, before);
         }
-        self.bus.table.clear_flags(peer, Flags::MEET);
+        self.table.clear_flags(peer, Flags::MEET);
         let (node, to) = self.name_and_address(ctx, peer);
-        self.log_cluster(ctx, BusLine::Connecting { node, to });
+        self.log(ctx, BusLine::Connecting { node, to });
     }
 
     /// A connection failed, or the other side closed it (§3.2, §3.6).
-    pub(crate) fn link_lost(&mut self, ctx: &mut Ctx<'_>, end: &LinkEnd, loss: LinkLoss) {
+    pub(crate) fn link_lost(&mut self, ctx: &mut BusCtx<'_>, end: &LinkEnd, loss: LinkLoss) {
         match (loss, end.peer) {
             (LinkLoss::Refused, Some(peer)) => {
                 let (node, to) = self.name_and_address(ctx, peer);
-                self.log_cluster(ctx, BusLine::Refused { node, to });
+                self.log(ctx, BusLine::Refused { node, to });
             }
-            (LinkLoss::Reset, _) => self.log_cluster(ctx, BusLine::LinkReset),
-            _ => self.log_cluster(ctx, BusLine::LinkClosed),
+            (LinkLoss::Reset, _) => self.log(ctx, BusLine::LinkReset),
+            _ => self.log(ctx, BusLine::LinkClosed),
         }
         match end.peer {
-            Some(peer) => self.bus.table.set_link(peer, None),
-            None => self.bus.introductions.lost(end.id, ctx.now.millis()),
+            Some(peer) => self.table.set_link(peer, None),
+            None => self.introductions.lost(end.id, ctx.now.millis()),
         }
     }
 
     /// A peer has opened a link to me. The link is not assigned to any node (§3.3).
-    pub(crate) fn link_accepted(&mut self, ctx: &mut Ctx<'_>, end: &LinkEnd) {
+    pub(crate) fn link_accepted(&mut self, ctx: &mut BusCtx<'_>, end: &LinkEnd) {
         let (ip, port) = (end.remote_ip, end.remote_port);
-        self.log_cluster(ctx, BusLine::Accepting { ip, port });
+        self.log(ctx, BusLine::Accepting { ip, port });
     }
 
-    fn name_and_address(&self, ctx: &Ctx<'_>, peer: PeerIx) -> (NodeId, Endpoint) {
-        (self.bus.id_of(ctx.ids, peer), ctx.ids.endpoint(self.bus.table.endpoint(peer)))
+    fn name_and_address(&self, ctx: &BusCtx<'_>, peer: PeerIx) -> (NodeId, Endpoint) {
+        (self.id_of(ctx.ids, peer), ctx.ids.endpoint(self.table.endpoint(peer)))
     }
 }
 

@@ -71,7 +71,7 @@ impl Index {
 
 impl Bus {
     /// Takes down what CLUSTER NODES says now.
-    pub(crate) fn listing(&self, ids: &Ids) -> Listing {
+    pub(super) fn listing(&self, ids: &Ids) -> Listing {
         let table = &self.table;
         let state = |at| {
             let ix = PeerIx::nth(at);
@@ -103,14 +103,14 @@ impl Bus {
 
 impl Listing {
     /// Lets each line name the shard of its node.
-    pub(crate) fn with_shards(mut self, bus: &Bus, ids: &Ids) -> Listing {
+    pub(super) fn with_shards(mut self, bus: &Bus, ids: &Ids) -> Listing {
         let shard = |at| bus.shard_id(ids, PeerIx::nth(at)).id();
         self.shards = (0..self.states.len()).map(shard).collect();
         self
     }
 
     /// Writes a line for each node, with its newline.
-    pub(crate) fn write_to(&self, out: &mut String, skip_handshake: bool) -> fmt::Result {
+    pub(super) fn write_to(&self, out: &mut String, skip_handshake: bool) -> fmt::Result {
         out.reserve(LINE_BYTES * (self.nodes.len() + 1));
         let index = self.index();
         for node in &*self.nodes {
@@ -123,7 +123,7 @@ impl Listing {
     }
 
     /// Writes the line of one node, without the newline.
-    pub(crate) fn write_line_of(&self, out: &mut String, ix: PeerIx) -> fmt::Result {
+    pub(super) fn write_line_of(&self, out: &mut String, ix: PeerIx) -> fmt::Result {
         let node = self.nodes.iter().find(|node| node.ix == ix);
         node.map_or(Ok(()), |node| self.write_line(out, node, &self.index()))
     }

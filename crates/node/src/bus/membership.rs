@@ -1,7 +1,6 @@
 //! Nodes that go and are kept out (§2.5, §2.9).
 
-use crate::Node;
-use crate::bus::{Bus, BusLine, Todo};
+use crate::bus::{Bus, BusCtx, BusLine, Todo};
 use crate::effect::notice::{FailEvidence, Suspicion};
 use crate::effect::{Ctx, Notice};
 use crate::table::PeerIx;
@@ -55,7 +54,7 @@ impl Bus {
     }
 
     /// Reports a node that has just come into my table, and what I think of it.
-    pub(crate) fn announce(&self, ctx: &mut Ctx<'_>, ix: PeerIx) {
+    pub(super) fn announce(&self, ctx: &mut Ctx<'_>, ix: PeerIx) {
         let (node, flags) = (self.table.node(ix), self.table.flags(ix));
         ctx.out.notice(match flags.any(Flags::HANDSHAKE) {
             true => Notice::Stranger(node),
@@ -76,7 +75,7 @@ impl Bus {
     }
 
     /// Whether an id is kept out (§2.9). `cached_now` are the cached Unix seconds (§0.3.2).
-    pub(crate) fn blacklisted(&mut self, node: NodeIx, cached_now: i64) -> bool {
+    pub(super) fn blacklisted(&mut self, node: NodeIx, cached_now: i64) -> bool {
         if self.blacklist.is_empty() {
             return false;
         }
@@ -87,46 +86,43 @@ impl Bus {
     fn blacklist_clean(&mut self, cached_now: i64) {
         self.blacklist.retain(|_, expiry| *expiry >= cached_now);
     }
-}
 
-impl Node {
     /// Forgets what the sender has forgotten, but for myself and my master.
-    pub(crate) fn forget_as_told(&mut self, ctx: &mut Ctx<'_>, packet: &Packet) {
+    pub(super) fn forget_as_told(&mut self, ctx: &mut BusCtx<'_>, packet: &Packet) {
         for &(node, rest) in &packet.gossip.extensions.forgotten {
-            let Some(ix) = self.bus.table.find(node) else { continue };
-            let stays = self.bus.rules.version.has(Rule::OwnersAreNotForgotten)
-                && (self.bus.owns_slots(ix) || self.may_win(ctx, ix));
-            if ix == self.bus.myself || self.bus.my_master() == Some(ix) || stays {
+            let Some(ix) = self.table.find(node) else { continue };
+            let stays = self.rules.version.has(Rule::OwnersAreNotForgotten)
+                && (self.owns_slots(ix) || self.may_win(ctx, ix));
+            if ix == self.myself || self.my_master() == Some(ix) || stays {
                 continue;
             }
-            self.bus.blacklist_add(node, ctx.now.secs() + rest, self.process.cached_time.secs());
-            self.bus.remove_node(ctx, ix);
-            self.bus.todo.add(Todo::UPDATE | Todo::SAVE);
+            self.blacklist_add(node, ctx.now.secs() + rest, ctx.cached_time.secs());
+            self.remove_node(ctx, ix);
+            self.todo.add(Todo::UPDATE | Todo::SAVE);
         }
     }
 
     /// Whether I have just voted for a replica, or for another one of its master.
-    fn may_win(&self, ctx: &Ctx<'_>, ix: PeerIx) -> bool {
-        let table = &self.bus.table;
+    fn may_win(&self, ctx: &BusCtx<'_>, ix: PeerIx) -> bool {
+        let table = &self.table;
         table.peer(ix).replica_of().is_some_and(|master| {
-            ctx.now.millis() - table.history(master).voted_time < self.config.node_timeout
+            ctx.now.millis() - table.history(master).voted_time < ctx.config.node_timeout
         })
     }
 
     /// CLUSTER FORGET, after its checks: removes a node and keeps it out for a while (§9.17).
-    pub(crate) fn forget(&mut self, ctx: &mut Ctx<'_>, ix: PeerIx) {
-        let (node, client) = (self.bus.id_of(ctx.ids, ix), self.requester());
-        self.log_cluster(ctx, BusLine::Forgets { node, client: &client });
-        if !self.bus.rules.defects.has(Defect::ForgottenNodesReturn) {
-            let node = self.bus.table.node(ix);
-            let until = ctx.now.secs() + self.config.timing().blacklist().secs();
-            self.bus.blacklist_add(node, until, self.process.cached_time.secs());
+    pub(crate) fn forget(&mut self, ctx: &mut BusCtx<'_>, ix: PeerIx, client: &str) {
+        self.log(ctx, BusLine::Forgets { node: self.id_of(ctx.ids, ix), client });
+        if !self.rules.defects.has(Defect::ForgottenNodesReturn) {
+            let node = self.table.node(ix);
+            let until = ctx.now.secs() + ctx.config.timing().blacklist().secs();
+            self.blacklist_add(node, until, ctx.cached_time.secs());
         }
-        self.bus.remove_node(ctx, ix);
-        self.bus.todo.add(Todo::UPDATE | Todo::SAVE);
-        if self.bus.rules.version.has(Rule::RestartedNodesAddNone) {
+        self.remove_node(ctx, ix);
+        self.todo.add(Todo::UPDATE | Todo::SAVE);
+        if self.rules.version.has(Rule::RestartedNodesAddNone) {
             // After a failure of the power the node would stand in nodes.conf still.
-            self.bus.todo.add(Todo::FSYNC);
+            self.todo.add(Todo::FSYNC);
         }
     }
 }
@@ -148,7 +144,7 @@ mod tests {
         lab.act(0, |node, ctx| {
             node.bus.slots.migrating.insert(slot(3), gone);
             node.bus.slots.importing.insert(slot(4), gone);
-            node.update_failure_report(ctx, gone, other, true);
+            node.with_bus(ctx, |bus, ctx| bus.update_failure_report(ctx, gone, other, true));
             node.bus.remove_node(ctx, gone);
             let closes =
                 |effect: &Effect| matches!(effect, Effect::Close(closed) if *closed == link);
@@ -190,7 +186,7 @@ mod tests {
         let mut lab = Lab::formed(4, 0, 3_000);
         lab.run(1_000);
         let gone = lab.peer(0, 1);
-        lab.act(0, |node, ctx| node.forget(ctx, gone));
+        lab.on_bus(0, |bus, ctx| bus.forget(ctx, gone, ""));
         let back = lab.run_until(70_000, |lab| lab.find(0, 1).is_some());
         assert!((60_000..64_000).contains(&back), "{back} ms");
     }
@@ -201,7 +197,7 @@ mod tests {
         lab.run(1_000);
         lab.mislead([Defect::ForgottenNodesReturn]);
         let gone = lab.peer(0, 1);
-        lab.act(0, |node, ctx| node.forget(ctx, gone));
+        lab.on_bus(0, |bus, ctx| bus.forget(ctx, gone, ""));
         assert_eq!(lab.find(0, 1), None);
         lab.run_until(4_000, |lab| lab.find(0, 1).is_some());
     }
@@ -212,7 +208,7 @@ mod tests {
         lab.run(300);
         lab.forget_records();
         let gone = lab.peer(0, 1);
-        lab.act(0, |node, ctx| node.forget(ctx, gone));
+        lab.on_bus(0, |bus, ctx| bus.forget(ctx, gone, ""));
         assert_eq!(lab.saves, [(0, false)]);
         assert_eq!(lab.saved[0].as_ref().unwrap().lines().count(), 3);
     }
@@ -224,7 +220,7 @@ mod tests {
         lab.forget_records();
         let (gone, version) = (lab.peer(0, 1), Version::default());
         lab.node(0).bus.rules.version = version.with(Rule::RestartedNodesAddNone);
-        lab.act(0, |node, ctx| node.forget(ctx, gone));
+        lab.on_bus(0, |bus, ctx| bus.forget(ctx, gone, ""));
         assert_eq!(lab.saves, [(0, true)]);
     }
 }

@@ -1,8 +1,8 @@
 //! Replica migration: a replica that can be spared goes to a master that has none left (§8.7).
 
-use crate::Node;
-use crate::bus::{Bus, BusLine};
-use crate::effect::{Ctx, Notice};
+use crate::bus::{Bus, BusCtx, BusLine, Decision};
+use crate::config::Config;
+use crate::effect::Notice;
 use crate::table::PeerIx;
 use crate::wire::flags::Flags;
 use sim_store::rules::Rule;
@@ -62,87 +62,83 @@ impl Bus {
         }
         spares
     }
-}
 
-impl Node {
     /// Looks whether some master needs me more than mine does (§7.7).
-    pub(crate) fn consider_migration(&mut self, ctx: &mut Ctx<'_>) {
-        if self.is_needed_elsewhere() {
-            let most = self.bus.spares().most;
+    pub(super) fn consider_migration(&mut self, ctx: &mut BusCtx<'_>) {
+        if self.is_needed_elsewhere(ctx.config) {
+            let most = self.spares().most;
             self.migration_step(ctx, most);
         }
     }
 
     /// Whether a master has no replicas and mine has most.
-    pub(crate) fn is_needed_elsewhere(&mut self) -> bool {
+    pub(super) fn is_needed_elsewhere(&mut self, config: &Config) -> bool {
         // A master with fewer than two working replicas cannot be among those that have most of at least two; most
         // clusters need no look at all masters.
-        let working = |master| self.bus.working_replicas(master, Flags::FAIL);
-        let can_be_spared = self.bus.my_master().is_some_and(|master| working(master) >= 2);
-        if !self.config.allow_replica_migration || !can_be_spared {
+        let working = |master| self.working_replicas(master, Flags::FAIL);
+        let can_be_spared = self.my_master().is_some_and(|master| working(master) >= 2);
+        if !config.allow_replica_migration || !can_be_spared {
             return false;
         }
-        let spares = self.bus.spares();
+        let spares = self.spares();
         spares.orphaned > 0 && spares.most >= 2 && spares.mine == spares.most
     }
 
     /// Goes to an orphaned master, if it is my turn (§8.7).
-    fn migration_step(&mut self, ctx: &mut Ctx<'_>, most: usize) {
-        let bus = &self.bus;
-        let Some(master) = bus.my_master().filter(|_| bus.state_ok) else { return };
-        let left = bus.working_replicas(master, Flags::FAIL | Flags::PFAIL);
-        let is_cautious = bus.rules.version.has(Rule::DisconnectedReplicasStay);
-        let is_cut_off = is_cautious && !self.replication.upstream.is_connected();
-        if left <= self.config.migration_barrier as usize || is_cut_off {
+    fn migration_step(&mut self, ctx: &mut BusCtx<'_>, most: usize) {
+        let Some(master) = self.my_master().filter(|_| self.state_ok) else { return };
+        let left = self.working_replicas(master, Flags::FAIL | Flags::PFAIL);
+        let is_cautious = self.rules.version.has(Rule::DisconnectedReplicasStay);
+        let is_cut_off = is_cautious && !ctx.replication().is_connected;
+        if left <= ctx.config.migration_barrier as usize || is_cut_off {
             return;
         }
         let (target, before) = self.find_target(ctx, most);
-        let turns_pass = self.bus.rules.version.has(Rule::DeadReplicasDoNotMigrate);
+        let turns_pass = self.rules.version.has(Rule::DeadReplicasDoNotMigrate);
         let Some(target) = target.filter(|_| before == 0 || turns_pass) else { return };
         // A connection outlasts the beginning of a partition. So a cautious replica goes when it has just heard its master.
-        let heard = self.bus.table.peer(master).data_received;
+        let heard = self.table.peer(master).data_received;
         let now = if is_cautious { heard } else { ctx.now.millis() };
-        let orphaned_for = now - self.bus.table.history(target).orphaned_time;
+        let orphaned_for = now - self.table.history(target).orphaned_time;
         // One that is alive may not know that the master has lost its replicas. The next one has its turn when all would
         // have heard that it went (§7.4.3).
-        let patience = self.config.timing().migration_patience();
-        if orphaned_for > patience + self.config.node_timeout.times(before) {
-            self.log_cluster(ctx, BusLine::Migrating { to: self.bus.id_of(ctx.ids, target) });
-            let (from, to) = (self.bus.table.node(master), self.bus.table.node(target));
+        let patience = ctx.config.timing().migration_patience();
+        if orphaned_for > patience + ctx.config.node_timeout.times(before) {
+            self.log(ctx, BusLine::Migrating { to: self.id_of(ctx.ids, target) });
+            let (from, to) = (self.table.node(master), self.table.node(target));
             ctx.out.notice(Notice::Migrated { from, to });
             self.set_my_master(ctx, target);
-            // What I have is of another shard.
-            self.replication.has_synced = false;
+            ctx.decide(Decision::InvalidateData);
         }
     }
 
     /// The first orphaned master, and how many replicas have their turn before me: those of the masters that have most,
     /// dead ones included (15.24), go by their ids.
-    fn find_target(&mut self, ctx: &Ctx<'_>, most: usize) -> (Option<PeerIx>, i64) {
+    fn find_target(&mut self, ctx: &BusCtx<'_>, most: usize) -> (Option<PeerIx>, i64) {
         let now = ctx.now.millis();
-        let bus = &mut self.bus;
         let mut target = None;
         let mut before = 0;
-        let mine = ctx.ids.id(bus.table.node(bus.myself));
-        for place in 0..bus.table.len() {
-            let ix = bus.table.at(place);
-            let flags = bus.table.flags(ix);
+        let mine = ctx.ids.id(self.table.node(self.myself));
+        for place in 0..self.table.len() {
+            let ix = self.table.at(place);
+            let flags = self.table.flags(ix);
             let mut orphan =
                 !flags.any(Flags::REPLICA | Flags::FAIL) && flags.any(Flags::MIGRATE_TO);
-            let working = if flags.is_master() { bus.working_replicas(ix, Flags::FAIL) } else { 0 };
+            let working =
+                if flags.is_master() { self.working_replicas(ix, Flags::FAIL) } else { 0 };
             orphan &= working == 0;
-            if orphan && target.is_none() && bus.table.peer(ix).slot_count > 0 {
+            if orphan && target.is_none() && self.table.peer(ix).slot_count > 0 {
                 target = Some(ix);
             }
-            let since = bus.table.history(ix).orphaned_time;
+            let since = self.table.history(ix).orphaned_time;
             if orphan == since.is_never() {
-                bus.table.history_mut(ix).orphaned_time = if orphan { now } else { Millis::NEVER };
+                self.table.history_mut(ix).orphaned_time = if orphan { now } else { Millis::NEVER };
             }
             if working == most {
-                let may_be_dead = !bus.rules.version.has(Rule::DeadReplicasDoNotMigrate);
-                let may_go = |ix: &PeerIx| may_be_dead || !bus.table.flags(*ix).is_failing();
-                let replicas = bus.table.replicas(ix).iter().copied().filter(may_go);
-                let is_first = |&ix: &PeerIx| ctx.ids.id(bus.table.node(ix)) < mine;
+                let may_be_dead = !self.rules.version.has(Rule::DeadReplicasDoNotMigrate);
+                let may_go = |ix: &PeerIx| may_be_dead || !self.table.flags(*ix).is_failing();
+                let replicas = self.table.replicas(ix).iter().copied().filter(may_go);
+                let is_first = |&ix: &PeerIx| ctx.ids.id(self.table.node(ix)) < mine;
                 before += replicas.filter(is_first).count() as i64;
             }
         }

@@ -6,14 +6,15 @@
 //! nodes are members (`handshake`, `membership`, `gossip`) and in which role (`roles`, `migration`). `receive` and
 //! `send` are where packets come in and go out, and `persist` writes [`nodes_conf`].
 //!
-//! What concerns only the record that Redis calls `clusterState` (§2.6) is a method of [`Bus`]; what also
-//! needs the configuration, the keys or replication is a method of [`Node`](crate::Node).
+//! *Architecture invariant:* the bus changes nothing but its own state. It reads the configuration and the state of
+//! replication from its context, and returns decisions such as "follow this master" for the node to apply (`context`).
 
 mod address;
 mod before_sleep;
 mod beliefs;
 mod bytes;
 mod claims;
+mod context;
 mod cron;
 mod describe;
 pub mod election;
@@ -41,6 +42,7 @@ mod roles;
 mod send;
 mod shards;
 mod siblings;
+mod slot_commands;
 mod slots;
 mod state;
 mod todo;
@@ -67,13 +69,16 @@ use sim_store::time::Millis;
 pub use crate::table::Drawn;
 pub use address::Announced;
 pub use beliefs::Told;
+pub(crate) use context::{BusCtx, BusStep, Decision, ReplicationStatus};
 pub use formed::FormedCluster;
 pub use introductions::Introductions;
-pub(crate) use lines::{BusLine, ShardId};
+use lines::{BusLine, ShardId};
 pub use migration::Survey;
+pub(crate) use receive::Publication;
 pub use send::PongTo;
 pub use shards::Shards;
 pub use siblings::Siblings;
+pub(crate) use slot_commands::SlotAction;
 pub use slots::SlotMap;
 pub use state::MastersSeen;
 pub use todo::Todo;
@@ -112,17 +117,17 @@ pub struct Bus {
     /// When I was last in a minority (§6.6).
     pub among_minority: Millis,
     /// The master whose place I was told to take (`takeovers-have-no-vote`).
-    pub(crate) taken_from: Option<PeerIx>,
+    taken_from: Option<PeerIx>,
     /// The newest time at which a node has said that another one answered it (`old-messages-are-dropped`).
-    pub(crate) newest_pongs: BTreeMap<(NodeIx, NodeIx), u32>,
+    newest_pongs: BTreeMap<(NodeIx, NodeIx), u32>,
     /// The greatest epoch of a master that its replicas have told (`old-messages-are-dropped`).
-    pub(crate) told_epochs: BTreeMap<NodeIx, Epoch>,
+    told_epochs: BTreeMap<NodeIx, Epoch>,
     /// The replica of mine that last asked for votes, and when (`elections-come-first`).
-    pub(crate) heir_asked: Option<(NodeIx, Millis)>,
+    heir_asked: Option<(NodeIx, Millis)>,
     /// When I last went on after I had done nothing for a while (`minorities-decide-nothing`).
-    pub(crate) stalled: Millis,
+    stalled: Millis,
     /// Until when no node is added by hearsay (`restarted-nodes-add-none`).
-    pub(crate) hearsay_ignored_until: Millis,
+    hearsay_ignored_until: Millis,
     /// How often the cluster cron has run (§7.1).
     pub cron_iteration: u64,
     /// Draws for pings and gossip (§0.6.4).
@@ -150,15 +155,15 @@ pub struct Bus {
     /// When other nodes have pinged me.
     pub introductions: Introductions,
     /// The nodes that I was told to meet, until I hear from them under their own names.
-    pub(crate) met: Vec<PeerIx>,
+    met: Vec<PeerIx>,
     /// The slots that I have imported lately, from which node, and until when I defend them (`imports-are-defended`).
-    pub(crate) imported: BTreeMap<Slot, (PeerIx, Millis)>,
+    imported: BTreeMap<Slot, (PeerIx, Millis)>,
     /// Slots whose owner does not claim them any more.
     unclaimed: BTreeSet<Slot>,
     /// What operators call the nodes.
-    pub(crate) host_names: HostNames,
+    host_names: HostNames,
     /// How many bytes of messages I have queued and received.
-    pub(crate) bytes: BusBytes,
+    bytes: BusBytes,
     /// What observers know of my view, if any listen to that.
     pub told: Option<Box<Told>>,
     /// Makes the cron look at every peer every time, to compare.
@@ -221,6 +226,11 @@ impl Bus {
             #[cfg(test)]
             naive: false,
         }
+    }
+
+    /// Replaces the random streams that decide the timing of the protocol.
+    pub(crate) fn reseed(&mut self, gossip: Stream, election: Stream) {
+        (self.gossip_draws, self.election.draws) = (gossip, election);
     }
 
     /// Whether I am a master.

@@ -36,7 +36,7 @@ impl Bus {
     }
 
     /// Follows the failover of a node that gives me a slot, or gets one from me.
-    pub(crate) fn follow_open_slots(&mut self) {
+    pub(super) fn follow_open_slots(&mut self) {
         if !self.rules.version.has(Rule::ImportsFollowFailovers) {
             return;
         }

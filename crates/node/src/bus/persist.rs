@@ -2,19 +2,20 @@
 
 use std::fmt::Write as _;
 
-use crate::Node;
 use crate::bus::address::announced_endpoint;
 use crate::bus::nodes_conf::{FileText, NodesConf, NodesConfEntry, NodesConfError};
-use crate::bus::{Bus, BusLine, Todo};
+use crate::bus::{Bus, BusCtx, BusLine, Todo};
 use crate::effect::{Ctx, Effect};
 use crate::table::PeerIx;
 use crate::wire::flags::Flags;
 use crate::wire::packet::Epoch;
 use sim_store::id::{Endpoint, Ids, NodeId};
-use sim_store::rules::Rule;
+use sim_store::rules::{Rule, Since};
 use sim_store::slot::Slot;
 use sim_store::text::written;
 use sim_store::time::Millis;
+
+const FIRST_CONFIG_HAS_PORTS: Since = Since::VALKEY;
 
 /// For how long a forgotten node is not added again (§2.9).
 const FORGOTTEN_FOR: Millis = Millis(60_000);
@@ -36,12 +37,25 @@ impl Bus {
         })
     }
 
-    /// A new member of an unknown cluster: myself (§12.3.1).
-    pub(crate) fn begin_alone(&mut self, ids: &mut Ids, id: NodeId, now: Millis) {
-        let node = ids.intern(id);
-        let flags = Flags::MYSELF | Flags::MASTER;
-        self.myself = self.table.insert(ids, node, flags, Ids::NOWHERE, now);
+    /// Starts without a nodes.conf, as a master that knows only itself, and writes the first one (§12.3.1, §12.1).
+    pub(crate) fn begin_alone(&mut self, ctx: &mut BusCtx<'_>, given_id: Option<NodeId>) {
+        let me = given_id.unwrap_or_else(|| NodeId::random(&mut self.identity_draws));
+        let (node, flags) = (ctx.ids.intern(me), Flags::MYSELF | Flags::MASTER);
+        self.myself = self.table.insert(ctx.ids, node, flags, Ids::NOWHERE, ctx.now.millis());
         self.found_shards();
+        self.log(ctx, BusLine::NoConfig { me });
+        if FIRST_CONFIG_HAS_PORTS.is_in(ctx.config.version.release()) {
+            self.take_configured_ports(ctx);
+        }
+        self.save_config(ctx, true);
+    }
+
+    /// Logs that nodes.conf was loaded.
+    pub(crate) fn log_loaded(&self, ctx: &mut BusCtx<'_>, unknown_vars: &[String]) {
+        for name in unknown_vars {
+            self.log(ctx, BusLine::UnknownVariable { name });
+        }
+        self.log(ctx, BusLine::ConfigLoaded { me: self.id_of(ctx.ids, self.myself) });
     }
 
     /// Takes over what a nodes.conf says (§12.3).
@@ -109,7 +123,7 @@ impl Bus {
     }
 
     /// The epoch of a node whose line is read. In 6.2.3 a replica gets that of its master, which its line shows.
-    pub(crate) fn loaded_epoch(&self, entry: &NodesConfEntry) -> Epoch {
+    pub(super) fn loaded_epoch(&self, entry: &NodesConfEntry) -> Epoch {
         match entry.flags.is_replica() && self.rules.version.has(Rule::ReplicasLoadNoEpoch) {
             true => Epoch(0),
             false => entry.config_epoch,
@@ -124,59 +138,56 @@ impl Bus {
             None => self.table.insert(ids, node, Flags::NONE, Ids::NOWHERE, now),
         }
     }
-}
 
-impl Node {
     /// Writes nodes.conf now (§12.2).
     pub(crate) fn save_config(&mut self, ctx: &mut Ctx<'_>, fsync: bool) {
-        self.bus.todo.clear(if fsync { Todo::SAVE | Todo::FSYNC } else { Todo::SAVE });
-        let text = self.bus.config_text(ctx.ids);
+        self.todo.clear(if fsync { Todo::SAVE | Todo::FSYNC } else { Todo::SAVE });
+        let text = self.config_text(ctx.ids);
         ctx.out.effects.push(Effect::SaveConfig { text, fsync });
     }
 
     /// After loading, my own ports are those of the running configuration; the address is kept
     /// (§12.3.11).
-    pub(crate) fn take_configured_ports(&mut self, ctx: &mut Ctx<'_>) {
-        let me = self.bus.myself;
-        let ip = ctx.ids.endpoint(self.bus.table.endpoint(me)).ip;
-        let endpoint = Endpoint { ip, ..announced_endpoint(&self.config) };
+    pub(crate) fn take_configured_ports(&mut self, ctx: &mut BusCtx<'_>) {
+        let me = self.myself;
+        let ip = ctx.ids.endpoint(self.table.endpoint(me)).ip;
+        let endpoint = Endpoint { ip, ..announced_endpoint(ctx.config) };
         let endpoint = ctx.ids.intern_endpoint(endpoint);
-        self.bus.table.set_endpoint(me, endpoint);
-        self.sync_nofailover();
+        self.table.set_endpoint(me, endpoint);
+        self.sync_nofailover(ctx.config);
     }
 
-    /// Makes the table agree with the keys that were found on disk (§12.4).
-    pub(crate) fn verify_keys(&mut self, ctx: &mut Ctx<'_>) {
-        if !self.bus.is_master() || self.keys.is_empty() {
-            return;
-        }
-        let me = self.bus.myself;
+    /// Reconciles slot ownership with the slots for which keys were loaded from disk. Returns the slots whose keys must be
+    /// deleted (§12.4).
+    pub(crate) fn verify_slots(&mut self, ctx: &mut BusCtx<'_>, with_keys: &[Slot]) -> Vec<Slot> {
+        let me = self.myself;
         let claims_none =
-            self.bus.table.len() == 1 && self.bus.rules.version.has(Rule::LoneNodesClaimNoSlots);
-        let mut changed = false;
-        for slot in self.keys.slots().collect::<Vec<Slot>>() {
-            let owner = self.bus.slots.owner(slot);
-            let fine = owner == Some(me)
+            self.table.len() == 1 && self.rules.version.has(Rule::LoneNodesClaimNoSlots);
+        let (mut changed, mut foreign) = (false, Vec::new());
+        for &slot in with_keys {
+            let owner = self.slots.owner(slot);
+            if owner == Some(me)
                 || owner.is_none() && claims_none
-                || self.bus.slots.importing.contains_key(&slot);
-            if fine || self.keys.count_in_slot(slot) == 0 {
+                || self.slots.importing.contains_key(&slot)
+            {
                 continue;
             }
             changed = true;
-            if owner.is_some() && self.bus.rules.version.has(Rule::ForeignKeysAreDeleted) {
-                self.log_cluster(ctx, BusLine::KeysOfOtherNodeDeleted { slot });
-                self.keys.delete_slot(slot);
+            if owner.is_some() && self.rules.version.has(Rule::ForeignKeysAreDeleted) {
+                self.log(ctx, BusLine::KeysOfOtherNodeDeleted { slot });
+                foreign.push(slot);
             } else if let Some(owner) = owner {
-                self.log_cluster(ctx, BusLine::KeysOfOtherNode { slot });
-                self.bus.slots.importing.insert(slot, owner);
+                self.log(ctx, BusLine::KeysOfOtherNode { slot });
+                self.slots.importing.insert(slot, owner);
             } else {
-                self.log_cluster(ctx, BusLine::KeysOfNoNode { slot });
-                self.bus.add_slot(slot, me);
+                self.log(ctx, BusLine::KeysOfNoNode { slot });
+                self.add_slot(slot, me);
             }
         }
         if changed {
             self.save_config(ctx, true);
         }
+        foreign
     }
 }
 
@@ -214,7 +225,7 @@ mod tests {
             node.bus.table.set_flags(failing, Flags::FAIL);
             node.bus.slots.migrating.insert(slot(3), failing);
             node.bus.last_vote_epoch = crate::wire::packet::Epoch(2);
-            node.save_config(ctx, false);
+            node.bus.save_config(ctx, false);
         });
         let text = lab.saved[0].clone().unwrap();
         assert!(text.ends_with("vars currentEpoch 3 lastVoteEpoch 2\n"));
@@ -278,9 +289,9 @@ mod tests {
     #[test]
     fn a_file_says_what_was_known_when_it_was_written_12_2() {
         let mut lab = Lab::formed(3, 1, 15_000);
-        lab.act(0, |node, ctx| node.save_config(ctx, true));
+        lab.act(0, |node, ctx| node.bus.save_config(ctx, true));
         lab.node(0).bus.del_slot(slot(0));
-        lab.act(0, |node, ctx| node.save_config(ctx, true));
+        lab.act(0, |node, ctx| node.bus.save_config(ctx, true));
         let later = lab.saved[0].clone().unwrap();
         let (other, replica) = (lab.peer(0, 1), lab.peer(0, 3));
         let bus = &mut lab.node(0).bus;

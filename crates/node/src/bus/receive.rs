@@ -1,12 +1,18 @@
 //! What a packet does to its receiver (§5).
 
-use crate::Node;
-use crate::bus::{Bus, BusLine, Todo};
-use crate::effect::{Ctx, LinkEnd};
+use crate::bus::bytes::COUNTS_BYTES;
+use crate::bus::{Bus, BusCtx, BusLine, Todo};
+use crate::effect::LinkEnd;
 use crate::table::PeerIx;
 use crate::wire::flags::Flags;
 use crate::wire::packet::{Body, MessageType, Packet};
 use sim_store::rules::{Defect, Rule};
+
+/// A pub/sub message from another node, to be delivered to local subscribers (§4.7).
+pub(crate) enum Publication<'p> {
+    Global { channel: &'p [u8], message: &'p [u8] },
+    Sharded { channel: &'p [u8], message: &'p [u8] },
+}
 
 impl Bus {
     /// Whether a message was sent before another one that I know of (`old-messages-are-dropped`). Neither the epoch of its
@@ -29,119 +35,104 @@ impl Bus {
         }
         is_old
     }
-}
 
-impl Node {
-    /// Handles a packet that came in on a link (§5.1).
-    pub(crate) fn receive(&mut self, ctx: &mut Ctx<'_>, end: &LinkEnd, packet: &Packet) {
-        self.bus.received[packet.number()] += 1;
-        if super::bytes::are_told(self.config.version.release()) {
-            self.bus.bytes.received.add(packet);
+    /// Handles a packet (§5.1).
+    pub(crate) fn receive<'p>(
+        &mut self,
+        ctx: &mut BusCtx<'_>,
+        end: &LinkEnd,
+        packet: &'p Packet,
+    ) -> Option<Publication<'p>> {
+        self.received[packet.number()] += 1;
+        if COUNTS_BYTES.is_in(ctx.config.version.release()) {
+            self.bytes.received.add(packet);
         }
-        self.log_cluster(ctx, BusLine::Processing { packet });
-        let sender = self.bus.table.find(packet.sender);
+        self.log(ctx, BusLine::Processing { packet });
+        let sender = self.table.find(packet.sender);
         if let Some(sender) = sender {
-            if self.bus.is_outdated(sender, packet) {
-                return;
+            if self.is_outdated(sender, packet) {
+                return None;
             }
             self.note_header(ctx, sender, packet);
         }
-        match packet.kind {
-            MessageType::Ping | MessageType::Meet => {
-                self.answer(ctx, end, sender, packet);
-                self.receive_heartbeat(ctx, end, sender, packet);
+        match (packet.kind, sender, &packet.body) {
+            (MessageType::Ping | MessageType::Meet, ..) => {
+                self.receive_ping(ctx, *end, sender, packet)
             }
-            MessageType::Pong => self.receive_heartbeat(ctx, end, sender, packet),
-            MessageType::Fail => self.receive_fail(ctx, sender, packet),
-            MessageType::Update if sender.is_some() => self.receive_update(ctx, packet),
-            MessageType::Publish => {
-                if let Body::Publish { channel, message } = &packet.body {
-                    self.deliver(ctx, channel, message);
-                }
+            (MessageType::Pong, ..) => self.receive_heartbeat(ctx, end, sender, packet),
+            (MessageType::Fail, ..) => self.receive_fail(ctx, sender, packet),
+            (MessageType::Update, Some(_), _) => self.receive_update(ctx, packet),
+            (MessageType::AuthRequest, Some(sender), _) => self.vote(ctx, sender, packet),
+            (MessageType::AuthAck, Some(sender), _) => self.vote_received(ctx, sender, packet),
+            (MessageType::MfStart, Some(sender), _) => {
+                self.manual_failover_asked(ctx, end.id, sender)
             }
-            MessageType::Module => {
-                if let Body::Publish { channel, message } = &packet.body {
-                    self.deliver_in_shard(ctx, channel, message);
-                }
+            (MessageType::Publish, _, Body::Publish { channel, message }) => {
+                return Some(Publication::Global { channel, message });
             }
-            MessageType::Update => {}
-            MessageType::AuthRequest | MessageType::AuthAck | MessageType::MfStart => {
-                if let Some(sender) = sender {
-                    self.receive_election_message(ctx, end, sender, packet);
-                }
+            (MessageType::Module, _, Body::Publish { channel, message }) => {
+                return Some(Publication::Sharded { channel, message });
             }
+            _ => {}
         }
+        None
     }
 
     /// What every packet tells of a known sender (§5.1.4, §5.1.5).
-    fn note_header(&mut self, ctx: &mut Ctx<'_>, sender: PeerIx, packet: &Packet) {
-        let bus = &mut self.bus;
-        let peer = bus.table.peer_mut(sender);
+    fn note_header(&mut self, ctx: &mut BusCtx<'_>, sender: PeerIx, packet: &Packet) {
+        let peer = self.table.peer_mut(sender);
         peer.data_received = ctx.now.millis();
-        if bus.table.flags(sender).any(Flags::HANDSHAKE) {
+        if self.table.flags(sender).any(Flags::HANDSHAKE) {
             return;
         }
-        if packet.current_epoch > bus.current_epoch
-            && !bus.rules.defects.has(Defect::EpochsAreNotLearned)
+        if packet.current_epoch > self.current_epoch
+            && !self.rules.defects.has(Defect::EpochsAreNotLearned)
         {
-            bus.set_current_epoch(ctx, packet.current_epoch);
+            self.set_current_epoch(ctx, packet.current_epoch);
         }
-        let known = bus.table.peer(sender).config_epoch;
+        let known = self.table.peer(sender).config_epoch;
         let is_its_own =
-            packet.replica_of.is_none() || !bus.rules.version.has(Rule::ReplicasClaimNothing);
+            packet.replica_of.is_none() || !self.rules.version.has(Rule::ReplicasClaimNothing);
         if packet.config_epoch > known && is_its_own
-            || packet.config_epoch < known && bus.rules.defects.has(Defect::OldEpochsAreBelieved)
+            || packet.config_epoch < known && self.rules.defects.has(Defect::OldEpochsAreBelieved)
         {
-            bus.set_config_epoch(ctx, sender, packet.config_epoch);
-            bus.todo.add(Todo::SAVE | Todo::FSYNC);
+            self.set_config_epoch(ctx, sender, packet.config_epoch);
+            self.todo.add(Todo::SAVE | Todo::FSYNC);
             self.note_rival(ctx, sender, packet.config_epoch);
         }
-        let bus = &mut self.bus;
-        bus.note_sibling(sender, packet);
-        bus.table.peer_mut(sender).repl_offset = packet.offset;
+        self.note_sibling(sender, packet);
+        self.table.peer_mut(sender).repl_offset = packet.offset;
         self.note_paused_offset(ctx, sender, packet);
     }
 
-    /// The sender wants a vote, gives one, or wants my place (§5.10).
-    fn receive_election_message(
+    /// Handles PING and MEET. The PONG is built before the sender's role, slots and gossip are applied (§5.2, §5.3).
+    fn receive_ping(
         &mut self,
-        ctx: &mut Ctx<'_>,
-        end: &LinkEnd,
-        sender: PeerIx,
-        packet: &Packet,
-    ) {
-        match packet.kind {
-            MessageType::AuthRequest => self.vote(ctx, sender, packet),
-            MessageType::AuthAck => self.vote_received(ctx, sender, packet),
-            _ => self.manual_failover_asked(ctx, end.id, sender),
-        }
-    }
-
-    /// The first part of PING and MEET: my own address, a new node, the PONG. It is built before
-    /// anything else of the packet is applied (§5.2, §5.3).
-    fn answer(
-        &mut self,
-        ctx: &mut Ctx<'_>,
-        end: &LinkEnd,
+        ctx: &mut BusCtx<'_>,
+        end: LinkEnd,
         sender: Option<PeerIx>,
         packet: &Packet,
     ) {
-        self.log_cluster(ctx, BusLine::PingBegins { by: end.peer });
-        self.learn_my_address(ctx, end, packet.kind);
+        self.log(ctx, BusLine::PingBegins { by: end.peer });
+        self.learn_my_address(ctx, &end, packet.kind);
         if let Some(sender) = sender {
-            self.note_ping(ctx, end, sender, packet.kind);
-        } else if self.bus.is_introduced(packet.kind) {
-            let stranger = self.bus.meet_back(ctx, Bus::sender_endpoint(ctx.ids, end, packet));
-            let is_trusted = self.bus.rules.version.has(Rule::MeetingsIntroduceOthers);
+            self.note_ping(ctx, &end, sender, packet.kind);
+        } else if self.is_introduced(packet.kind) {
+            let at = Bus::sender_endpoint(ctx.ids, &end, packet);
+            let stranger = self.meet_back(ctx, at);
+            let is_trusted = self.rules.version.has(Rule::MeetingsIntroduceOthers);
             self.merge_gossip(ctx, is_trusted.then_some(stranger), packet);
         }
-        self.send_heartbeat(ctx, end.id, end.peer, MessageType::Pong);
+        self.then_with(ctx, packet, move |bus, ctx, packet| {
+            bus.send_heartbeat(ctx, end.id, end.peer, MessageType::Pong);
+            bus.receive_heartbeat(ctx, &end, sender, packet);
+        });
     }
 
-    /// The second part, of PING, MEET and PONG alike (§5.5, §5.6).
+    /// The part that PING, MEET and PONG have in common (§5.5, §5.6).
     fn receive_heartbeat(
         &mut self,
-        ctx: &mut Ctx<'_>,
+        ctx: &mut BusCtx<'_>,
         end: &LinkEnd,
         sender: Option<PeerIx>,
         packet: &Packet,
@@ -151,7 +142,7 @@ impl Node {
             MessageType::Ping => BusLine::PingReceived { by },
             _ => BusLine::PongReceived { by },
         };
-        self.log_cluster(ctx, line);
+        self.log(ctx, line);
         if let Some(sender) = sender {
             self.end_meeting(ctx, sender);
         }
@@ -161,50 +152,41 @@ impl Node {
             return;
         }
         if let Some(sender) = sender {
-            self.update_flags_and_address(ctx, end, sender, packet);
+            // §5.6.1, §5.6.2
+            self.set_nofailover(sender, packet.flags.any(Flags::NOFAILOVER));
+            if packet.kind == MessageType::Ping && !self.table.flags(sender).any(Flags::HANDSHAKE) {
+                self.update_address(ctx, sender, end, packet);
+            }
         }
         if let (Some(peer), MessageType::Pong) = (end.peer, packet.kind) {
             self.receive_pong(ctx, peer);
         }
-        let is_mine = sender == Some(self.bus.myself);
+        let is_mine = sender == Some(self.myself);
         if let Some(sender) = sender
-            && !(is_mine && self.bus.rules.version.has(Rule::OwnMessagesAreDropped))
+            && !(is_mine && self.rules.version.has(Rule::OwnMessagesAreDropped))
         {
-            if !self.change_role(ctx, sender, packet) {
-                return;
-            }
-            self.compare_claim(ctx, sender, packet);
-            self.merge_gossip(ctx, Some(sender), packet);
-            if self.bus.rules.version.has(Rule::ForgetTravels) {
-                self.forget_as_told(ctx, packet);
-            }
-            self.learn_shard(sender, packet);
-            self.learn_names(sender, packet);
+            self.then_with(ctx, packet, move |bus, ctx, packet| {
+                bus.merge_view(ctx, sender, packet)
+            });
         }
     }
 
-    /// What the sender says of itself, other than its role and slots (§5.6.1, §5.6.2).
-    fn update_flags_and_address(
-        &mut self,
-        ctx: &mut Ctx<'_>,
-        end: &LinkEnd,
-        sender: PeerIx,
-        packet: &Packet,
-    ) {
-        let flags = self.bus.table.flags(sender);
-        if flags.any(Flags::NOFAILOVER) != packet.flags.any(Flags::NOFAILOVER) {
-            if packet.flags.any(Flags::NOFAILOVER) {
-                self.bus.table.set_flags(sender, Flags::NOFAILOVER);
-            } else {
-                self.bus.table.clear_flags(sender, Flags::NOFAILOVER);
+    /// Applies a known sender's role, slots, gossip and extensions (§5.6).
+    fn merge_view(&mut self, ctx: &mut BusCtx<'_>, sender: PeerIx, packet: &Packet) {
+        if !self.change_role(ctx, sender, packet) {
+            return;
+        }
+        self.then_with(ctx, packet, move |bus, ctx, packet| bus.compare_claim(ctx, sender, packet));
+        self.then_with(ctx, packet, move |bus, ctx, packet| {
+            bus.merge_gossip(ctx, Some(sender), packet)
+        });
+        self.then_with(ctx, packet, move |bus, ctx, packet| {
+            if bus.rules.version.has(Rule::ForgetTravels) {
+                bus.forget_as_told(ctx, packet);
             }
-        }
-        if packet.kind == MessageType::Ping
-            && !flags.any(Flags::HANDSHAKE)
-            && self.update_address(ctx, sender, end, packet)
-        {
-            self.bus.todo.add(Todo::SAVE | Todo::UPDATE);
-        }
+            bus.learn_shard(sender, packet);
+            bus.learn_names(sender, packet);
+        });
     }
 }
 

@@ -1,9 +1,7 @@
 //! Masters and replicas: which node replicates which, and which master may take in migrating replicas (§2.3, §2.4,
 //! §5.6.4, §5.7, §5.12).
 
-use crate::Node;
-use crate::bus::{Bus, BusLine, Todo};
-use crate::effect::Ctx;
+use crate::bus::{Bus, BusCtx, BusLine, Decision, Todo};
 use crate::effect::end::Bug;
 use crate::table::PeerIx;
 use crate::wire::flags::Flags;
@@ -12,18 +10,30 @@ use sim_store::rules::Rule;
 
 impl Bus {
     /// Appends to a master's list of replicas, once (§2.4).
-    pub(crate) fn add_replica(&mut self, master: PeerIx, replica: PeerIx) {
+    pub(super) fn add_replica(&mut self, master: PeerIx, replica: PeerIx) {
         if self.table.add_replica(master, replica) {
             self.table.set_flags(master, Flags::MIGRATE_TO);
         }
     }
 
     /// Takes a replica from its master's list (§2.4).
-    pub(crate) fn remove_replica(&mut self, master: PeerIx, replica: PeerIx) {
+    pub(super) fn remove_replica(&mut self, master: PeerIx, replica: PeerIx) {
         let removed = self.table.remove_replica(master, replica);
         if removed && self.table.replicas(master).is_empty() {
             self.table.clear_flags(master, Flags::MIGRATE_TO);
         }
+    }
+
+    /// Sets or clears a node's NOFAILOVER flag. Returns true if it changed.
+    #[inline]
+    pub(super) fn set_nofailover(&mut self, ix: PeerIx, wanted: bool) -> bool {
+        let changes = self.table.flags(ix).any(Flags::NOFAILOVER) != wanted;
+        if changes && wanted {
+            self.table.set_flags(ix, Flags::NOFAILOVER);
+        } else if changes {
+            self.table.clear_flags(ix, Flags::NOFAILOVER);
+        }
+        changes
     }
 
     /// Makes a node a master in my view (§5.7).
@@ -44,16 +54,14 @@ impl Bus {
     }
 
     /// What a sender says of its own role (§5.6.4).
-    pub(crate) fn update_role(&mut self, sender: PeerIx, packet: &Packet) {
+    pub(super) fn update_role(&mut self, sender: PeerIx, packet: &Packet) {
         let Some(named) = packet.replica_of else {
             self.set_as_master(sender);
             return;
         };
         if self.table.flags(sender).is_master() {
             self.del_node_slots(sender);
-            self.table.clear_flags(sender, Flags::MASTER | Flags::MIGRATE_TO);
-            self.table.set_flags(sender, Flags::REPLICA);
-            self.todo.add(Todo::SAVE | Todo::UPDATE);
+            self.becomes_replica(sender);
         }
         let old = self.table.peer(sender).replica_of();
         let Some(master) = self.table.find(named) else { return };
@@ -66,63 +74,79 @@ impl Bus {
             self.todo.add(Todo::SAVE);
         }
     }
-}
 
-impl Node {
     /// Makes a node a master in my view (§5.7), and says so if my release does.
-    pub(crate) fn make_master(&mut self, ctx: &mut Ctx<'_>, ix: PeerIx) {
-        if !self.bus.table.flags(ix).is_master() {
-            let (node, shard) = (self.bus.id_of(ctx.ids, ix), self.bus.shard_id(ctx.ids, ix));
-            self.log_cluster(ctx, BusLine::NowMaster { node, shard });
+    pub(super) fn make_master(&mut self, ctx: &mut BusCtx<'_>, ix: PeerIx) {
+        if !self.table.flags(ix).is_master() {
+            let (node, shard) = self.id_and_shard(ctx.ids, ix);
+            self.log(ctx, BusLine::NowMaster { node, shard });
         }
-        self.bus.set_as_master(ix);
+        self.set_as_master(ix);
     }
 
     /// Makes myself a replica of another node (§5.12). A node that owns slots, as a replica can by ADDSLOTS, dies of
     /// it.
-    pub(crate) fn set_my_master(&mut self, ctx: &mut Ctx<'_>, master: PeerIx) {
-        let bus = &mut self.bus;
-        let me = bus.myself;
+    pub(crate) fn set_my_master(&mut self, ctx: &mut BusCtx<'_>, master: PeerIx) {
+        let me = self.myself;
         if master == me {
-            return self.crash(ctx, Bug::Assertion("n != myself", "cluster.c:4113"));
+            return ctx.decide(Decision::Crash(Bug::Assertion("n != myself", "cluster.c:4113")));
         }
-        if bus.table.peer(me).slot_count > 0 {
-            return self.crash(ctx, Bug::Assertion("myself->numslots == 0", "cluster.c:4114"));
+        if self.table.peer(me).slot_count > 0 {
+            let bug = Bug::Assertion("myself->numslots == 0", "cluster.c:4114");
+            return ctx.decide(Decision::Crash(bug));
         }
-        let was_master = bus.is_master();
+        let was_master = self.is_master();
         if was_master {
-            bus.table.clear_flags(me, Flags::MASTER | Flags::MIGRATE_TO);
-            bus.table.set_flags(me, Flags::REPLICA);
-        } else if let Some(old) = bus.my_master() {
-            bus.remove_replica(old, me);
+            self.table.clear_flags(me, Flags::MASTER | Flags::MIGRATE_TO);
+            self.table.set_flags(me, Flags::REPLICA);
+        } else if let Some(old) = self.my_master() {
+            self.remove_replica(old, me);
         }
-        bus.table.peer_mut(me).set_replica_of(Some(master));
-        bus.add_replica(master, me);
-        let is_other_shard = bus.rules.version.has_shards() && !bus.same_shard(master, me);
+        self.table.peer_mut(me).set_replica_of(Some(master));
+        self.add_replica(master, me);
+        let is_other_shard = self.rules.version.has_shards() && !self.same_shard(master, me);
         // A replica that knows the open slots of its shard keeps them for as long as it stays there.
-        if is_other_shard || !bus.rules.version.has(Rule::ReplicasKnowOpenSlots) && was_master {
-            bus.slots.close_all();
+        if is_other_shard || !self.rules.version.has(Rule::ReplicasKnowOpenSlots) && was_master {
+            self.slots.close_all();
         }
         if is_other_shard {
-            bus.set_shard(me, bus.shard(master));
-            self.replication.has_synced = false;
+            self.set_shard(me, self.shard(master));
+            ctx.decide(Decision::InvalidateData);
         }
-        let bus = &mut self.bus;
-        if bus.rules.version.has(Rule::FollowersTellAll) {
-            bus.todo.add(Todo::TELL_ALL);
+        if self.rules.version.has(Rule::FollowersTellAll) {
+            self.todo.add(Todo::TELL_ALL);
         }
         if was_master {
-            self.cancel_migration(ctx, "switching to replica");
+            ctx.decide(Decision::CancelMigration("switching to replica"));
         }
-        let endpoint = ctx.ids.endpoint(self.bus.table.endpoint(master));
-        if is_other_shard && self.bus.rules.version.has(Rule::OtherShardsStartEmpty) {
-            self.follow_anew(ctx, endpoint);
-        } else {
-            self.follow(ctx, endpoint);
-        }
-        self.replication.has_old_offset = self.bus.rules.version.has(Rule::OldOffsetsDoNotCount);
-        self.reset_manual_failover();
+        let master = ctx.ids.endpoint(self.table.endpoint(master));
+        let keeps_history =
+            !(is_other_shard && self.rules.version.has(Rule::OtherShardsStartEmpty));
+        ctx.decide(Decision::SwitchMaster { master, keeps_history });
+        self.reset_manual_failover(ctx);
         self.forget_election();
+    }
+
+    /// CLUSTER REPLICATE, after its checks (§9.18).
+    pub(crate) fn replicate(&mut self, ctx: &mut BusCtx<'_>, master: PeerIx) {
+        self.set_my_master(ctx, master);
+        ctx.decide(Decision::InvalidateData);
+        self.todo.add(Todo::UPDATE | Todo::SAVE);
+    }
+
+    /// Follows the node that took the last slot of this shard.
+    pub(super) fn follow_new_owner(&mut self, ctx: &mut BusCtx<'_>, owner: PeerIx) {
+        let (of, shard) = self.id_and_shard(ctx.ids, owner);
+        self.log(ctx, BusLine::NowReplica { of, shard });
+        self.set_my_master(ctx, owner);
+        self.todo.add(Todo::SAVE | Todo::UPDATE | Todo::FSYNC);
+    }
+
+    /// Follows the master of this node's master, which has become a replica.
+    pub(super) fn follow_grandmaster(&mut self, ctx: &mut BusCtx<'_>, top: PeerIx) {
+        self.log(ctx, BusLine::SubReplica { of: self.id_of(ctx.ids, top) });
+        self.set_my_master(ctx, top);
+        self.todo.add(Todo::SAVE | Todo::UPDATE | Todo::FSYNC);
     }
 }
 
@@ -228,7 +252,7 @@ mod tests {
             node.bus.slots.migrating.insert(slot(1), master);
             node.bus.slots.importing.insert(slot(2), master);
             node.bus.table.set_flags(me, Flags::MIGRATE_TO);
-            node.set_my_master(ctx, master);
+            node.with_bus(ctx, |bus, ctx| bus.set_my_master(ctx, master));
         });
         let node = lab.node(1);
         assert_eq!(node.bus.table.flags(me), Flags::MYSELF | Flags::REPLICA);

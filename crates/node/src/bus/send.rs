@@ -5,8 +5,9 @@
 
 use std::sync::Arc;
 
-use crate::Node;
-use crate::effect::{Ctx, Effect, LinkId};
+use crate::bus::bytes::COUNTS_BYTES;
+use crate::bus::{Bus, BusCtx};
+use crate::effect::{Effect, LinkId};
 use crate::table::PeerIx;
 use crate::wire::flags::Flags;
 use crate::wire::packet::{Body, MessageType, Packet};
@@ -22,82 +23,83 @@ pub enum PongTo {
     LocalReplicas,
 }
 
-impl Node {
+impl Bus {
     /// A message with its header filled in (§4.2).
-    pub(crate) fn message(&mut self, ctx: &mut Ctx<'_>, kind: MessageType) -> Box<Packet> {
-        let bus = &mut self.bus;
-        let mut packet = ctx.out.packets.take(kind, bus.table.node(bus.myself));
-        let me = bus.table.peer(bus.myself);
-        let flags = bus.table.flags(bus.myself);
-        let owner = bus.slot_speaker(bus.myself).unwrap_or(bus.myself);
-        packet.replica_of = me.replica_of().map(|master| bus.table.node(master));
+    pub(crate) fn message(&mut self, ctx: &mut BusCtx<'_>, kind: MessageType) -> Box<Packet> {
+        let mut packet = ctx.out.packets.take(kind, self.table.node(self.myself));
+        let me = self.table.peer(self.myself);
+        let flags = self.table.flags(self.myself);
+        let owner = self.slot_speaker(self.myself).unwrap_or(self.myself);
+        packet.replica_of = me.replica_of().map(|master| self.table.node(master));
         packet.flags = flags;
-        packet.current_epoch = bus.current_epoch;
-        let owner = bus.table.peer(owner);
+        packet.current_epoch = self.current_epoch;
+        let owner = self.table.peer(owner);
         packet.config_epoch = owner.config_epoch;
         if !Arc::ptr_eq(&packet.slots, &owner.slots) {
             packet.slots = Arc::clone(&owner.slots);
         }
-        if !bus.slots.migrating.is_empty() && bus.rules.version.has(Rule::OpenSlotsAreNotClaimed) {
+        if !self.slots.migrating.is_empty() && self.rules.version.has(Rule::OpenSlotsAreNotClaimed)
+        {
             let claimed = Arc::make_mut(&mut packet.slots);
-            bus.slots.migrating.keys().for_each(|&slot| claimed.remove(slot));
+            self.slots.migrating.keys().for_each(|&slot| claimed.remove(slot));
         }
         packet.offset = match flags.is_replica() {
-            true => self.replication.offset_for_rank(),
-            false => self.replication.history.offset,
+            true => ctx.replication().rank_offset,
+            false => ctx.replication().offset,
         };
-        packet.gossip.extensions.shard = bus.shard(bus.myself);
-        packet.gossip.extensions.names = bus.names_of(bus.myself).cloned();
-        packet.state_ok = bus.state_ok;
-        packet.paused = flags.is_master() && bus.manual_failover.runs();
-        packet.force_ack =
-            kind == MessageType::AuthRequest && (bus.manual_failover.runs() || bus.election.forces);
-        if bus.siblings.i_know {
+        packet.gossip.extensions.shard = self.shard(self.myself);
+        packet.gossip.extensions.names = self.names_of(self.myself).cloned();
+        packet.state_ok = self.state_ok;
+        packet.paused = flags.is_master() && self.manual_failover.runs();
+        packet.force_ack = kind == MessageType::AuthRequest
+            && (self.manual_failover.runs() || self.election.forces);
+        if self.siblings.i_know {
             packet.flags.set(Flags::MASTER_FAILED);
         }
-        packet.endpoint = bus.announced(ctx.ids, &self.config);
+        let config = ctx.config;
+        packet.endpoint = self.announced(ctx.ids, config);
         packet
     }
 
     /// Queues a message on a link (§4.3).
-    pub(crate) fn queue(&mut self, ctx: &mut Ctx<'_>, link: LinkId, packet: Box<Packet>) {
-        self.bus.sent[packet.number()] += 1;
-        if super::bytes::are_told(self.config.version.release()) {
-            self.bus.bytes.sent.add(&packet);
+    pub(super) fn queue(&mut self, ctx: &mut BusCtx<'_>, link: LinkId, packet: Box<Packet>) {
+        self.sent[packet.number()] += 1;
+        if COUNTS_BYTES.is_in(ctx.config.version.release()) {
+            self.bytes.sent.add(&packet);
         }
-        self.bus.queued += 1;
+        self.queued += 1;
         ctx.out.effects.push(Effect::Send(link, packet));
     }
 
     /// Sends a PING, PONG or MEET with gossip. `to` is whose link it is, if it is one of mine (§4.4).
-    pub(crate) fn send_heartbeat(
+    pub(super) fn send_heartbeat(
         &mut self,
-        ctx: &mut Ctx<'_>,
+        ctx: &mut BusCtx<'_>,
         link: LinkId,
         to: Option<PeerIx>,
         kind: MessageType,
     ) {
         if let (Some(peer), MessageType::Ping) = (to, kind) {
-            self.bus.table.set_ping_sent(peer, ctx.now.millis());
+            self.table.set_ping_sent(peer, ctx.now.millis());
         }
         let mut packet = self.message(ctx, kind);
-        self.bus.select_gossip(&mut ctx.out.drawn, &mut packet.gossip);
+        self.select_gossip(&mut ctx.out.drawn, &mut packet.gossip);
         if self.was_cut_off(ctx, Rule::MinoritiesDecideNothing) {
             packet.gossip.hide_suspicions();
         }
-        if !self.bus.blacklist.is_empty() && self.bus.rules.version.has(Rule::ForgetTravels) {
+        if !self.blacklist.is_empty() && self.rules.version.has(Rule::ForgetTravels) {
             let now = ctx.now.secs();
             let rest =
                 |(&node, &until): (&NodeIx, &i64)| (until > now).then_some((node, until - now));
-            packet.gossip.extensions.forgotten.extend(self.bus.blacklist.iter().filter_map(rest));
+            packet.gossip.extensions.forgotten.extend(self.blacklist.iter().filter_map(rest));
         }
         self.queue(ctx, link, packet);
     }
 
     /// Sends a PONG to all nodes concerned, each with gossip of its own (§4.5).
-    pub(crate) fn broadcast_pong(&mut self, ctx: &mut Ctx<'_>, to: PongTo) {
-        for place in 0..self.bus.table.len() {
-            let ix = self.bus.table.at(place);
+    pub(super) fn broadcast_pong(&mut self, ctx: &mut BusCtx<'_>, to: PongTo) {
+        for place in 0..self.table.len() {
+            let ix = self.table.at(place);
             let Some(link) = self.broadcast_link(ix) else { continue };
             if to == PongTo::LocalReplicas && !self.is_local_replica(ix) {
                 continue;
@@ -108,23 +110,34 @@ impl Node {
 
     /// Whether a node replicates me or my master (§4.5).
     fn is_local_replica(&self, ix: PeerIx) -> bool {
-        let master = self.bus.table.peer(ix).replica_of();
-        self.bus.table.flags(ix).is_replica()
+        let master = self.table.peer(ix).replica_of();
+        self.table.flags(ix).is_replica()
             && master.is_some()
-            && (master == Some(self.bus.myself) || master == self.bus.my_master())
+            && (master == Some(self.myself) || master == self.my_master())
     }
 
     /// My link to a node, if broadcasts reach it (§4.5, §4.6).
-    pub(super) fn broadcast_link(&self, ix: PeerIx) -> Option<LinkId> {
-        let left_out = self.bus.table.flags(ix).any(Flags::MYSELF | Flags::HANDSHAKE);
-        self.bus.table.link(ix).filter(|_| !left_out)
+    fn broadcast_link(&self, ix: PeerIx) -> Option<LinkId> {
+        let left_out = self.table.flags(ix).any(Flags::MYSELF | Flags::HANDSHAKE);
+        self.table.link(ix).filter(|_| !left_out)
     }
 
     /// Sends the same message to all nodes (§4.6).
-    pub(crate) fn broadcast(&mut self, ctx: &mut Ctx<'_>, kind: MessageType, body: &Body) {
-        for place in 0..self.bus.table.len() {
-            let ix = self.bus.table.at(place);
-            if let Some(link) = self.broadcast_link(ix) {
+    pub(super) fn broadcast(&mut self, ctx: &mut BusCtx<'_>, kind: MessageType, body: &Body) {
+        self.multicast(ctx, kind, body, |_, _| true);
+    }
+
+    /// Sends the same message to the nodes that `is_receiver` selects.
+    pub(super) fn multicast(
+        &mut self,
+        ctx: &mut BusCtx<'_>,
+        kind: MessageType,
+        body: &Body,
+        is_receiver: impl Fn(&Bus, PeerIx) -> bool,
+    ) {
+        for place in 0..self.table.len() {
+            let ix = self.table.at(place);
+            if let Some(link) = self.broadcast_link(ix).filter(|_| is_receiver(self, ix)) {
                 let mut packet = self.message(ctx, kind);
                 packet.body = body.clone();
                 self.queue(ctx, link, packet);
@@ -133,34 +146,37 @@ impl Node {
     }
 
     /// Sends a published message to all nodes (§4.7).
-    pub(crate) fn broadcast_publish(&mut self, ctx: &mut Ctx<'_>, channel: &[u8], message: &[u8]) {
+    pub(crate) fn broadcast_publish(
+        &mut self,
+        ctx: &mut BusCtx<'_>,
+        channel: &[u8],
+        message: &[u8],
+    ) {
         let body = Body::Publish { channel: channel.to_vec(), message: message.to_vec() };
         self.broadcast(ctx, MessageType::Publish, &body);
     }
 
-    /// Sends a published message to the other nodes of my shard (since Redis 7.0).
-    pub(crate) fn publish_in_shard(&mut self, ctx: &mut Ctx<'_>, channel: &[u8], message: &[u8]) {
-        for place in 0..self.bus.table.len() {
-            let ix = self.bus.table.at(place);
-            let Some(link) = self.broadcast_link(ix) else { continue };
-            if self.bus.my_master() == Some(ix) || self.is_local_replica(ix) {
-                let mut packet = self.message(ctx, MessageType::Module);
-                packet.body =
-                    Body::Publish { channel: channel.to_vec(), message: message.to_vec() };
-                self.queue(ctx, link, packet);
-            }
-        }
+    /// Sends a published message to the other nodes of this shard (since Redis 7.0).
+    pub(crate) fn publish_in_shard(
+        &mut self,
+        ctx: &mut BusCtx<'_>,
+        channel: &[u8],
+        message: &[u8],
+    ) {
+        let body = Body::Publish { channel: channel.to_vec(), message: message.to_vec() };
+        let in_shard = |bus: &Bus, ix| bus.my_master() == Some(ix) || bus.is_local_replica(ix);
+        self.multicast(ctx, MessageType::Module, &body, in_shard);
     }
 
     /// Tells a node what another one owns, if I have a link to it (§5.6.7).
-    pub(crate) fn send_update(&mut self, ctx: &mut Ctx<'_>, to: PeerIx, about: PeerIx) {
-        let Some(link) = self.bus.table.link(to) else { return };
+    pub(super) fn send_update(&mut self, ctx: &mut BusCtx<'_>, to: PeerIx, about: PeerIx) {
+        let Some(link) = self.table.link(to) else { return };
         let mut packet = self.message(ctx, MessageType::Update);
-        let owner = self.bus.table.peer(about);
+        let owner = self.table.peer(about);
         packet.body = Body::Update {
-            node: self.bus.table.node(about),
+            node: self.table.node(about),
             config_epoch: owner.config_epoch,
-            slots: self.bus.claimed_slots(about),
+            slots: self.claimed_slots(about),
         };
         self.queue(ctx, link, packet);
     }
@@ -169,6 +185,7 @@ impl Node {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::effect::Ctx;
     use crate::effect::{Effect, Input, LinkEnd, Outbox};
     use crate::lab::{Lab, endpoint, id, share};
     use crate::wire::packet::Epoch;
@@ -193,8 +210,8 @@ mod tests {
         lab.act(0, |node, ctx| {
             node.bus.close_link(ctx, unlinked);
             let before = node.bus.sent;
-            node.broadcast_publish(ctx, b"channel", b"message");
-            node.broadcast_pong(ctx, PongTo::All);
+            node.with_bus(ctx, |bus, ctx| bus.broadcast_publish(ctx, b"channel", b"message"));
+            node.with_bus(ctx, |bus, ctx| bus.broadcast_pong(ctx, PongTo::All));
             assert_eq!(node.bus.sent[MessageType::Publish as usize] - before[4], 2);
             assert_eq!(node.bus.sent[MessageType::Pong as usize] - before[1], 2);
         });
@@ -208,7 +225,7 @@ mod tests {
         let peer = lab.peer(0, 2);
         let link = lab.node(0).bus.table.link(peer).unwrap();
         let before = lab.node(0).bus.sent[0];
-        lab.act(0, |node, ctx| node.send_heartbeat(ctx, link, Some(peer), MessageType::Ping));
+        lab.on_bus(0, |bus, ctx| bus.send_heartbeat(ctx, link, Some(peer), MessageType::Ping));
         assert_eq!(lab.node(0).bus.sent[0], before + 1);
     }
 
@@ -218,7 +235,7 @@ mod tests {
         lab.run(500);
         for (from, to) in [(0, vec![2, 4]), (2, vec![4]), (1, vec![3, 5])] {
             lab.forget_records();
-            lab.act(from, |node, ctx| node.broadcast_pong(ctx, PongTo::LocalReplicas));
+            lab.on_bus(from, |bus, ctx| bus.broadcast_pong(ctx, PongTo::LocalReplicas));
             let pongs = lab.sent.iter().filter(|sent| sent.from == from);
             let mut reached: Vec<usize> = pongs.map(|sent| sent.to).collect();
             reached.sort_unstable();
@@ -233,12 +250,12 @@ mod tests {
         lab.isolate(0);
         let peer = lab.peer(0, 1);
         let link = lab.node(0).bus.table.link(peer).unwrap();
-        lab.act(0, |node, ctx| node.send_heartbeat(ctx, link, Some(peer), MessageType::Pong));
+        lab.on_bus(0, |bus, ctx| bus.send_heartbeat(ctx, link, Some(peer), MessageType::Pong));
         assert!(lab.node(0).bus.table.ping_sent(peer).is_never());
-        lab.act(0, |node, ctx| node.send_heartbeat(ctx, link, Some(peer), MessageType::Ping));
+        lab.on_bus(0, |bus, ctx| bus.send_heartbeat(ctx, link, Some(peer), MessageType::Ping));
         assert_eq!(lab.node(0).bus.table.ping_sent(peer), lab.now.millis());
         lab.run(5);
-        lab.act(0, |node, ctx| node.send_heartbeat(ctx, link, Some(peer), MessageType::Ping));
+        lab.on_bus(0, |bus, ctx| bus.send_heartbeat(ctx, link, Some(peer), MessageType::Ping));
         assert_eq!(lab.node(0).bus.table.ping_sent(peer), lab.now.millis(), "written over");
     }
 
@@ -249,7 +266,7 @@ mod tests {
         let (to, about) = (lab.peer(0, 1), lab.peer(0, 2));
         lab.act(0, |node, ctx| {
             node.bus.close_link(ctx, to);
-            node.send_update(ctx, to, about);
+            node.with_bus(ctx, |bus, ctx| bus.send_update(ctx, to, about));
             assert_eq!(node.bus.sent[MessageType::Update as usize], 0);
         });
     }
@@ -286,15 +303,15 @@ mod tests {
         let mut ctx = Ctx { now: *now, ids, out };
         node.handle(Input::Packet(question, &ping), &mut ctx);
         assert_eq!(links(ctx.out, MessageType::Pong), [question.id]);
-        node.broadcast_pong(&mut ctx, PongTo::All);
-        node.broadcast_publish(&mut ctx, b"channel", b"message");
+        node.with_bus(&mut ctx, |bus, ctx| bus.broadcast_pong(ctx, PongTo::All));
+        node.with_bus(&mut ctx, |bus, ctx| bus.broadcast_publish(ctx, b"channel", b"message"));
         for kind in [MessageType::Pong, MessageType::Publish] {
             let all = links(ctx.out, kind);
             let own = all.iter().filter(|link| link.is_opener()).count();
             assert!(all.contains(&mine), "{kind:?}");
             assert_eq!(own, 2, "{kind:?}: to each of the others");
         }
-        node.send_update(&mut ctx, peer, peer);
+        node.with_bus(&mut ctx, |bus, ctx| bus.send_update(ctx, peer, peer));
         assert_eq!(links(ctx.out, MessageType::Update), [mine]);
     }
 
@@ -316,7 +333,7 @@ mod tests {
         lab.cut.insert((0, 0));
         lab.act(0, |node, ctx| {
             node.bus.start_handshake(ctx, endpoint(9));
-            node.connect_missing(ctx);
+            node.with_bus(ctx, |bus, ctx| bus.connect_missing(ctx));
             node.bus.close_link(ctx, unlinked);
         });
         let stranger = lab.handshakes(0)[0];
@@ -324,8 +341,10 @@ mod tests {
         lab.forget_records();
         lab.act(0, |node, ctx| {
             let failed = Body::Fail(node.bus.table.node(unlinked));
-            node.broadcast(ctx, MessageType::Fail, &failed);
-            node.broadcast(ctx, MessageType::AuthRequest, &Body::Empty);
+            node.with_bus(ctx, |bus, ctx| bus.broadcast(ctx, MessageType::Fail, &failed));
+            node.with_bus(ctx, |bus, ctx| {
+                bus.broadcast(ctx, MessageType::AuthRequest, &Body::Empty)
+            });
         });
         for kind in [MessageType::Fail, MessageType::AuthRequest] {
             let receivers: Vec<usize> = (1..5).filter(|&to| lab.count(0, to, kind) == 1).collect();

@@ -3,17 +3,15 @@
 //! A shard is known by the node that founded it. Each node says in its messages to which one it belongs, and takes over
 //! the shard of its master. Versions before 7.2 know no shards, and remember nothing here.
 
-use std::collections::BTreeSet;
-
-use crate::Node;
-use crate::bus::{Bus, BusLine, ShardId, Todo};
-use crate::effect::Ctx;
+use crate::bus::{Bus, BusCtx, BusLine, ShardId, Todo};
 use crate::table::PeerIx;
 use crate::wire::flags::Flags;
 use crate::wire::packet::Packet;
-use sim_store::id::{Ids, NodeIx};
-use sim_store::rules::Rule;
-use sim_store::slot::{Slot, SlotSet};
+use sim_store::id::{Ids, NodeId, NodeIx};
+use sim_store::rules::{Rule, Since};
+use sim_store::slot::Slot;
+
+const LOGS_EMPTY_HANDOVERS: Since = Since::REDIS;
 
 /// The shard of each node, by its place in the table.
 #[derive(Debug, Clone, Default)]
@@ -32,8 +30,12 @@ impl Bus {
         ShardId(ids.id(self.shard(ix).unwrap_or(self.table.node(ix))))
     }
 
+    pub(super) fn id_and_shard(&self, ids: &Ids, ix: PeerIx) -> (NodeId, ShardId) {
+        (self.id_of(ids, ix), self.shard_id(ids, ix))
+    }
+
     /// A node belongs to this shard.
-    pub(crate) fn set_shard(&mut self, ix: PeerIx, shard: Option<NodeIx>) {
+    pub(super) fn set_shard(&mut self, ix: PeerIx, shard: Option<NodeIx>) {
         let place = usize::from(ix.0);
         if self.shards.0.len() <= place {
             if shard.is_none() {
@@ -46,7 +48,7 @@ impl Bus {
 
     /// Whether two nodes belong to one shard.
     #[must_use]
-    pub(crate) fn same_shard(&self, one: PeerIx, other: PeerIx) -> bool {
+    pub(super) fn same_shard(&self, one: PeerIx, other: PeerIx) -> bool {
         self.shard(one).is_some() && self.shard(one) == self.shard(other)
     }
 
@@ -63,28 +65,16 @@ impl Bus {
     }
 
     /// The slots that their owners do not claim any more change hands, or come back.
-    pub(crate) fn claimed_again(&mut self, is_claimed: impl Fn(Slot) -> bool) {
+    pub(super) fn claimed_again(&mut self, is_claimed: impl Fn(Slot) -> bool) {
         if !self.unclaimed.is_empty() {
             self.unclaimed.retain(|&slot| !is_claimed(slot));
         }
     }
 
-    /// The owners of these slots do not claim them any more.
-    pub(crate) fn add_unclaimed(&mut self, slots: &SlotSet) {
-        self.unclaimed.extend(slots.iter());
-    }
-
-    /// Slots whose owner does not claim them (since Redis 7.0).
-    pub(crate) fn unclaimed(&self) -> &BTreeSet<Slot> {
-        &self.unclaimed
-    }
-}
-
-impl Node {
     /// What a sender says of its role (§5.6.4). Returns whether the rest of the message counts.
-    pub(crate) fn change_role(
+    pub(super) fn change_role(
         &mut self,
-        ctx: &mut Ctx<'_>,
+        ctx: &mut BusCtx<'_>,
         sender: PeerIx,
         packet: &Packet,
     ) -> bool {
@@ -92,30 +82,27 @@ impl Node {
             self.make_master(ctx, sender);
             return true;
         };
-        let master = self.bus.table.find(named);
-        if self.bus.table.flags(sender).is_master() && !self.step_down(ctx, sender, master, packet)
-        {
+        let master = self.table.find(named);
+        if self.table.flags(sender).is_master() && !self.step_down(ctx, sender, master, packet) {
             return false;
         }
-        let before = self.bus.table.peer(sender).replica_of();
-        self.bus.update_role(sender, packet);
+        let before = self.table.peer(sender).replica_of();
+        self.update_role(sender, packet);
         let changed = master.filter(|_| master != before);
         if let Some(master) = changed {
-            let (node, of) = (self.bus.id_of(ctx.ids, sender), self.bus.id_of(ctx.ids, master));
-            let shard = self.bus.shard_id(ctx.ids, master);
-            self.log_cluster(ctx, BusLine::NowReplicaOf { node, of, shard });
+            let (node, of) = (self.id_of(ctx.ids, sender), self.id_of(ctx.ids, master));
+            let shard = self.shard_id(ctx.ids, master);
+            self.log(ctx, BusLine::NowReplicaOf { node, of, shard });
         }
-        self.bus.follow_open_slots();
-        if self.bus.my_master() == Some(sender)
+        self.follow_open_slots();
+        if self.my_master() == Some(sender)
             && let Some(top) = self.grandmaster(Rule::ReplicasFollowAtOnce)
         {
-            self.log_cluster(ctx, BusLine::SubReplica { of: self.bus.id_of(ctx.ids, top) });
-            self.set_my_master(ctx, top);
-            self.bus.todo.add(Todo::SAVE | Todo::UPDATE | Todo::FSYNC);
+            self.follow_grandmaster(ctx, top);
         }
         // Not before I have compared my own shard with that of the new master.
-        if let Some(master) = changed.filter(|_| self.bus.rules.version.has_shards()) {
-            self.bus.set_shard(sender, self.bus.shard(master));
+        if let Some(master) = changed.filter(|_| self.rules.version.has_shards()) {
+            self.set_shard(sender, self.shard(master));
         }
         true
     }
@@ -123,34 +110,34 @@ impl Node {
     /// A master says that it is a replica now. Returns whether the rest of the message counts.
     fn step_down(
         &mut self,
-        ctx: &mut Ctx<'_>,
+        ctx: &mut BusCtx<'_>,
         sender: PeerIx,
         successor: Option<PeerIx>,
         packet: &Packet,
     ) -> bool {
-        let version = self.bus.rules.version;
-        let (node, left) = (self.bus.id_of(ctx.ids, sender), self.bus.shard_id(ctx.ids, sender));
-        let stays = |successor: &PeerIx| self.bus.same_shard(*successor, sender);
+        let version = self.rules.version;
+        let (node, left) = self.id_and_shard(ctx.ids, sender);
+        let stays = |successor: &PeerIx| self.same_shard(*successor, sender);
         let Some(heir) = successor.filter(|_| version.has_shards()).filter(stays) else {
-            let count = self.bus.table.peer(sender).slot_count;
-            self.log_cluster(ctx, BusLine::LeavesShard { node, shard: left, count });
+            let count = self.table.peer(sender).slot_count;
+            self.log(ctx, BusLine::LeavesShard { node, shard: left, count });
             if let Some(successor) = successor {
-                let shard = self.bus.shard_id(ctx.ids, successor);
-                self.log_cluster(ctx, BusLine::JoinsShard { node, shard });
+                let shard = self.shard_id(ctx.ids, successor);
+                self.log(ctx, BusLine::JoinsShard { node, shard });
             }
             if version.has(Rule::LeftSlotsWait) {
                 self.becomes_replica(sender);
             }
             return true;
         };
-        let (known, said) = (&self.bus.table, packet.config_epoch);
+        let (known, said) = (&self.table, packet.config_epoch);
         let drops_old = version.has(Rule::OldRolesAreDropped);
         let newest = known.peer(sender).config_epoch;
         let newest = if drops_old { newest.max(known.peer(heir).config_epoch) } else { newest };
         let is_old = newest > said;
         if is_old {
             let line = BusLine::OldRole { by: node, shard: left, epoch: said, newer: newest };
-            self.log_cluster(ctx, line);
+            self.log(ctx, line);
         }
         if is_old && drops_old {
             return false;
@@ -173,44 +160,50 @@ impl Node {
     }
 
     /// A node is no master any more, and keeps the slots that it has in my view.
-    fn becomes_replica(&mut self, node: PeerIx) {
-        self.bus.table.clear_flags(node, Flags::MASTER | Flags::MIGRATE_TO);
-        self.bus.table.set_flags(node, Flags::REPLICA);
-        self.bus.todo.add(Todo::SAVE | Todo::UPDATE);
+    pub(super) fn becomes_replica(&mut self, node: PeerIx) {
+        self.table.clear_flags(node, Flags::MASTER | Flags::MIGRATE_TO);
+        self.table.set_flags(node, Flags::REPLICA);
+        self.todo.add(Todo::SAVE | Todo::UPDATE);
     }
 
     /// A sender tells to which shard it belongs. Its replicas go with it, as far as I am one.
-    pub(crate) fn learn_shard(&mut self, sender: PeerIx, packet: &Packet) {
+    pub(super) fn learn_shard(&mut self, sender: PeerIx, packet: &Packet) {
         let shard = packet.gossip.extensions.shard;
-        if shard.is_some() && self.bus.rules.version.has_shards() {
-            self.bus.set_shard(sender, shard);
-            if self.bus.my_master() == Some(sender) {
-                self.bus.set_shard(self.bus.myself, shard);
+        if shard.is_some() && self.rules.version.has_shards() {
+            self.set_shard(sender, shard);
+            if self.my_master() == Some(sender) {
+                self.set_shard(self.myself, shard);
             }
         }
     }
 
     /// A master replicates another node of its shard now: that one has its slots.
-    fn hand_over(&mut self, ctx: &mut Ctx<'_>, sender: PeerIx, successor: PeerIx, packet: &Packet) {
-        let mut slots = std::sync::Arc::clone(&self.bus.table.peer(sender).slots);
-        if self.bus.rules.version.has(Rule::ClaimedSlotsAreHandedOver) {
+    fn hand_over(
+        &mut self,
+        ctx: &mut BusCtx<'_>,
+        sender: PeerIx,
+        successor: PeerIx,
+        packet: &Packet,
+    ) {
+        let mut slots = std::sync::Arc::clone(&self.table.peer(sender).slots);
+        if self.rules.version.has(Rule::ClaimedSlotsAreHandedOver) {
             // The others have moved to a master that I have not heard from yet.
             let moved = slots.without(&packet.slots);
             slots = slots.without(&moved).into();
             for slot in moved.iter() {
-                self.bus.del_slot(slot);
+                self.del_slot(slot);
             }
         }
-        let (by, to) = (self.bus.id_of(ctx.ids, sender), self.bus.id_of(ctx.ids, successor));
+        let (by, to) = (self.id_of(ctx.ids, sender), self.id_of(ctx.ids, successor));
         let (count, epoch) = (slots.len(), packet.config_epoch);
-        let shard = self.bus.shard_id(ctx.ids, sender);
-        if count > 0 || !self.bus.rules.version.is_valkey() {
-            self.log_cluster(ctx, BusLine::SlotsHandedOver { by, to, shard, count, epoch });
+        let shard = self.shard_id(ctx.ids, sender);
+        if count > 0 || LOGS_EMPTY_HANDOVERS.is_in(self.rules.version.release()) {
+            self.log(ctx, BusLine::SlotsHandedOver { by, to, shard, count, epoch });
         }
         self.make_master(ctx, successor);
-        self.bus.take_slots(&slots, successor);
-        if self.bus.table.peer(successor).config_epoch != epoch {
-            self.bus.set_config_epoch(ctx, successor, epoch);
+        self.take_slots(&slots, successor);
+        if self.table.peer(successor).config_epoch != epoch {
+            self.set_config_epoch(ctx, successor, epoch);
         }
     }
 }

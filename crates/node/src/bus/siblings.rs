@@ -3,9 +3,7 @@
 //! A replica that knows of its master's failure says so in its messages. If all of them do, news of the failure need
 //! not spread any more. Valkey 9.1.2 does not take the mark back when the replica gets another master.
 
-use crate::Node;
-use crate::bus::{Bus, BusLine, Todo};
-use crate::effect::Ctx;
+use crate::bus::{Bus, BusCtx, BusLine, Todo};
 use crate::table::PeerIx;
 use crate::wire::flags::Flags;
 use crate::wire::packet::{Epoch, Packet};
@@ -22,7 +20,7 @@ pub struct Siblings {
 
 impl Bus {
     /// Notes whether a sender says that its master has failed.
-    pub(crate) fn note_sibling(&mut self, sender: PeerIx, packet: &Packet) {
+    pub(super) fn note_sibling(&mut self, sender: PeerIx, packet: &Packet) {
         let knows = packet.flags.any(Flags::MASTER_FAILED);
         let others = &mut self.siblings.others;
         if knows != others.contains(&sender) {
@@ -32,7 +30,7 @@ impl Bus {
     }
 
     /// A node is not known any more.
-    pub(crate) fn forget_sibling(&mut self, ix: PeerIx) {
+    pub(super) fn forget_sibling(&mut self, ix: PeerIx) {
         self.siblings.others.retain(|&other| other != ix);
     }
 
@@ -41,57 +39,54 @@ impl Bus {
     pub(crate) fn owns_slots(&self, ix: PeerIx) -> bool {
         self.table.flags(ix).is_master() && self.table.peer(ix).slot_count > 0
     }
-}
 
-impl Node {
     /// Whether I have the most data, no shard goes before mine, and all replicas of my master know that it has failed.
-    pub(crate) fn is_best_replica(&self, master: PeerIx) -> bool {
-        let bus = &self.bus;
-        let knows = |&ix: &PeerIx| match ix == bus.myself {
-            true => bus.siblings.i_know,
-            false => bus.siblings.others.contains(&ix),
+    pub(super) fn is_best_replica(&self, ctx: &BusCtx<'_>, master: PeerIx) -> bool {
+        let knows = |&ix: &PeerIx| match ix == self.myself {
+            true => self.siblings.i_know,
+            false => self.siblings.others.contains(&ix),
         };
-        !bus.manual_failover.runs()
-            && self.replication.offset_for_rank() != 0
-            && (bus.election.rank, bus.election.shard_rank) == (0, 0)
-            && bus.table.replicas(master).iter().all(knows)
+        !self.manual_failover.runs()
+            && ctx.replication().rank_offset != 0
+            && (self.election.rank, self.election.shard_rank) == (0, 0)
+            && self.table.replicas(master).iter().all(knows)
     }
 
     /// A node has failed: if it is my master, I may have to act.
-    pub(crate) fn master_may_have_failed(&mut self, ix: PeerIx) {
-        if self.bus.is_master() || self.bus.my_master() != Some(ix) {
+    pub(super) fn master_may_have_failed(&mut self, ix: PeerIx) {
+        if self.is_master() || self.my_master() != Some(ix) {
             return;
         }
-        let version = self.bus.rules.version;
-        self.bus.siblings.i_know =
+        let version = self.rules.version;
+        self.siblings.i_know =
             version.has(Rule::BestReplicaAsksAtOnce) || version.has(Rule::BestReplicaForcesVotes);
         if version.has(Rule::FailureActsAtOnce) {
-            self.bus.todo.add(Todo::FAILOVER);
+            self.todo.add(Todo::FAILOVER);
         }
     }
 
     /// A master shows an epoch that is as great as the one in which I have asked for votes: I cannot win any more.
-    pub(crate) fn note_rival(&mut self, ctx: &mut Ctx<'_>, rival: PeerIx, newer: Epoch) {
-        if !self.bus.rules.version.has(Rule::ElectionsRestart) {
+    pub(super) fn note_rival(&mut self, ctx: &mut BusCtx<'_>, rival: PeerIx, newer: Epoch) {
+        if !self.rules.version.has(Rule::ElectionsRestart) {
             return;
         }
-        let election = &mut self.bus.election;
+        let election = &mut self.election;
         let epoch = election.epoch;
         if election.asked && !election.time.is_never() && newer >= epoch {
             election.time = Millis::NEVER;
-            self.bus.todo.add(Todo::FAILOVER);
-            let by = self.bus.id_of(ctx.ids, rival);
-            self.log_cluster(ctx, BusLine::ElectionGivenUp { epoch, by, newer });
+            self.todo.add(Todo::FAILOVER);
+            let by = self.id_of(ctx.ids, rival);
+            self.log(ctx, BusLine::ElectionGivenUp { epoch, by, newer });
         }
     }
 
     /// My master has changed, or I have become one: the last election was about something else.
-    pub(crate) fn forget_election(&mut self) {
-        if self.bus.rules.version.has(Rule::FailureMarksEnd) {
-            self.bus.siblings = Siblings::default();
+    pub(super) fn forget_election(&mut self) {
+        if self.rules.version.has(Rule::FailureMarksEnd) {
+            self.siblings = Siblings::default();
         }
-        if self.bus.rules.version.has(Rule::ElectionsRestart) {
-            self.bus.election.time = Millis::NEVER;
+        if self.rules.version.has(Rule::ElectionsRestart) {
+            self.election.time = Millis::NEVER;
         }
     }
 }

@@ -119,7 +119,7 @@ impl SlotMap {
         self.importing.clear();
     }
 
-    pub(crate) fn assign(&mut self, slot: Slot, owner: Option<PeerIx>) {
+    pub(super) fn assign(&mut self, slot: Slot, owner: Option<PeerIx>) {
         self.changes += 1;
         let new = owner.map_or(NOBODY, |ix| ix.0);
         let part = Arc::make_mut(&mut self.owner[slot.index() / PART_LEN]);
@@ -138,7 +138,7 @@ impl SlotMap {
     }
 
     /// Gives a run of slots to a node, or takes away its owner.
-    pub(crate) fn assign_run(&mut self, run: (Slot, Slot), to: Option<PeerIx>) {
+    pub(super) fn assign_run(&mut self, run: (Slot, Slot), to: Option<PeerIx>) {
         self.changes += 1;
         let (first, last) = run;
         let owned = self.parts(run).filter(|(_, owner)| owner.is_some());
@@ -221,7 +221,7 @@ impl Bus {
     }
 
     /// Assigns those of many slots that have no owner: what adding each of them would come to (§2.7).
-    pub(crate) fn take_free_slots(&mut self, wanted: &SlotSet, to: PeerIx) {
+    pub(super) fn take_free_slots(&mut self, wanted: &SlotSet, to: PeerIx) {
         let mut free = SlotSet::default();
         for ((first, last), owner) in wanted.runs().flat_map(|run| self.slots.parts(run)) {
             if owner.is_none() {

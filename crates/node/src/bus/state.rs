@@ -1,15 +1,16 @@
 //! Whether the cluster is ok for me (§6.6).
 
-use crate::Node;
-use crate::bus::{Bus, BusLine, Todo};
+use crate::bus::{Bus, BusCtx, BusLine, Todo};
 use crate::config::Config;
+use crate::effect::Notice;
 use crate::effect::notice::Coverage;
-use crate::effect::{Ctx, Notice};
 use crate::table::PeerIx;
 use crate::wire::flags::Flags;
-use sim_store::rules::{Defect, majority};
+use sim_store::rules::{Defect, Since, majority};
 use sim_store::slot::SLOTS;
 use sim_store::time::Millis;
+
+const LOGS_WHY_DOWN: Since = Since::VALKEY;
 
 /// The masters with slots, as counted for the state (§6.6).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -79,11 +80,11 @@ impl Bus {
             !table.flags(ix).is_failing()
                 && (asked.is_never() || (now - asked).times(2) < node_timeout)
         };
-        2 * masters().filter(answers).count() > masters().count()
+        masters().filter(answers).count() >= majority(masters().count())
     }
 
     /// Why the state is what it should be, as of its last evaluation.
-    pub(crate) fn coverage(&self) -> Coverage {
+    pub(super) fn coverage(&self) -> Coverage {
         let Masters { all, reachable, .. } = self.masters.masters;
         let table = &self.table;
         let mut owners = table.order().iter().filter(|&&ix| table.peer(ix).slot_count > 0);
@@ -111,41 +112,38 @@ impl Bus {
         let may_serve = majority || self.rules.defects.has(Defect::MinoritiesServe);
         may_serve && (covered || !config.require_full_coverage)
     }
-}
 
-impl Node {
     /// Evaluates the cluster's state (§6.6).
-    pub(crate) fn update_state(&mut self, ctx: &mut Ctx<'_>) {
-        let (now, timing) = (ctx.now.millis(), self.config.timing());
-        let bus = &mut self.bus;
-        bus.todo.clear(Todo::UPDATE);
-        if bus.first_state_check.is_never() {
-            bus.first_state_check = now;
+    pub(super) fn update_state(&mut self, ctx: &mut BusCtx<'_>) {
+        let (now, timing) = (ctx.now.millis(), ctx.config.timing());
+        self.todo.clear(Todo::UPDATE);
+        if self.first_state_check.is_never() {
+            self.first_state_check = now;
         }
-        let cautious = bus.is_master();
-        let starts = cautious && !bus.rules.defects.has(Defect::RestartedMastersServeAtOnce);
-        if starts && !bus.state_ok && now - bus.first_state_check < timing.writable_delay() {
+        let cautious = self.is_master();
+        let starts = cautious && !self.rules.defects.has(Defect::RestartedMastersServeAtOnce);
+        if starts && !self.state_ok && now - self.first_state_check < timing.writable_delay() {
             return;
         }
-        let ok = bus.wanted_state(&self.config, now);
-        let waits = cautious && !bus.rules.defects.has(Defect::RejoiningMastersServeAtOnce);
-        let too_early = ok && waits && now - bus.among_minority < timing.rejoin_delay();
-        if ok == bus.state_ok || too_early {
+        let ok = self.wanted_state(ctx.config, now);
+        let waits = cautious && !self.rules.defects.has(Defect::RejoiningMastersServeAtOnce);
+        let too_early = ok && waits && now - self.among_minority < timing.rejoin_delay();
+        if ok == self.state_ok || too_early {
             return;
         }
-        bus.state_ok = ok;
-        self.log_cluster(ctx, if ok { BusLine::ClusterUp } else { BusLine::ClusterDown });
-        if !ok && self.config.version.is_valkey() {
-            self.log_cluster(
+        self.state_ok = ok;
+        self.log(ctx, if ok { BusLine::ClusterUp } else { BusLine::ClusterDown });
+        if !ok && LOGS_WHY_DOWN.is_in(ctx.config.version.release()) {
+            self.log(
                 ctx,
-                match self.bus.coverage() {
+                match self.coverage() {
                     Coverage::Minority { .. } => BusLine::DownMinority,
                     _ => BusLine::DownUncovered,
                 },
             );
         }
         if ctx.out.notices {
-            ctx.out.notice(Notice::State { ok, why: self.bus.coverage() });
+            ctx.out.notice(Notice::State { ok, why: self.coverage() });
         }
     }
 }
@@ -153,6 +151,7 @@ impl Node {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::Node;
     use crate::lab::{Lab, slot};
     use crate::table::PeerIx;
     use crate::wire::packet::MessageType;
@@ -191,7 +190,7 @@ mod tests {
             lab.node(0).config.require_full_coverage = required;
             lab.act(0, |node, ctx| {
                 node.bus.del_slot(slot(9_999));
-                node.update_state(ctx);
+                node.with_bus(ctx, |bus, ctx| bus.update_state(ctx));
             });
             assert_eq!(lab.node(0).bus.state_ok, !required);
         }
@@ -204,7 +203,7 @@ mod tests {
             lab.run(3_000);
             let other = lab.peer(0, 1);
             lab.node(0).bus.table.set_flags(other, flag);
-            lab.act(0, |node, ctx| node.update_state(ctx));
+            lab.on_bus(0, |bus, ctx| bus.update_state(ctx));
             assert_eq!(lab.node(0).bus.state_ok, ok);
         }
     }
@@ -218,7 +217,7 @@ mod tests {
             let peer = lab.peer(0, other);
             lab.node(0).bus.table.set_flags(peer, Flags::PFAIL);
         }
-        lab.act(0, |node, ctx| node.update_state(ctx));
+        lab.on_bus(0, |bus, ctx| bus.update_state(ctx));
         assert!(!lab.node(0).bus.state_ok);
         assert_ne!(lab.node(0).bus.among_minority, Millis::NEVER);
     }
@@ -232,12 +231,12 @@ mod tests {
             lab.node(0).config.node_timeout = Millis(timeout);
             let peers = [1, 2].map(|other| lab.peer(0, other));
             peers.iter().for_each(|&ix| lab.node(0).bus.table.set_flags(ix, Flags::FAIL));
-            lab.act(0, |node, ctx| node.update_state(ctx));
+            lab.on_bus(0, |bus, ctx| bus.update_state(ctx));
             lab.node(0).config.node_timeout = Millis(1_000_000);
             peers.iter().for_each(|&ix| lab.node(0).bus.table.clear_flags(ix, Flags::FAIL));
             lab.node(0).config.node_timeout = Millis(timeout);
             let minority = lab.node(0).bus.among_minority;
-            let check = |lab: &mut Lab| lab.act(0, |node, ctx| node.update_state(ctx));
+            let check = |lab: &mut Lab| lab.on_bus(0, |bus, ctx| bus.update_state(ctx));
             lab.now = sim_store::time::Wall((minority.0 as u64 + delay - 1) * 1_000);
             check(&mut lab);
             assert!(!lab.node(0).bus.state_ok, "{timeout}");
@@ -260,7 +259,7 @@ mod tests {
                 let peer = lab.peer(0, other);
                 lab.node(0).bus.table.set_flags(peer, Flags::PFAIL);
             }
-            lab.act(0, |node, ctx| node.update_state(ctx));
+            lab.on_bus(0, |bus, ctx| bus.update_state(ctx));
             assert_eq!(lab.node(0).bus.state_ok, defect.is_some(), "{defect:?}");
         }
     }
@@ -288,7 +287,7 @@ mod tests {
             let mut change = |change: fn(&mut Node, PeerIx)| {
                 lab.act(0, |node, ctx| {
                     peers.iter().for_each(|&ix| change(node, ix));
-                    node.update_state(ctx);
+                    node.with_bus(ctx, |bus, ctx| bus.update_state(ctx));
                 });
                 lab.node(0).bus.state_ok
             };

@@ -17,7 +17,7 @@ fn cry(lab: &mut Lab, node: usize, about: usize) {
     let peer = lab.peer(node, about);
     lab.act(node, |node, ctx| {
         let body = Body::Fail(node.bus.table.node(peer));
-        node.broadcast(ctx, MessageType::Fail, &body);
+        node.with_bus(ctx, |bus, ctx| bus.broadcast(ctx, MessageType::Fail, &body));
     });
 }
 
@@ -88,7 +88,9 @@ fn slots_of_an_ex_master_are_nobodys_until_its_successor_claims_them_15_15() {
     lab.cut.insert((3, 1));
     let from = lab.lines.len();
     lab.act(3, |node, ctx| {
-        node.start_manual_failover(ctx, crate::bus::manual_failover::FailoverMode::Takeover)
+        node.with_bus(ctx, |bus, ctx| {
+            bus.start_manual_failover(ctx, crate::bus::manual_failover::FailoverMode::Takeover, "")
+        })
     });
     lab.run_until(1_500, |lab| flags(lab, 1, 0).is_replica());
     lab.run(100);

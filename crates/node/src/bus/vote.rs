@@ -1,10 +1,9 @@
 //! A master's vote: one in each epoch, and not twice about the same master within two node timeouts
 //! (§8.4, §5.10).
 
-use crate::Node;
-use crate::bus::{Bus, BusLine, Todo};
+use crate::bus::{Bus, BusCtx, BusLine, Todo};
+use crate::effect::Notice;
 use crate::effect::notice::Denial;
-use crate::effect::{Ctx, Notice};
 use crate::table::PeerIx;
 use crate::wire::flags::Flags;
 use crate::wire::packet::{MessageType, Packet};
@@ -19,20 +18,18 @@ impl Bus {
         self.rules.version.has(Rule::TakeoversHaveNoVote)
             && self.taken_from.is_some_and(|old| !follows_me(old))
     }
-}
 
-impl Node {
     /// Gives a replica my vote, or says why not (§8.4). A node without a vote says nothing.
-    pub(crate) fn vote(&mut self, ctx: &mut Ctx<'_>, from: PeerIx, request: &Packet) {
-        let to = self.bus.table.node(from);
+    pub(super) fn vote(&mut self, ctx: &mut BusCtx<'_>, from: PeerIx, request: &Packet) {
+        let to = self.table.node(from);
         let replica = ctx.ids.id(to);
-        if self.bus.table.peer(from).replica_of() == Some(self.bus.myself) {
-            self.bus.heir_asked = Some((to, ctx.now.millis()));
+        if self.table.peer(from).replica_of() == Some(self.myself) {
+            self.heir_asked = Some((to, ctx.now.millis()));
         }
-        let has_slots = self.bus.table.peer(self.bus.myself).slot_count > 0;
-        if !self.bus.is_master()
+        let has_slots = self.table.peer(self.myself).slot_count > 0;
+        if !self.is_master()
             || !has_slots
-            || self.bus.may_have_a_double()
+            || self.may_have_a_double()
             || self.was_cut_off(ctx, Rule::MinoritiesDoNotVote)
         {
             return;
@@ -42,45 +39,43 @@ impl Node {
             Err(why) => {
                 ctx.out.notice(Notice::VoteRefused { to, epoch: request.current_epoch, why });
                 if let Denial::OldSlot(slot, _) = why
-                    && self.bus.rules.version.has(Rule::RefusalsExplain)
-                    && let Some(owner) = self.bus.slots.owner(slot)
+                    && self.rules.version.has(Rule::RefusalsExplain)
+                    && let Some(owner) = self.slots.owner(slot)
                 {
                     self.send_update(ctx, from, owner);
                 }
                 return self.deny(ctx, replica, request, why);
             }
         };
-        let bus = &mut self.bus;
-        bus.last_vote_epoch = bus.current_epoch;
-        bus.table.history_mut(master).voted_time = ctx.now.millis();
-        if !bus.rules.defects.has(Defect::VotesAreNotSaved) {
-            bus.todo.add(Todo::SAVE | Todo::FSYNC);
+        self.last_vote_epoch = self.current_epoch;
+        self.table.history_mut(master).voted_time = ctx.now.millis();
+        if !self.rules.defects.has(Defect::VotesAreNotSaved) {
+            self.todo.add(Todo::SAVE | Todo::FSYNC);
         }
-        if let Some(link) = bus.table.link(from) {
+        if let Some(link) = self.table.link(from) {
             let ack = self.message(ctx, MessageType::AuthAck);
             self.queue(ctx, link, ack);
         }
-        let epoch = self.bus.current_epoch;
-        self.log_cluster(ctx, BusLine::VoteGranted { to: replica, epoch });
+        let epoch = self.current_epoch;
+        self.log(ctx, BusLine::VoteGranted { to: replica, epoch });
         ctx.out.notice(Notice::Vote { to, epoch });
     }
 
     /// The master that the requester would replace, if it may have my vote. The order of the tests
     /// shows in the log (§8.4).
-    fn may_vote(&self, ctx: &Ctx<'_>, from: PeerIx, request: &Packet) -> Result<PeerIx, Denial> {
-        let bus = &self.bus;
-        let table = &bus.table;
-        if request.current_epoch < bus.current_epoch {
+    fn may_vote(&self, ctx: &BusCtx<'_>, from: PeerIx, request: &Packet) -> Result<PeerIx, Denial> {
+        let table = &self.table;
+        if request.current_epoch < self.current_epoch {
             return Err(Denial::OldRequest(request.current_epoch));
         }
-        if bus.rules.version.has(Rule::RestartedMastersDoNotVote)
-            && !bus.state_ok
-            && ctx.now.millis() - bus.first_state_check < self.config.timing().writable_delay()
+        if self.rules.version.has(Rule::RestartedMastersDoNotVote)
+            && !self.state_ok
+            && ctx.now.millis() - self.first_state_check < ctx.config.timing().writable_delay()
         {
             return Err(Denial::JustStarted);
         }
-        let is_spent = !bus.rules.defects.has(Defect::TwoVotesInAnEpoch);
-        if is_spent && bus.last_vote_epoch == bus.current_epoch {
+        let is_spent = !self.rules.defects.has(Defect::TwoVotesInAnEpoch);
+        if is_spent && self.last_vote_epoch == self.current_epoch {
             return Err(Denial::AlreadyVoted);
         }
         if table.flags(from).is_master() {
@@ -92,22 +87,22 @@ impl Node {
         }
         let since = ctx.now.millis() - table.history(master).voted_time;
         let is_repeated =
-            request.force_ack && bus.rules.version.has(Rule::OrderedElectionsAreRepeated);
-        if let Some(spacing) = self.config.timing().vote_spacing()
+            request.force_ack && self.rules.version.has(Rule::OrderedElectionsAreRepeated);
+        if let Some(spacing) = ctx.config.timing().vote_spacing()
             && is_spent
             && !is_repeated
             && since < spacing
         {
             return Err(Denial::TooSoon(spacing - since));
         }
-        match bus.newer_owner(&request.slots, request.config_epoch) {
+        match self.newer_owner(&request.slots, request.config_epoch) {
             Some((slot, owner)) => Err(Denial::OldSlot(slot, table.peer(owner).config_epoch)),
             None => Ok(master),
         }
     }
 
-    fn deny(&self, ctx: &mut Ctx<'_>, to: NodeId, request: &Packet, why: Denial) {
-        let current = self.bus.current_epoch;
+    fn deny(&self, ctx: &mut BusCtx<'_>, to: NodeId, request: &Packet, why: Denial) {
+        let current = self.current_epoch;
         let line = match why {
             Denial::OldRequest(epoch) => BusLine::OldRequest { to, epoch, current },
             Denial::AlreadyVoted => BusLine::AlreadyVoted { to, epoch: current },
@@ -120,21 +115,20 @@ impl Node {
                 BusLine::OldSlot { to, slot, newer, epoch: request.config_epoch }
             }
         };
-        self.log_cluster(ctx, line);
+        self.log(ctx, line);
     }
 
     /// A master voted for me, or for the replica that I was when I last asked: that is not checked (§5.10, 15.11).
-    pub(crate) fn vote_received(&mut self, ctx: &mut Ctx<'_>, from: PeerIx, ack: &Packet) {
-        let table = &self.bus.table;
+    pub(super) fn vote_received(&mut self, ctx: &mut BusCtx<'_>, from: PeerIx, ack: &Packet) {
+        let table = &self.table;
         let has_vote = table.flags(from).is_master() && table.peer(from).slot_count > 0;
-        let is_wanted =
-            self.bus.election.asked || !self.bus.rules.version.has(Rule::VotesNeedARequest);
-        let in_time = is_wanted && ack.current_epoch >= self.bus.election.epoch;
+        let is_wanted = self.election.asked || !self.rules.version.has(Rule::VotesNeedARequest);
+        let in_time = is_wanted && ack.current_epoch >= self.election.epoch;
         if has_vote && in_time {
             let from = table.node(from);
-            self.bus.election.votes.push(from);
-            self.bus.todo.add(Todo::FAILOVER);
-            let (votes, needed) = (self.bus.election.vote_count(), self.bus.quorum());
+            self.election.votes.push(from);
+            self.todo.add(Todo::FAILOVER);
+            let (votes, needed) = (self.election.vote_count(), self.quorum());
             let epoch = ack.current_epoch;
             ctx.out.notice(Notice::VoteReceived { from, epoch, votes, needed });
         }
@@ -157,7 +151,7 @@ mod tests {
             let master = lab.peer(node, 0);
             lab.node(node).bus.table.set_flags(master, Flags::FAIL);
         }
-        let mut packet = *lab.act(3, |node, ctx| node.message(ctx, MessageType::AuthRequest));
+        let mut packet = *lab.on_bus(3, |bus, ctx| bus.message(ctx, MessageType::AuthRequest));
         packet.current_epoch = Epoch(9);
         (lab, packet)
     }
@@ -166,7 +160,7 @@ mod tests {
         let from = lab.peer(1, 3);
         lab.node(1).bus.current_epoch = lab.node(1).bus.current_epoch.max(request.current_epoch);
         let lines = lab.lines.len();
-        lab.act(1, |node, ctx| node.vote(ctx, from, request));
+        lab.on_bus(1, |bus, ctx| bus.vote(ctx, from, request));
         lab.lines[lines..]
             .iter()
             .filter(|line| line.node == 1)
@@ -257,7 +251,7 @@ mod tests {
         assert_eq!(ask(&mut lab, &request), "");
         let from = lab.peer(4, 3);
         let lines = lab.lines.len();
-        lab.act(4, |node, ctx| node.vote(ctx, from, &request));
+        lab.on_bus(4, |bus, ctx| bus.vote(ctx, from, &request));
         assert_eq!(lab.lines.len(), lines, "replicas have no vote either");
         assert_eq!(lab.count(4, 3, MessageType::AuthAck), 0);
     }
@@ -271,12 +265,12 @@ mod tests {
             lab.follow_version(version);
             // Node 4 wins an election, and node 3 asks it for a vote in the same epoch.
             lab.act(4, |node, ctx| {
-                node.ask_for_votes(ctx);
-                node.replace_my_master(ctx, true);
+                node.with_bus(ctx, |bus, ctx| bus.ask_for_votes(ctx));
+                node.with_bus(ctx, |bus, ctx| bus.replace_my_master(ctx, true));
             });
             request.current_epoch = lab.node(4).bus.current_epoch;
             let from = lab.peer(4, 3);
-            lab.act(4, |node, ctx| node.vote(ctx, from, &request));
+            lab.on_bus(4, |bus, ctx| bus.vote(ctx, from, &request));
             assert_eq!(lab.count(4, 3, MessageType::AuthAck), votes);
         }
     }
@@ -305,14 +299,14 @@ mod tests {
             // Of the other masters only one votes.
             let (mut lab, _) = ballot();
             lab.follow_version(version);
-            lab.act(3, |node, ctx| node.ask_for_votes(ctx));
+            lab.on_bus(3, |bus, ctx| bus.ask_for_votes(ctx));
             let voter = lab.peer(3, 1);
             let voter = lab.node(3).bus.table.node(voter);
             for _ in 0..12 {
                 lab.now = lab.now + Span::millis(100);
                 lab.act(3, |node, ctx| {
                     node.bus.election.votes = vec![voter];
-                    node.ask_again(ctx);
+                    node.with_bus(ctx, |bus, ctx| bus.ask_again(ctx));
                 });
             }
             assert_eq!(lab.count(3, 1, MessageType::AuthRequest), 1);
@@ -333,7 +327,7 @@ mod tests {
             let replica = lab.node(1).bus.table.node(replica);
             let mut news = *lab.message(5, MessageType::Ping);
             news.gossip.extensions.forgotten = vec![(replica, 60)];
-            lab.act(1, |node, ctx| node.forget_as_told(ctx, &news));
+            lab.on_bus(1, |bus, ctx| bus.forget_as_told(ctx, &news));
             assert_eq!(lab.find(1, 3).is_some(), is_known);
         }
     }
@@ -383,19 +377,19 @@ mod tests {
     fn votes_are_counted_without_asking_who_gave_one_before_5_10() {
         let (mut lab, _) = ballot();
         let voter = lab.peer(3, 1);
-        let mut ack = *lab.act(1, |node, ctx| node.message(ctx, MessageType::AuthAck));
+        let mut ack = *lab.on_bus(1, |bus, ctx| bus.message(ctx, MessageType::AuthAck));
         let replica = lab.peer(3, 4);
         lab.act(3, |node, ctx| {
             node.bus.election.epoch = Epoch(9);
             ack.current_epoch = Epoch(8);
-            node.vote_received(ctx, voter, &ack);
+            node.with_bus(ctx, |bus, ctx| bus.vote_received(ctx, voter, &ack));
             let votes = node.bus.election.vote_count();
             assert_eq!(votes, 0, "a vote of an earlier epoch does not count");
             ack.current_epoch = Epoch(9);
-            node.vote_received(ctx, voter, &ack);
-            node.vote_received(ctx, voter, &ack);
+            node.with_bus(ctx, |bus, ctx| bus.vote_received(ctx, voter, &ack));
+            node.with_bus(ctx, |bus, ctx| bus.vote_received(ctx, voter, &ack));
             assert_eq!(node.bus.election.vote_count(), 2);
-            node.vote_received(ctx, replica, &ack);
+            node.with_bus(ctx, |bus, ctx| bus.vote_received(ctx, replica, &ack));
             assert_eq!(node.bus.election.vote_count(), 2, "replicas have no vote");
             assert!(node.bus.todo.any(Todo::FAILOVER));
         });
@@ -408,15 +402,15 @@ mod tests {
         {
             let (mut lab, _) = ballot();
             let voter = lab.peer(3, 1);
-            let ack = *lab.act(1, |node, ctx| node.message(ctx, MessageType::AuthAck));
+            let ack = *lab.on_bus(1, |bus, ctx| bus.message(ctx, MessageType::AuthAck));
             lab.node(3).bus.rules.version = version;
             lab.act(3, |node, ctx| {
                 let given_up = &mut node.bus.election;
                 (given_up.epoch, given_up.asked) = (ack.current_epoch, false);
-                node.vote_received(ctx, voter, &ack);
+                node.with_bus(ctx, |bus, ctx| bus.vote_received(ctx, voter, &ack));
                 assert_eq!(node.bus.election.vote_count(), expected);
                 node.bus.election.asked = true;
-                node.vote_received(ctx, voter, &ack);
+                node.with_bus(ctx, |bus, ctx| bus.vote_received(ctx, voter, &ack));
                 assert_eq!(node.bus.election.vote_count(), expected + 1);
             });
         }

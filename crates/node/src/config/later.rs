@@ -5,6 +5,8 @@ use crate::config::setting::SettingKind;
 use sim_store::rules::Since;
 use sim_store::rules::version::Release;
 
+const SELECTS_SLOT_STATS: Since = Since::redis(8, 4);
+
 /// A directive that Redis 6.2 does not know.
 #[derive(Debug, PartialEq, Eq)]
 pub struct LaterDirective {
@@ -19,8 +21,7 @@ pub struct LaterDirective {
 impl LaterDirective {
     /// What it accepts in a release, as its default shows.
     pub(super) fn kind(&self, release: Release) -> SettingKind {
-        if self.name == "cluster-slot-stats-enabled" && matches!(release, Release::Redis(8, 4.., _))
-        {
+        if self.name == "cluster-slot-stats-enabled" && SELECTS_SLOT_STATS.is_in(release) {
             return SettingKind::Choice(&["no", "yes", "cpu", "net", "cpu net", "net cpu"]);
         }
         match self.default {

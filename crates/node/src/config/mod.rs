@@ -21,11 +21,14 @@ use std::sync::LazyLock;
 pub use crate::config::directive::Directive;
 pub use crate::config::later::{LaterDirective, later};
 use crate::config::setting::{AppendFsync, Mismatch, SavePoint};
-use sim_store::rules::Defects;
-use sim_store::rules::{Rule, Rules, Timing, Version};
+use sim_store::rules::{ByRelease, Defects, Rule, Rules, Since, Timing, Version};
 use sim_store::text::glob;
 use sim_store::text::log::Level;
 use sim_store::time::Millis;
+
+const DEFAULT_BACKLOG_SIZE: ByRelease<u64> = ByRelease(1 << 20, &[(Since::VALKEY, 10 << 20)]);
+const DROPS_GOPHER: Since = Since::redis(7, 0);
+const SHOWS_CLUSTER_CONFIG_FILE: Since = Since::redis(7, 0);
 
 /// A node's configuration, with Redis's defaults.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -234,7 +237,7 @@ impl Config {
             self.repl_diskless_sync = version.has(Rule::FullSyncsWait);
         }
         if !backlog {
-            self.repl_backlog_size = if version.is_valkey() { 10 << 20 } else { 1 << 20 };
+            self.repl_backlog_size = DEFAULT_BACKLOG_SIZE.get(version.release());
         }
     }
 
@@ -277,7 +280,7 @@ impl Config {
 
     /// Whether later versions refuse a directive of Redis 6.2. They take all others, though without effect.
     fn is_gone(&self, directive: &Directive) -> bool {
-        directive.name == "gopher-enabled" && !self.version.release().is_before_7()
+        directive.name == "gopher-enabled" && DROPS_GOPHER.is_in(self.version.release())
     }
 
     /// The value of a directive, as CONFIG GET shows it.
@@ -295,7 +298,7 @@ impl Config {
     #[must_use]
     pub fn matching(&self, pattern: &[u8]) -> Vec<(&'static str, String)> {
         let is_asked = |name: &str| glob::matches_ignoring_case(pattern, name.as_bytes());
-        let shows_file = !self.version.release().is_before_7();
+        let shows_file = SHOWS_CLUSTER_CONFIG_FILE.is_in(self.version.release());
         let later = later::known_to(self.version.release()).filter(|later| is_asked(later.name));
         directives()
             .filter(|directive| {

@@ -12,6 +12,7 @@ use std::sync::Arc;
 use crate::Node;
 use crate::bus::FormedCluster;
 use crate::bus::nodes_conf::{FileText, NodesConfEntry};
+use crate::bus::{Bus, BusCtx};
 use crate::config::Config;
 use crate::effect::{CallError, CallResult, Ctx, Exit, Input, LinkEnd, LinkId, Notice, Outbox};
 use crate::lab::wires::{Delivery, LabConnection, LabJob};
@@ -278,7 +279,8 @@ impl Lab {
     /// A message as a node would send it now.
     pub(crate) fn message(&mut self, from: usize, kind: MessageType) -> Box<Packet> {
         let mut ctx = Ctx { now: self.now, ids: &mut self.ids, out: &mut self.out };
-        self.nodes[from].as_mut().expect("the node runs").message(&mut ctx, kind)
+        let node = self.nodes[from].as_mut().expect("the node runs");
+        node.with_bus(&mut ctx, |bus, ctx| bus.message(ctx, kind))
     }
 
     /// What a sender says of a node.
@@ -321,6 +323,15 @@ impl Lab {
         self.sent.clear();
         self.notices.clear();
         self.saves.clear();
+    }
+
+    /// Like [`act`](Lab::act), for a call into the node's bus.
+    pub(crate) fn on_bus<T>(
+        &mut self,
+        node: usize,
+        action: impl FnOnce(&mut Bus, &mut BusCtx<'_>) -> T,
+    ) -> T {
+        self.act(node, |node, ctx| node.with_bus(ctx, action))
     }
 
     /// Lets a node do something, as if a command had asked for it.

@@ -11,9 +11,22 @@ use crate::effect::{Ctx, Effect};
 use crate::persistence::loading::key_delay;
 use crate::persistence::storage::dump_is_done;
 use sim_store::keys::dump::{self, Dump};
-use sim_store::rules::version::Release::{Redis, Valkey};
+use sim_store::rules::{ByRelease, Since};
 use sim_store::text::log::{Level, Role};
 use sim_store::time::Span;
+
+pub(super) const LOGS_DUMP_SUMMARY: Since = Since::redis(8, 4);
+const STREAM_TARGET: ByRelease<&str> = ByRelease(
+    "",
+    &[
+        (Since::redis(8, 0), " to replica socket"),
+        (Since::VALKEY, " to pipe through parent process"),
+    ],
+);
+const SLOTS_CHILD_MEMORY: ByRelease<&str> = ByRelease(
+    "RDB: 0 MB of memory used by copy-on-write",
+    &[(Since::VALKEY, "Fork CoW for Slot migration: current 0 MB, peak 0 MB, average 0 MB")],
+);
 
 /// A child process that runs or has just ended.
 #[derive(Debug, Clone)]
@@ -124,20 +137,17 @@ impl Node {
     /// Writes the data set to replicas by a child process.
     pub(crate) fn stream_in_background(&mut self, ctx: &mut Ctx<'_>) {
         let pid = self.fork(ctx, ChildTask::Stream);
-        let way = match self.config.version.release() {
-            release if release.has_rdb_channel() => " to replica socket",
-            Valkey(..) => " to pipe through parent process",
-            Redis(..) => "",
-        };
-        let text = format_args!("Background RDB transfer started by pid {pid}{way}");
-        self.log(ctx, Level::Notice, text);
+        let way = STREAM_TARGET.get(self.config.version.release());
+        notice!(self, ctx, "Background RDB transfer started by pid {pid}{way}");
     }
 
     /// The child has written all to replicas and may end.
     pub(crate) fn release_stream(&mut self, ctx: &mut Ctx<'_>) {
         let Some(child) = self.server.storage.child.as_ref() else { return };
         let pid = child.pid;
-        if let (Redis(8, 4.., _), Some(dump)) = (self.config.version.release(), &child.dump) {
+        if let Some(dump) = &child.dump
+            && LOGS_DUMP_SUMMARY.is_in(self.config.version.release())
+        {
             self.child_log(ctx, pid, &dump_is_done(dump));
         }
         self.child_log(ctx, pid, "RDB: 0 MB of memory used by copy-on-write");
@@ -148,11 +158,7 @@ impl Node {
     pub(crate) fn release_slots_child(&mut self, ctx: &mut Ctx<'_>) {
         let Some(child) = self.server.storage.child.as_ref() else { return };
         let pid = child.pid;
-        let what = match self.config.version.release() {
-            Valkey(..) => "Fork CoW for Slot migration: current 0 MB, peak 0 MB, average 0 MB",
-            Redis(..) => "RDB: 0 MB of memory used by copy-on-write",
-        };
-        self.child_log(ctx, pid, what);
+        self.child_log(ctx, pid, SLOTS_CHILD_MEMORY.get(self.config.version.release()));
         ctx.out.effects.push(Effect::Fork { pid, runs: LAST_BREATH });
     }
 
@@ -164,7 +170,7 @@ impl Node {
             return if schedule { Started::Later } else { Started::Not };
         }
         let pid = self.fork(ctx, ChildTask::Save);
-        self.log(ctx, Level::Notice, format_args!("Background saving started by pid {pid}"));
+        notice!(self, ctx, "Background saving started by pid {pid}");
         Started::Now
     }
 
@@ -179,11 +185,7 @@ impl Node {
             None => {}
         }
         let pid = self.fork(ctx, ChildTask::Rewrite);
-        self.log(
-            ctx,
-            Level::Notice,
-            format_args!("Background append only file rewriting started by pid {pid}"),
-        );
+        notice!(self, ctx, "Background append only file rewriting started by pid {pid}");
         Started::Now
     }
 
@@ -204,8 +206,7 @@ impl Node {
             ChildTask::Rewrite => {
                 self.server.storage.rewritten_at = Some(child.started);
                 self.append_only_file_is_rewritten(ctx.now);
-                let text = format_args!("AOF rewrite child asks to stop sending diffs.");
-                self.log(ctx, Level::Notice, text);
+                notice!(self, ctx, "AOF rewrite child asks to stop sending diffs.");
                 for text in [
                     "Parent agreed to stop sending diffs. Finalizing AOF...",
                     "Concatenating 0.00 MB of AOF diff received from parent.",
@@ -242,15 +243,13 @@ impl Node {
         let storage = &mut self.server.storage;
         storage.last_duration = Some(now - child.started);
         if child.end == Some(ChildEnd::Killed) {
-            let text = format_args!("Background saving terminated by signal 10");
-            self.log(ctx, Level::Warning, text);
+            warning!(self, ctx, "Background saving terminated by signal 10");
             self.drop_replicas_without_dump(ctx);
             return;
         }
         storage.dirty = storage.dirty.saturating_sub(child.dirty_at_start);
         storage.last_save = now;
-        let text = format_args!("Background saving terminated with success");
-        self.log(ctx, Level::Notice, text);
+        notice!(self, ctx, "Background saving terminated with success");
         if let Some(dump) = child.dump {
             self.send_dump(ctx, &dump);
         }
@@ -259,12 +258,10 @@ impl Node {
     fn stream_ended(&mut self, ctx: &mut Ctx<'_>, child: &Child) {
         self.server.storage.last_duration = Some(ctx.now.secs() - child.started);
         if child.end == Some(ChildEnd::Killed) {
-            let text = format_args!("Background transfer terminated by signal 10");
-            self.log(ctx, Level::Warning, text);
+            warning!(self, ctx, "Background transfer terminated by signal 10");
             return self.drop_replicas_without_dump(ctx);
         }
-        let text = format_args!("Background RDB transfer terminated with success");
-        self.log(ctx, Level::Notice, text);
+        notice!(self, ctx, "Background RDB transfer terminated with success");
         self.await_acks_of_streamed(ctx);
     }
 
@@ -276,7 +273,7 @@ impl Node {
             "Residual parent diff successfully flushed to the rewritten AOF (0.00 MB)",
             "Background AOF rewrite finished successfully",
         ] {
-            self.log(ctx, Level::Notice, format_args!("{line}"));
+            notice!(self, ctx, "{line}");
         }
     }
 
@@ -293,8 +290,7 @@ impl Node {
     pub(crate) fn kill_rewrite(&mut self, ctx: &mut Ctx<'_>) {
         let rewrites = |child: &mut Child| child.task == ChildTask::Rewrite;
         if let Some(child) = self.server.storage.child.take_if(rewrites) {
-            let text = format_args!("Killing running AOF rewrite child: {}", child.pid);
-            self.log(ctx, Level::Notice, text);
+            notice!(self, ctx, "Killing running AOF rewrite child: {}", child.pid);
         }
     }
 
@@ -306,14 +302,12 @@ impl Node {
         else {
             return;
         };
-        self.log(
+        notice!(
+            self,
             ctx,
-            Level::Notice,
-            format_args!(
-                "Replica is about to load the RDB file received from the master, but there is a \
-                 pending RDB child running. Killing process {pid} and removing its temp file to \
-                 avoid any race"
-            ),
+            "Replica is about to load the RDB file received from the master, but there is a \
+             pending RDB child running. Killing process {pid} and removing its temp file to \
+             avoid any race"
         );
         self.kill_save();
     }

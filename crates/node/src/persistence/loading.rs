@@ -17,10 +17,11 @@ use crate::wire::replication::{Position, ReplMessage};
 use sim_store::keys::dump::{self, Dump, MEMORY_WHEN_CREATED, Mark, NOTICEABLE};
 use sim_store::keys::footprint::Footprint;
 use sim_store::keys::keyspace::Keyspace;
-use sim_store::rules::version::Release::Redis;
-use sim_store::text::log::Level;
+use sim_store::rules::Since;
 use sim_store::text::number::percentage;
 use sim_store::time::{Span, Wall};
+
+const LOGS_LOADED_KEYS: Since = Since::redis(7, 0);
 
 /// A data set that is being loaded.
 #[derive(Debug, Clone)]
@@ -338,10 +339,9 @@ impl Node {
             _ => loading.dump.keys.loaded(),
         };
         let is_file = !(loading.is_at_start() && self.config.appendonly);
-        if is_file && !matches!(self.config.version.release(), Redis(..=6, ..)) {
+        if is_file && LOGS_LOADED_KEYS.is_in(self.config.version.release()) {
             let keys = self.keys.len();
-            let text = format_args!("Done loading RDB, keys loaded: {keys}, keys expired: 0.");
-            self.log(ctx, Level::Notice, text);
+            notice!(self, ctx, "Done loading RDB, keys loaded: {keys}, keys expired: 0.");
         }
         match loading.purpose {
             LoadPurpose::Start => {
@@ -371,7 +371,7 @@ impl Node {
             ),
             "Failed trying to load the MASTER synchronization DB from socket".to_owned(),
         ] {
-            self.log(ctx, Level::Warning, format_args!("{text}"));
+            warning!(self, ctx, "{text}");
         }
         if let LoadPurpose::Synchronize { link, .. } = loading.purpose
             && self.replication.upstream.link() == Some(link)
@@ -395,8 +395,7 @@ impl Node {
 
     /// SIGTERM, while nothing is there that could be saved (Appendix B.1).
     pub(crate) fn give_up_loading(&mut self, ctx: &mut Ctx<'_>) {
-        let text = format_args!("Received shutdown signal during loading, exiting now.");
-        self.log(ctx, Level::Warning, text);
+        warning!(self, ctx, "Received shutdown signal during loading, exiting now.");
         ctx.out.effects.push(Effect::Exit(Exit::Shutdown));
     }
 }

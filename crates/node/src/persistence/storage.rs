@@ -15,15 +15,18 @@ use crate::config::Config;
 use crate::effect::end::Death;
 use crate::effect::{Ctx, Effect, Exit};
 use crate::persistence::append_only::{self, Syncs};
-use crate::persistence::child::{Child, ChildTask};
+use crate::persistence::child::{Child, ChildTask, LOGS_DUMP_SUMMARY};
 use crate::persistence::loading::{Loading, key_delay};
 use sim_store::keys::dump::Dump;
 use sim_store::keys::keyspace::Keyspace;
 use sim_store::keys::position::ReplicationId;
-use sim_store::rules::Rule;
-use sim_store::rules::version::Release::{Redis, Valkey};
-use sim_store::text::log::Level;
+use sim_store::rules::{Rule, Since};
 use sim_store::time::{Millis, Span};
+
+const LOGS_CLEANING: Since = Since::valkey(9, 0);
+const SAVES_NODES_CONF_AT_EXIT: Since = Since::valkey(8, 0);
+const WAITS_FOR_REPLICAS_AT_EXIT: Since = Since::redis(7, 0);
+pub(crate) const LUA_IS_A_MODULE: Since = Since::valkey(9, 1);
 
 /// What is on disk and what is not yet.
 #[derive(Debug, Clone, Default)]
@@ -39,11 +42,11 @@ pub struct Storage {
     /// The RDB file.
     pub(crate) file: Option<Arc<Dump>>,
     pub(crate) child: Option<Child>,
-    pub(crate) save_scheduled: bool,
+    pub(super) save_scheduled: bool,
     pub(crate) rewrite_scheduled: bool,
     /// When the append-only file was last rewritten, in Unix seconds, if it ever was.
-    pub(crate) rewritten_at: Option<i64>,
-    pub(crate) syncs: Syncs,
+    pub(super) rewritten_at: Option<i64>,
+    pub(super) syncs: Syncs,
     pub(crate) append_only_size: append_only::Size,
     save_at_exit: bool,
     /// INFO's `avg_ttl` as of the last tick, in milliseconds.
@@ -109,15 +112,15 @@ impl Node {
         let is_known = !self.config.version.has(Rule::EmptyReplicasWait)
             || !self.in_cluster_mode()
             || self.bus.is_master();
-        self.replication.has_synced = is_known && !found.is_empty();
+        self.replication.set_synced(is_known && !found.is_empty());
         let dump = Arc::new(Dump::new(found));
         if self.config.appendonly {
             self.server.storage.rewritten_at = dump.keys.saved_at;
             self.server.storage.append_only_size = append_only::Size::found(&dump);
             self.begin_append_only_file(ctx);
         } else {
-            if matches!(self.config.version.release(), Valkey(9.., ..)) {
-                self.log(ctx, Level::Notice, format_args!("{CLEANING}"));
+            if LOGS_CLEANING.is_in(self.config.version.release()) {
+                notice!(self, ctx, "{CLEANING}");
             }
             self.tell_of_file(ctx, dump.keys.saved_at.unwrap_or(now));
             self.server.storage.file = Some(Arc::clone(&dump));
@@ -128,19 +131,17 @@ impl Node {
     /// An append-only file that was ever rewritten begins with an RDB file.
     pub(crate) fn begin_append_only_file(&self, ctx: &mut Ctx<'_>) {
         let Some(rewritten) = self.server.storage.rewritten_at else { return };
-        let text = format_args!("Reading RDB preamble from AOF file...");
-        self.log(ctx, Level::Notice, text);
+        notice!(self, ctx, "Reading RDB preamble from AOF file...");
         self.tell_of_file(ctx, rewritten);
-        self.log(ctx, Level::Notice, format_args!("RDB has an AOF tail"));
-        self.log(ctx, Level::Notice, format_args!("Reading the remaining AOF tail..."));
+        notice!(self, ctx, "RDB has an AOF tail");
+        notice!(self, ctx, "Reading the remaining AOF tail...");
     }
 
     /// The keys that were found on disk are there.
     pub(crate) fn loaded_at_start(&mut self, ctx: &mut Ctx<'_>, dump: &Dump, took: Span) {
         let from = if self.config.appendonly { "append only file" } else { "disk" };
         let (seconds, millis) = (took.as_millis() / 1_000, took.as_millis() % 1_000);
-        let text = format_args!("DB loaded from {from}: {seconds}.{millis:03} seconds");
-        self.log(ctx, Level::Notice, text);
+        notice!(self, ctx, "DB loaded from {from}: {seconds}.{millis:03} seconds");
         if !self.config.appendonly {
             if let Some(position) = dump.keys.position.filter(|_| !self.is_master()) {
                 self.resume_replication(ctx, position);
@@ -156,9 +157,9 @@ impl Node {
     pub(crate) fn tell_of_file(&self, ctx: &mut Ctx<'_>, saved: i64) {
         let age = (ctx.now.secs() - saved).max(0);
         let version = self.config.version;
-        self.log(ctx, Level::Notice, format_args!("Loading RDB produced by version {version}"));
-        self.log(ctx, Level::Notice, format_args!("RDB age {age} seconds"));
-        self.log(ctx, Level::Notice, format_args!("RDB memory usage when created 2.58 Mb"));
+        notice!(self, ctx, "Loading RDB produced by version {version}");
+        notice!(self, ctx, "RDB age {age} seconds");
+        notice!(self, ctx, "RDB memory usage when created 2.58 Mb");
     }
 
     /// Puts the keys of the RDB file in the place of mine, if there is one (DEBUG RELOAD).
@@ -196,7 +197,7 @@ impl Node {
         let storage = &mut self.server.storage;
         storage.dirty = 0;
         storage.last_save = ctx.now.secs();
-        self.log(ctx, Level::Notice, format_args!("DB saved on disk"));
+        notice!(self, ctx, "DB saved on disk");
     }
 
     fn write_file(&mut self, ctx: &Ctx<'_>) {
@@ -277,11 +278,7 @@ impl Node {
             .find(|point| storage.dirty >= point.changes && since > point.seconds)
             .copied();
         if let Some(point) = due {
-            self.log(
-                ctx,
-                Level::Notice,
-                format_args!("{} changes in {} seconds. Saving...", point.changes, point.seconds),
-            );
+            notice!(self, ctx, "{} changes in {} seconds. Saving...", point.changes, point.seconds);
             self.save_in_background(ctx, false);
         }
     }
@@ -313,7 +310,7 @@ impl Node {
 
     /// Saves what is to be saved before the process ends (Appendix B.1).
     pub(crate) fn prepare_for_shutdown(&mut self, ctx: &mut Ctx<'_>, what: WhatToSave) {
-        self.log(ctx, Level::Warning, format_args!("User requested shutdown..."));
+        warning!(self, ctx, "User requested shutdown...");
         self.count_replicas_in_sync(ctx);
         if let Some(child) = self.server.storage.child.take() {
             let line = match child.task {
@@ -322,10 +319,10 @@ impl Node {
                 }
                 ChildTask::Rewrite => "There is a child rewriting the AOF. Killing it!",
             };
-            self.log(ctx, Level::Warning, format_args!("{line}"));
+            warning!(self, ctx, "{line}");
         }
         if self.config.appendonly {
-            self.log(ctx, Level::Notice, format_args!("Calling fsync() on the AOF file."));
+            notice!(self, ctx, "Calling fsync() on the AOF file.");
         }
         let release = self.config.version.release();
         let saves = match what {
@@ -336,13 +333,12 @@ impl Node {
             WhatToSave::Nothing => false,
         };
         if saves {
-            let line = format_args!("Saving the final RDB snapshot before exiting.");
-            self.log(ctx, Level::Notice, line);
-            if let Redis(8, 4.., _) = release {
+            notice!(self, ctx, "Saving the final RDB snapshot before exiting.");
+            if LOGS_DUMP_SUMMARY.is_in(release) {
                 let text = dump_is_done(&self.dump(ctx));
-                self.log(ctx, Level::Notice, format_args!("{text}"));
+                notice!(self, ctx, "{text}");
             }
-            self.log(ctx, Level::Notice, format_args!("DB saved on disk"));
+            notice!(self, ctx, "DB saved on disk");
             self.server.storage.save_at_exit = true;
             self.keys.saved_at = Some(ctx.now.secs());
             self.keys.position = self.replication.position_to_save();
@@ -350,28 +346,25 @@ impl Node {
         }
         let kept = |name| self.config.get(name).unwrap_or_default();
         if kept("daemonize") == "yes" || !kept("pidfile").is_empty() {
-            self.log(ctx, Level::Notice, format_args!("Removing the pid file."));
+            notice!(self, ctx, "Removing the pid file.");
         }
         self.appoint_successor(ctx);
-        if self.in_cluster_mode() && matches!(release, Valkey(8.., ..)) {
-            let text = format_args!("Saving the cluster configuration file before exiting.");
-            self.log(ctx, Level::Notice, text);
-            self.save_config(ctx, true);
+        if self.in_cluster_mode() && SAVES_NODES_CONF_AT_EXIT.is_in(release) {
+            notice!(self, ctx, "Saving the cluster configuration file before exiting.");
+            self.bus.save_config(ctx, true);
         }
-        if matches!(release, Valkey(9, 1.., _) | Valkey(10.., ..)) {
-            self.log(ctx, Level::Notice, format_args!("Module lua unloaded"));
+        if LUA_IS_A_MODULE.is_in(release) {
+            notice!(self, ctx, "Module lua unloaded");
         }
-        self.log(ctx, Level::Warning, format_args!("Redis is now ready to exit, bye bye..."));
+        warning!(self, ctx, "Redis is now ready to exit, bye bye...");
     }
 
     /// Since Redis 7.0 a process that ends waits until its replicas have everything. That takes no time here.
     fn count_replicas_in_sync(&self, ctx: &mut Ctx<'_>) {
         let replicas = self.replication.replicas.len();
-        if replicas > 0 && !matches!(self.config.version.release(), Redis(..=6, ..)) {
+        if replicas > 0 && WAITS_FOR_REPLICAS_AT_EXIT.is_in(self.config.version.release()) {
             let online = self.replication.online().count();
-            let text =
-                format_args!("{online} of {replicas} replicas are in sync when shutting down.");
-            self.log(ctx, Level::Notice, text);
+            notice!(self, ctx, "{online} of {replicas} replicas are in sync when shutting down.");
         }
     }
 

@@ -5,22 +5,26 @@
 //! the disk.
 
 use crate::Node;
+use crate::bus::Bus;
 use crate::bus::nodes_conf::{NodesConf, NodesConfError};
-use crate::bus::{Bus, BusLine};
 use crate::clients::client::Clients;
 use crate::config::Mode;
-use crate::effect::{Ctx, Effect, Exit, Notice};
+use crate::effect::{Ctx, Effect, Exit, LinkId, Notice};
+use crate::persistence::storage::LUA_IS_A_MODULE;
 use crate::process::server::Server;
 use crate::process::{Boot, BootStage, Process};
 use crate::replication::Replication;
 use crate::table::PeerIx;
 use crate::wire::section::GivenNames;
-use sim_store::id::NodeId;
 use sim_store::rng::{Purpose, Stream};
-use sim_store::rules::Rule;
-use sim_store::rules::version::Release::{Redis, Valkey};
+use sim_store::rules::{ByRelease, Rule, Since};
 use sim_store::text::log::{Level, Role};
 use sim_store::time::{Millis, Span};
+
+const WARNS_OF_MISSING_AUTH: Since = Since::redis(8, 10);
+const CLUSTER_HAS_DATABASES: Since = Since::valkey(9, 0);
+/// The role letter of the first log lines. Redis writes them before it knows its own pid (§13.1).
+const EARLY_LOG_ROLE: ByRelease<Role> = ByRelease(Role::Child, &[(Since::VALKEY, Role::Master)]);
 
 /// The greatest port for clients that leaves room for the bus port (§1.2.3).
 const MAX_PORT: u16 = 55_535;
@@ -65,9 +69,21 @@ enum Fatal {
 impl Node {
     /// Draws what decides the timing of the protocol from these streams from now on.
     pub fn reseed(&mut self, stream: &dyn Fn(Purpose) -> Stream) {
-        self.bus.gossip_draws = stream(Purpose::Gossip);
-        self.bus.election.draws = stream(Purpose::Election);
+        self.bus.reseed(stream(Purpose::Gossip), stream(Purpose::Election));
         self.process.loop_draws = stream(Purpose::Loop);
+    }
+
+    /// Puts a member of a formed cluster into steady state. `links` are its connections to the members.
+    pub fn settle(&mut self, ctx: &mut Ctx<'_>, links: &[Option<LinkId>]) {
+        /// Every periodic job runs at least once in this many crons.
+        const CRON_CYCLE: u32 = 100;
+        /// With the default `hz`.
+        const CRONS_PER_SECOND: u32 = 10;
+        // Processes start at different times, so their crons are out of phase.
+        let loops = self.process.loop_draws.below(CRON_CYCLE);
+        self.process.cron_loops = loops.into();
+        self.replication.cron_loops = (loops / CRONS_PER_SECOND).into();
+        self.with_bus(ctx, |bus, ctx| bus.settle(ctx, links, loops.into()));
     }
 
     /// Executes the program: the first log lines are written and the first
@@ -160,13 +176,16 @@ impl Node {
         if self.in_cluster_mode() {
             self.verify_keys(ctx);
         }
-        self.log(ctx, Level::Notice, format_args!("Ready to accept connections"));
-        if matches!(self.config.version.release(), Redis(8, 10.., _))
+        notice!(self, ctx, "Ready to accept connections");
+        if WARNS_OF_MISSING_AUTH.is_in(self.config.version.release())
             && self.config.get("protected-mode").as_deref() == Some("yes")
         {
-            let text = "WARNING: Redis does not require authentication. Redis will accept connections from any \
-                        local client.";
-            self.log(ctx, Level::Warning, format_args!("{text}"));
+            warning!(
+                self,
+                ctx,
+                "WARNING: Redis does not require authentication. Redis will accept connections from any \
+                 local client."
+            );
         }
         self.process.stage = BootStage::Running;
         if !self.process.listens {
@@ -181,10 +200,9 @@ impl Node {
         ctx.out.effects.push(Effect::BootStepIn(pause));
     }
 
-    /// The first lines are written before the process knows its own id (§13.1). Valkey knows it from the beginning.
     fn log_as_child(&self, ctx: &mut Ctx<'_>, text: String) {
         if self.logs(ctx, Level::Warning) {
-            let role = if self.config.version.is_valkey() { Role::Master } else { Role::Child };
+            let role = EARLY_LOG_ROLE.get(self.config.version.release());
             self.log_as(ctx, role, Level::Warning, text);
         }
     }
@@ -192,12 +210,12 @@ impl Node {
     /// What is said of the configuration and the machine before anything else, from Redis 7.2 on.
     fn warn_before_all(&self, ctx: &mut Ctx<'_>) {
         let release = self.config.version.release();
-        if self.in_cluster_mode() && !matches!(release, Valkey(9.., ..)) {
+        if self.in_cluster_mode() && !CLUSTER_HAS_DATABASES.is_in(release) {
             let text =
                 "WARNING: Changing databases number from 16 to 1 since we are in cluster mode";
             self.log_as_child(ctx, text.to_owned());
         }
-        if self.in_cluster_mode() && matches!(release, Redis(8, 10.., _)) {
+        if self.in_cluster_mode() && WARNS_OF_MISSING_AUTH.is_in(release) {
             self.log_as_child(ctx, OPEN_BUS_WARNING.to_owned());
         }
         if self.process.host.overcommit_warning {
@@ -207,7 +225,7 @@ impl Node {
 
     fn set_up(&mut self, ctx: &mut Ctx<'_>) {
         self.raise_open_files(ctx);
-        self.log(ctx, Level::Notice, format_args!("monotonic clock: POSIX clock_gettime"));
+        notice!(self, ctx, "monotonic clock: POSIX clock_gettime");
     }
 
     /// Raises the limit of open files if it is too low for `maxclients` (§13.3).
@@ -216,10 +234,11 @@ impl Node {
         let Some(limit) = self.process.host.open_files.filter(|&limit| limit < wanted) else {
             return;
         };
-        let text = format_args!(
+        notice!(
+            self,
+            ctx,
             "Increased maximum number of open files to {wanted} (it was originally set to {limit})."
         );
-        self.log(ctx, Level::Notice, text);
         self.process.host.open_files = Some(wanted);
     }
 
@@ -233,18 +252,19 @@ impl Node {
                 let conf = NodesConf::parse(&text).map_err(Fatal::NodesConf)?;
                 self.bus.load(ctx.ids, &conf, now).map_err(Fatal::NodesConf)?;
                 self.bus.know_names(ctx.ids, GivenNames::in_nodes_conf(&text));
-                self.report_loaded(ctx, &conf.unknown_vars);
+                self.with_bus(ctx, |bus, ctx| bus.log_loaded(ctx, &conf.unknown_vars));
                 self.return_to_cluster(ctx, now)
             }
             (None, Some(cluster)) => {
                 let me = self.process.given_id;
                 self.bus.join_formed(ctx.ids, &cluster, me, now).map_err(Fatal::NodesConf)?;
                 self.bus.know_names(ctx.ids, cluster.given_names().to_vec());
-                self.report_loaded(ctx, &[]);
+                self.with_bus(ctx, |bus, ctx| bus.log_loaded(ctx, &[]));
                 self.return_to_cluster(ctx, now)
             }
             (None, None) => {
-                self.begin_alone(ctx);
+                let given_id = self.process.given_id;
+                self.with_bus(ctx, |bus, ctx| bus.begin_alone(ctx, given_id));
                 pace::FIRST_SAVE
             }
         };
@@ -255,7 +275,7 @@ impl Node {
             true => self.tell_beliefs(ctx, true),
             false => self.bus.announce_all(ctx),
         }
-        self.take_configured_ports(ctx);
+        self.with_bus(ctx, Bus::take_configured_ports);
         Ok(pace)
     }
 
@@ -264,7 +284,7 @@ impl Node {
     fn return_to_cluster(&mut self, ctx: &mut Ctx<'_>, now: Millis) -> (Span, Span) {
         if self.config.version.has(Rule::MovedSlotsAreSynced) {
             // The process that wrote the file may have ended before it had synced it.
-            self.save_config(ctx, true);
+            self.bus.save_config(ctx, true);
         }
         if self.process.is_restarted {
             self.bus.is_back(now);
@@ -287,39 +307,30 @@ impl Node {
         (pause, pause)
     }
 
-    fn report_loaded(&self, ctx: &mut Ctx<'_>, unknown_vars: &[String]) {
-        for name in unknown_vars {
-            self.log_cluster(ctx, BusLine::UnknownVariable { name });
+    /// Reconciles slot ownership with the keys that were loaded from disk (§12.4).
+    pub(crate) fn verify_keys(&mut self, ctx: &mut Ctx<'_>) {
+        if self.bus.is_master() {
+            let with_keys: Vec<_> =
+                self.keys.slots().filter(|&slot| self.keys.count_in_slot(slot) > 0).collect();
+            for slot in self.with_bus(ctx, |bus, ctx| bus.verify_slots(ctx, &with_keys)) {
+                self.keys.delete_slot(slot);
+            }
         }
-        let me = self.bus.id_of(ctx.ids, self.bus.myself);
-        self.log_cluster(ctx, BusLine::ConfigLoaded { me });
-    }
-
-    /// There is no nodes.conf: I am new. The file is written before the ports are known (§12.1).
-    fn begin_alone(&mut self, ctx: &mut Ctx<'_>) {
-        let given = self.process.given_id;
-        let id = given.unwrap_or_else(|| NodeId::random(&mut self.bus.identity_draws));
-        self.bus.begin_alone(ctx.ids, id, ctx.now.millis());
-        self.log_cluster(ctx, BusLine::NoConfig { me: id });
-        if self.config.version.is_valkey() {
-            // Its first file has the real ports.
-            self.take_configured_ports(ctx);
-        }
-        self.save_config(ctx, true);
     }
 
     fn give_up(&mut self, ctx: &mut Ctx<'_>, fatal: &Fatal) {
         match fatal {
             Fatal::Address => {}
             Fatal::Port => {
-                let text = format_args!(
+                warning!(
+                    self,
+                    ctx,
                     "Redis port number too high. Cluster communication port is 10,000 port numbers \
                      higher than your Redis port. Your Redis port number must be 55535 or less."
                 );
-                self.log(ctx, Level::Warning, text);
             }
             Fatal::NodesConf(error @ NodesConfError::Corrupted) => {
-                self.log(ctx, Level::Warning, format_args!("{error}"));
+                warning!(self, ctx, "{error}");
             }
             Fatal::NodesConf(NodesConfError::Crash(fault)) => {
                 return self.crash(ctx, fault.clone());
@@ -332,7 +343,7 @@ impl Node {
     /// Says on which port clients will be served. From Redis 7.2 on that is known before nodes.conf is read.
     fn tell_port(&self, ctx: &mut Ctx<'_>) {
         let (mode, port) = (self.config.mode.word(), self.config.port);
-        self.log(ctx, Level::Notice, format_args!("Running mode={mode}, port={port}."));
+        notice!(self, ctx, "Running mode={mode}, port={port}.");
     }
 
     fn open_ports(&mut self, ctx: &mut Ctx<'_>) {
@@ -342,18 +353,19 @@ impl Node {
         }
         let somaxconn = self.process.host.somaxconn;
         if somaxconn < TCP_BACKLOG {
-            let text = format_args!(
+            warning!(
+                self,
+                ctx,
                 "WARNING: The TCP backlog setting of {TCP_BACKLOG} cannot be enforced because \
                  /proc/sys/net/core/somaxconn is set to the lower value of {somaxconn}."
             );
-            self.log(ctx, Level::Warning, text);
         }
-        if matches!(release, Valkey(9, 1.., _) | Valkey(10.., ..)) {
-            self.log(ctx, Level::Notice, format_args!("Static Module 'lua' successfully loaded"));
+        if LUA_IS_A_MODULE.is_in(release) {
+            notice!(self, ctx, "Static Module 'lua' successfully loaded");
         }
-        self.log(ctx, Level::Warning, format_args!("Server initialized"));
+        warning!(self, ctx, "Server initialized");
         if self.process.host.overcommit_warning && !release.names_nodes() {
-            self.log(ctx, Level::Warning, format_args!("{OVERCOMMIT_WARNING}"));
+            warning!(self, ctx, "{OVERCOMMIT_WARNING}");
         }
     }
 }
@@ -539,7 +551,7 @@ mod tests {
         assert_eq!(lab.node(0).bus.table.fail_reports(peer).len(), 1);
         lab.act(0, |node, ctx| {
             node.bus.start_handshake(ctx, crate::lab::endpoint(9));
-            node.save_config(ctx, true);
+            node.bus.save_config(ctx, true);
         });
         let before = lab.node(0).bus.table.order().len();
         lab.kill(0);

@@ -34,7 +34,7 @@ impl Node {
 
     /// Crashes like a server whose allocation has failed.
     pub(crate) fn die_out_of_memory(&mut self, ctx: &mut Ctx<'_>, bytes: u64) {
-        self.log(ctx, Level::Warning, format_args!("Out Of Memory allocating {bytes} bytes!"));
+        warning!(self, ctx, "Out Of Memory allocating {bytes} bytes!");
         let text = format!("Redis aborting for OUT OF MEMORY. Allocating {bytes} bytes!");
         self.crash(ctx, Bug::Panic(text.into(), "server.c:5959"));
     }

@@ -6,8 +6,9 @@ use crate::persistence::storage::WhatToSave;
 use crate::table::PeerIx;
 use sim_store::resp::args;
 use sim_store::rules::Since;
-use sim_store::text::log::Level;
 use sim_store::time::Millis;
+
+const FAILS_OVER_ON_SIGTERM: Since = Since::valkey(9, 0);
 
 /// A shutdown that hands over.
 #[derive(Debug, Clone, Copy)]
@@ -25,7 +26,7 @@ impl Node {
         let is_told = how.split_whitespace().any(|word| word.eq_ignore_ascii_case("failover"));
         is_told
             && self.in_cluster_mode()
-            && Since::valkey(9, 0).is_in(self.config.version.release())
+            && FAILS_OVER_ON_SIGTERM.is_in(self.config.version.release())
     }
 
     /// Exits as soon as the replicas have all that was written, and lets the best of them take over.
@@ -35,11 +36,7 @@ impl Node {
         let until = now + Millis(1_000 * seconds.unwrap_or(10));
         self.server.farewell = Some(Farewell { until, what });
         if !self.exit_if_ready(ctx) {
-            self.log(
-                ctx,
-                Level::Notice,
-                format_args!("Waiting for replicas before shutting down."),
-            );
+            notice!(self, ctx, "Waiting for replicas before shutting down.");
             self.pause_writes(until);
             self.replication.acks_wanted = true;
         }
@@ -64,14 +61,16 @@ impl Node {
             return;
         }
         let Some(successor) = self.best_replica(ctx) else {
-            let text = "Unable to find a replica to perform an auto failover on shutdown.";
-            return self.log(ctx, Level::Warning, format_args!("{text}"));
+            return warning!(
+                self,
+                ctx,
+                "Unable to find a replica to perform an auto failover on shutdown."
+            );
         };
         let id = self.bus.id_of(ctx.ids, successor).to_string();
         let words = ["CLUSTER", "FAILOVER", "FORCE", "REPLICAID", &id];
         self.tell_replicas(ctx, args(words));
-        let text = format_args!("Perform auto failover to replica {id} on shutdown.");
-        self.log(ctx, Level::Notice, text);
+        notice!(self, ctx, "Perform auto failover to replica {id} on shutdown.");
     }
 
     /// The first replica that has acknowledged everything.

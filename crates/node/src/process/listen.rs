@@ -5,7 +5,6 @@ use std::net::IpAddr;
 use crate::Node;
 use crate::config::Config;
 use crate::effect::Ctx;
-use sim_store::text::log::Level;
 
 /// One address of the list.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -68,14 +67,14 @@ impl Node {
     pub(crate) fn can_listen(&self, ctx: &mut Ctx<'_>) -> bool {
         let port = self.config.port;
         for (address, may_be_missing) in self.config.foreign_addresses(self.process.ip) {
-            let text = format_args!(
+            warning!(
+                self,
+                ctx,
                 "Warning: Could not create server TCP listening socket {address}:{port}: bind: \
                  Cannot assign requested address"
             );
-            self.log(ctx, Level::Warning, text);
             if !may_be_missing {
-                let text = format_args!("Failed listening on port {port} (TCP), aborting.");
-                self.log(ctx, Level::Warning, text);
+                warning!(self, ctx, "Failed listening on port {port} (TCP), aborting.");
                 return false;
             }
         }

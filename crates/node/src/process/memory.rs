@@ -7,7 +7,6 @@ use crate::effect::Ctx;
 use crate::effect::memory::MemoryExceeded;
 use crate::process::BootStage;
 use sim_store::keys::footprint::{Footprint, MemoryTally};
-use sim_store::text::log::Level;
 
 /// Temporary buffers below this size are never refused, so that a full node still answers.
 const SMALL_BUFFER: u64 = 64 << 10;
@@ -102,7 +101,7 @@ impl Node {
     pub(crate) fn die_of_memory_budget(&mut self, ctx: &mut Ctx<'_>, bytes: u64) {
         if self.process.stage != BootStage::Ended {
             let text = ctx.out.memory.exceeded().reply_text();
-            self.log(ctx, Level::Warning, format_args!("{text}"));
+            warning!(self, ctx, "{text}");
             self.die_out_of_memory(ctx, bytes);
         }
     }

@@ -4,6 +4,7 @@
 //! bug.
 
 mod boot;
+mod bus_driver;
 mod crash;
 pub(crate) mod farewell;
 mod listen;
@@ -115,7 +116,7 @@ pub struct Process {
     /// How far it has started.
     pub stage: BootStage,
     /// Whether another process was started for this node before.
-    pub(crate) is_restarted: bool,
+    is_restarted: bool,
     /// What it found on its disk and has not read yet.
     pub disk: Disk,
     /// Whether its disk has what it is told to sync.
@@ -127,7 +128,7 @@ pub struct Process {
     /// How often `serverCron` has run (§0.1.4).
     pub cron_loops: u64,
     /// In which crons there is nothing to do.
-    pub(crate) quiet: Quiet,
+    quiet: Quiet,
     /// How many children it has started: what their process ids are counted from.
     pub forks: u32,
     /// Whether SIGTERM came: the next cron ends the process (Appendix B.1).

@@ -3,7 +3,7 @@
 //! changes they cost next to nothing.
 
 use crate::Node;
-use crate::bus::Todo;
+use crate::bus::Bus;
 use crate::effect::{Ctx, Input};
 use crate::table::Census;
 use crate::wire::packet::MessageType;
@@ -51,7 +51,7 @@ impl Node {
         if is_quiet {
             self.process.cached_time = now;
             self.process.cron_loops += 1;
-            self.bus.cron_iteration += 1;
+            self.bus.skip_cron();
         }
         is_quiet
     }
@@ -63,7 +63,7 @@ impl Node {
         let is_so = self.process.cron_loops < quiet.until
             && now - self.process.cached_time <= STALL
             && bus.state_ok
-            && bus.todo == Todo::NOTHING
+            && !bus.has_deferred_work()
             && bus.table.topology() == quiet.topology
             && bus.table.census().handshakes == 0;
         if is_so && quiet.is_old {
@@ -86,8 +86,7 @@ impl Node {
             return false;
         }
         self.process.cached_time = now;
-        self.bus.cron_iteration += 1;
-        self.look_after_peers(ctx);
+        self.with_bus(ctx, Bus::look_after_peers);
         self.process.cron_loops += 1;
         true
     }
@@ -125,7 +124,7 @@ impl Node {
             self.process.quiet = Quiet {
                 until: loops + runs,
                 topology: self.bus.table.topology(),
-                patience: self.patience(),
+                patience: Bus::ping_interval(&self.config),
                 saves_at: self.next_save(),
                 is_old: false,
             };
@@ -152,9 +151,7 @@ impl Node {
     }
 
     fn follows_quietly(&mut self) -> bool {
-        self.replication.master.is_some()
-            && self.master_to_replace().is_none()
-            && !self.is_needed_elsewhere()
+        self.replication.master.is_some() && self.bus.is_idle_replica(&self.config)
     }
 }
 

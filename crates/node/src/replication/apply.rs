@@ -103,9 +103,4 @@ impl Node {
             self.clients.leave(client);
         }
     }
-
-    /// Whether a manual failover is going on (§8.5).
-    pub(crate) fn manual_failover_runs(&self) -> bool {
-        self.bus.manual_failover.runs()
-    }
 }

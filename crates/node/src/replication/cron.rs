@@ -6,7 +6,6 @@ use crate::persistence::child::ChildTask;
 use crate::replication::downstream::{Replica, ReplicaStage};
 use crate::replication::upstream::Upstream;
 use crate::wire::replication::{ReplMessage, StreamCommand};
-use sim_store::text::log::Level;
 
 impl Node {
     /// The replication cron (A.4).
@@ -35,26 +34,20 @@ impl Node {
         }
         match self.replication.upstream {
             Upstream::Connecting { .. } | Upstream::Handshake { .. } => {
-                self.log(ctx, Level::Warning, format_args!("Timeout connecting to the MASTER..."));
+                warning!(self, ctx, "Timeout connecting to the MASTER...");
                 self.retry_upstream(ctx);
             }
             Upstream::Transfer { .. } => {
-                self.log(
+                warning!(
+                    self,
                     ctx,
-                    Level::Warning,
-                    format_args!(
-                        "Timeout receiving bulk data from MASTER... If the problem persists try to \
-                         set the 'repl-timeout' parameter in redis.conf to a larger value."
-                    ),
+                    "Timeout receiving bulk data from MASTER... If the problem persists try to \
+                     set the 'repl-timeout' parameter in redis.conf to a larger value."
                 );
                 self.retry_upstream(ctx);
             }
             Upstream::Connected { .. } => {
-                self.log(
-                    ctx,
-                    Level::Warning,
-                    format_args!("MASTER timeout: no data nor PING received..."),
-                );
+                warning!(self, ctx, "MASTER timeout: no data nor PING received...");
                 self.drop_master(ctx);
             }
             Upstream::Idle | Upstream::Waiting => {}
@@ -69,7 +62,7 @@ impl Node {
         {
             return;
         }
-        let waits_for_equal_offsets = self.manual_failover_runs() && self.clients_paused();
+        let waits_for_equal_offsets = self.bus.manual_failover.runs() && self.clients_paused();
         if !waits_for_equal_offsets && self.replication.master.is_none() {
             self.feed(ctx, StreamCommand::Ping);
         }
@@ -97,11 +90,7 @@ impl Node {
             .collect();
         for link in silent {
             if let Some(replica) = self.replication.replica(link) {
-                self.log(
-                    ctx,
-                    Level::Warning,
-                    format_args!("Disconnecting timedout replica (streaming sync): {replica}"),
-                );
+                warning!(self, ctx, "Disconnecting timedout replica (streaming sync): {replica}");
             }
             self.drop_replica(ctx, link);
         }
@@ -121,12 +110,10 @@ impl Node {
         }
         replication.history.restart(&mut replication.draws);
         replication.history.backlog = None;
-        self.log(
+        notice!(
+            self,
             ctx,
-            Level::Notice,
-            format_args!(
-                "Replication backlog freed after {ttl} seconds without connected replicas."
-            ),
+            "Replication backlog freed after {ttl} seconds without connected replicas."
         );
     }
 }

@@ -17,7 +17,6 @@ use crate::wire::replication::{Position, ReplMessage, StreamCommand, Write};
 use sim_store::keys::dump::Dump;
 use sim_store::resp::Args;
 use sim_store::slot::Slot;
-use sim_store::text::log::Level;
 
 /// What is said to nodes that ask for a data set while I have no master to get one from.
 pub(crate) const NO_MASTER_LINK: &str =
@@ -162,7 +161,7 @@ impl Node {
 
     fn remove_replica_at(&mut self, ctx: &mut Ctx<'_>, at: usize) {
         let replica = &self.replication.replicas[at];
-        self.log(ctx, Level::Warning, format_args!("Connection with replica {replica} lost."));
+        warning!(self, ctx, "Connection with replica {replica} lost.");
         self.replication.replicas.remove(at);
         if self.replication.replicas.is_empty() {
             self.replication.alone_since = self.unix_now();
@@ -188,7 +187,8 @@ impl Node {
     pub(super) fn answer_replica(&mut self, ctx: &mut Ctx<'_>, link: LinkId, message: ReplMessage) {
         let asks = matches!(message, ReplMessage::Ping | ReplMessage::Psync(_));
         let loading = asks && self.is_loading();
-        let refused = loading || matches!(message, ReplMessage::Psync(_)) && self.lacks_master();
+        let refused =
+            loading || matches!(message, ReplMessage::Psync(_)) && self.replication.lacks_master();
         if let Some(name) = message.command() {
             self.count_command(ctx, command::known(name), refused);
             self.replication.note_command(link, name);
@@ -257,19 +257,14 @@ impl Node {
         self.streamed_all(ctx, link);
     }
 
-    /// Whether I should follow a master and do not.
-    pub fn lacks_master(&self) -> bool {
-        self.replication.master.is_some() && !self.replication.upstream.is_connected()
-    }
-
     /// A caller asks for synchronization (A.8).
     fn sync_asked(&mut self, ctx: &mut Ctx<'_>, link: LinkId, known: Option<Position>) {
-        if self.lacks_master() {
+        if self.replication.lacks_master() {
             return self.refuse_caller(ctx, link, NO_MASTER_LINK);
         }
         let Some(caller) = self.replication.callers.remove(&link) else { return };
         let replica = Replica::new(link, caller, self.unix_now());
-        self.log(ctx, Level::Notice, format_args!("Replica {replica} asks for synchronization"));
+        notice!(self, ctx, "Replica {replica} asks for synchronization");
         match self.replication.history.can_continue(known) {
             Ok(missing) => {
                 self.server.stats.sync_partial += 1;
@@ -293,14 +288,12 @@ impl Node {
         for command in history.after(known) {
             effects.push(Effect::ReplSend(link, ReplMessage::Command(command.clone())));
         }
-        self.log(
+        notice!(
+            self,
             ctx,
-            Level::Notice,
-            format_args!(
-                "Partial resynchronization request from {replica} accepted. Sending {missing} \
-                 bytes of backlog starting from offset {}.",
-                known + 1
-            ),
+            "Partial resynchronization request from {replica} accepted. Sending {missing} \
+             bytes of backlog starting from offset {}.",
+            known + 1
         );
         replica.stage = ReplicaStage::Online;
         self.replication.replicas.push(replica);
@@ -317,56 +310,41 @@ impl Node {
         let history = &self.replication.history;
         let wanted = known.map_or(0, |known| known.offset + 1);
         match (refusal, known) {
-            (Refusal::Mismatch, Some(known)) => self.log(
+            (Refusal::Mismatch, Some(known)) => notice!(
+                self,
                 ctx,
-                Level::Notice,
-                format_args!(
-                    "Partial resynchronization not accepted: Replication ID mismatch (Replica \
-                     asked for '{}', my replication IDs are '{}' and '{}')",
-                    known.id,
-                    history.id,
-                    history.former_text()
-                ),
+                "Partial resynchronization not accepted: Replication ID mismatch (Replica \
+                 asked for '{}', my replication IDs are '{}' and '{}')",
+                known.id,
+                history.id,
+                history.former_text()
             ),
-            (Refusal::BeyondFormer { limit }, _) => self.log(
+            (Refusal::BeyondFormer { limit }, _) => notice!(
+                self,
                 ctx,
-                Level::Notice,
-                format_args!(
-                    "Partial resynchronization not accepted: Requested offset for second ID was \
-                     {wanted}, but I can reply up to {limit}"
-                ),
+                "Partial resynchronization not accepted: Requested offset for second ID was \
+                 {wanted}, but I can reply up to {limit}"
             ),
             (Refusal::NoBacklog { ahead }, _) => {
-                self.log(
+                notice!(
+                    self,
                     ctx,
-                    Level::Notice,
-                    format_args!(
-                        "Unable to partial resync with replica {replica} for lack of backlog \
-                         (Replica request was: {wanted})."
-                    ),
+                    "Unable to partial resync with replica {replica} for lack of backlog \
+                     (Replica request was: {wanted})."
                 );
                 if ahead {
-                    self.log(
+                    warning!(
+                        self,
                         ctx,
-                        Level::Warning,
-                        format_args!(
-                            "Warning: replica {replica} tried to PSYNC with an offset that is \
-                             greater than the master replication offset."
-                        ),
+                        "Warning: replica {replica} tried to PSYNC with an offset that is \
+                         greater than the master replication offset."
                     );
                 }
             }
-            (Refusal::Asked | Refusal::Mismatch, _) => self.log(
-                ctx,
-                Level::Notice,
-                format_args!("Full resync requested by replica {replica}"),
-            ),
+            (Refusal::Asked | Refusal::Mismatch, _) => {
+                notice!(self, ctx, "Full resync requested by replica {replica}")
+            }
         }
-    }
-
-    /// Whether this is a master that keeps a stream of its writes.
-    pub(crate) fn has_stream(&self) -> bool {
-        self.replication.master.is_none() && self.replication.history.backlog.is_some()
     }
 
     /// A write of this master goes into the stream, if there is a stream (A.3).
@@ -395,7 +373,7 @@ impl Node {
 
     /// Lets something go to the replicas that leaves nothing in a file (PUBLISH).
     pub(crate) fn tell_replicas(&mut self, ctx: &mut Ctx<'_>, args: impl Into<Arc<Args>>) {
-        if self.has_stream() {
+        if self.replication.has_stream() {
             self.announce_transaction(ctx);
             self.add_to_stream(ctx, StreamCommand::write(args));
         }
@@ -410,11 +388,11 @@ impl Node {
 
     /// Whether anything keeps the words of a write: a stream, an append-only file, or a node that gets slots of mine.
     pub(crate) fn records_writes(&self) -> bool {
-        self.has_stream() || self.config.appendonly || self.slot_migration.listens()
+        self.replication.has_stream() || self.config.appendonly || self.slot_migration.listens()
     }
 
     fn add_to_stream(&mut self, ctx: &mut Ctx<'_>, command: StreamCommand) {
-        if !self.has_stream() {
+        if !self.replication.has_stream() {
             return;
         }
         if std::mem::take(&mut self.replication.history.select_pending) {

@@ -9,7 +9,6 @@ use crate::persistence::child::ChildTask;
 use crate::replication::downstream::{DataSetTransfer, Replica, ReplicaStage};
 use crate::wire::replication::{Position, ReplMessage};
 use sim_store::keys::dump::{self, Dump, NOTICEABLE};
-use sim_store::text::log::Level;
 
 impl Node {
     /// Gives a replica everything: with the child that runs already, if that serves, or with a new
@@ -20,23 +19,20 @@ impl Node {
         self.offer_rdb_channel(ctx);
         match self.server.storage.child.as_ref().map(|child| child.task) {
             Some(ChildTask::Save) => self.attach_to_save(ctx),
-            Some(ChildTask::Stream | ChildTask::Slots) => self.log(
+            Some(ChildTask::Stream | ChildTask::Slots) => notice!(
+                self,
                 ctx,
-                Level::Notice,
-                format_args!("Current BGSAVE has socket target. Waiting for next BGSAVE for SYNC"),
+                "Current BGSAVE has socket target. Waiting for next BGSAVE for SYNC"
             ),
             _ if self.may_stream() && self.config.repl_diskless_sync_delay > 0 => {
-                let text = format_args!("Delay next BGSAVE for diskless SYNC");
-                self.log(ctx, Level::Notice, text);
+                notice!(self, ctx, "Delay next BGSAVE for diskless SYNC");
             }
             None => self.save_for_replicas(ctx),
-            Some(ChildTask::Rewrite) => self.log(
+            Some(ChildTask::Rewrite) => notice!(
+                self,
                 ctx,
-                Level::Notice,
-                format_args!(
-                    "No BGSAVE in progress, but another BG operation is active. BGSAVE for \
-                     replication delayed"
-                ),
+                "No BGSAVE in progress, but another BG operation is active. BGSAVE for \
+                 replication delayed"
             ),
         }
     }
@@ -60,7 +56,7 @@ impl Node {
             format!("Replica {replica} asks for synchronization"),
             format!("Full resync requested by replica {replica} (rdb-channel)"),
         ] {
-            self.log(ctx, Level::Notice, format_args!("{text}"));
+            notice!(self, ctx, "{text}");
         }
     }
 
@@ -73,14 +69,12 @@ impl Node {
         replication.history.restart(&mut replication.draws);
         replication.history.remember(self.config.repl_backlog_size);
         let history = &self.replication.history;
-        self.log(
+        notice!(
+            self,
             ctx,
-            Level::Notice,
-            format_args!(
-                "Replication backlog created, my new replication IDs are '{}' and '{}'",
-                history.id,
-                history.former_text()
-            ),
+            "Replication backlog created, my new replication IDs are '{}' and '{}'",
+            history.id,
+            history.former_text()
         );
     }
 
@@ -101,15 +95,13 @@ impl Node {
                 }
                 let last = self.replication.replicas.len() - 1;
                 self.announce_dump(ctx, last, position);
-                self.log(ctx, Level::Notice, format_args!("Waiting for end of BGSAVE for SYNC"));
+                notice!(self, ctx, "Waiting for end of BGSAVE for SYNC");
             }
-            None => self.log(
+            None => notice!(
+                self,
                 ctx,
-                Level::Notice,
-                format_args!(
-                    "Can't attach the replica to the current BGSAVE. Waiting for next BGSAVE for \
-                     SYNC"
-                ),
+                "Can't attach the replica to the current BGSAVE. Waiting for next BGSAVE for \
+                 SYNC"
             ),
         }
     }
@@ -143,15 +135,15 @@ impl Node {
             true => "replicas sockets",
             false => "disk",
         };
-        let text = format_args!("Starting BGSAVE for SYNC with target: {target}");
-        self.log(ctx, Level::Notice, text);
+        notice!(self, ctx, "Starting BGSAVE for SYNC with target: {target}");
         if has_channel {
             let waits = |replica: &&Replica| replica.stage == ReplicaStage::WaitSave;
             for replica in self.replication.replicas.iter().filter(waits) {
-                let text = format_args!(
+                notice!(
+                    self,
+                    ctx,
                     "Starting to deliver RDB and replication stream to replica: {replica}"
                 );
-                self.log(ctx, Level::Notice, text);
             }
         }
         if streams {
@@ -180,8 +172,7 @@ impl Node {
         let replicas = self.replication.replicas.iter().filter(waiting);
         for link in replicas.map(|replica| replica.link).collect::<Vec<_>>() {
             self.drop_replica(ctx, link);
-            let text = format_args!("SYNC failed. BGSAVE child returned an error");
-            self.log(ctx, Level::Warning, text);
+            warning!(self, ctx, "SYNC failed. BGSAVE child returned an error");
         }
     }
 
@@ -205,9 +196,8 @@ impl Node {
         if takes < NOTICEABLE {
             return self.part_sent(ctx, at);
         }
-        self.replication.transfers += 1;
-        let number = self.replication.transfers;
-        replica.stage = ReplicaStage::SendBulk(number);
+        let number = self.replication.next_transfer();
+        self.replication.replicas[at].stage = ReplicaStage::SendBulk(number);
         ctx.out.effects.push(Effect::Transfer { number, takes });
     }
 
@@ -246,7 +236,6 @@ impl Node {
         replica.ack_time = unix_now;
         self.count_good_replicas();
         let replica = &self.replication.replicas[at];
-        let text = format_args!("Synchronization with replica {replica} succeeded");
-        self.log(ctx, Level::Notice, text);
+        notice!(self, ctx, "Synchronization with replica {replica} succeeded");
     }
 }

@@ -11,9 +11,11 @@ use crate::replication::downstream::ANOTHER_NODE;
 use crate::replication::upstream::{HandshakeStep, Upstream, loss_text};
 use crate::wire::replication::{Position, ReplMessage};
 use sim_store::keys::position::ReplicationId;
-use sim_store::rules::Rule;
-use sim_store::rules::version::Release::{Redis, Valkey};
+use sim_store::rules::{Rule, Since};
 use sim_store::text::log::Level;
+
+const NOTICES_MISSING_REPLIES: Since = Since::redis(7, 0);
+const OMITS_HANDSHAKE_WARNING: Since = Since::valkey(9, 0);
 
 /// Whether the answer to PING comes from a master, be it one that wants a password.
 fn is_from_a_master(answer: &ReplMessage) -> bool {
@@ -47,18 +49,17 @@ impl Node {
     ) {
         let why = loss_text(loss);
         self.replication.upstream = Upstream::Waiting;
-        if !matches!(self.config.version.release(), Redis(..=6, ..)) {
+        if NOTICES_MISSING_REPLIES.is_in(self.config.version.release()) {
             return self.answer_missing(ctx, awaits, loss);
         }
         match awaits {
             HandshakeStep::Login => {
-                let text = format_args!("Unable to AUTH to MASTER: -Reading from master: {why}");
-                self.log(ctx, Level::Warning, text);
+                warning!(self, ctx, "Unable to AUTH to MASTER: -Reading from master: {why}");
             }
-            HandshakeStep::Ping => self.log(
+            HandshakeStep::Ping => warning!(
+                self,
                 ctx,
-                Level::Warning,
-                format_args!("Error reply to PING from master: '-Reading from master: {why}'"),
+                "Error reply to PING from master: '-Reading from master: {why}'"
             ),
             HandshakeStep::ListeningPort => {
                 self.replconf_cut(ctx, "listening-port", why);
@@ -79,16 +80,15 @@ impl Node {
     /// The same since Redis 7.0, which knows that there is no answer and tries again a second later.
     fn answer_missing(&mut self, ctx: &mut Ctx<'_>, awaits: HandshakeStep, loss: LinkLoss) {
         let why = if loss == LinkLoss::Closed { "Success" } else { loss_text(loss) };
-        let text = format_args!("Failed to read response from the server: {why}");
-        self.log(ctx, Level::Warning, text);
+        warning!(self, ctx, "Failed to read response from the server: {why}");
         let then = match awaits {
             HandshakeStep::Psync | HandshakeStep::RdbChannel => {
                 "Master did not reply to PSYNC, will try later"
             }
-            _ if matches!(self.config.version.release(), Valkey(9.., ..)) => return,
+            _ if OMITS_HANDSHAKE_WARNING.is_in(self.config.version.release()) => return,
             _ => "Master did not respond to command during SYNC handshake",
         };
-        self.log(ctx, Level::Warning, format_args!("{then}"));
+        warning!(self, ctx, "{then}");
     }
 
     fn replconf_cut(&self, ctx: &mut Ctx<'_>, option: &str, why: &str) {
@@ -96,9 +96,7 @@ impl Node {
     }
 
     fn replconf_refused(&self, ctx: &mut Ctx<'_>, option: &str, error: &str) {
-        let text =
-            format_args!("(Non critical) Master does not understand REPLCONF {option}: -{error}");
-        self.log(ctx, Level::Notice, text);
+        notice!(self, ctx, "(Non critical) Master does not understand REPLCONF {option}: -{error}");
     }
 
     fn capabilities_cut(&mut self, ctx: &mut Ctx<'_>, loss: LinkLoss) {
@@ -113,7 +111,7 @@ impl Node {
             "Sending command to master in replication handshake: Write error sending the PSYNC \
              command.",
         ] {
-            self.log(ctx, Level::Warning, format_args!("{text}"));
+            warning!(self, ctx, "{text}");
         }
     }
 
@@ -121,17 +119,12 @@ impl Node {
     /// takes so many requests before it refuses; to one that was reset, none.
     fn psync_cut(&mut self, ctx: &mut Ctx<'_>, loss: LinkLoss, writes_left: u32) {
         let why = loss_text(loss);
-        self.log(
-            ctx,
-            Level::Warning,
-            format_args!("Unexpected reply to PSYNC from master: -Reading from master: {why}"),
-        );
+        warning!(self, ctx, "Unexpected reply to PSYNC from master: -Reading from master: {why}");
         self.discard_cached_master(ctx);
         self.void_history(ctx);
-        self.log(ctx, Level::Notice, format_args!("Retrying with SYNC..."));
+        notice!(self, ctx, "Retrying with SYNC...");
         if loss == LinkLoss::Reset || writes_left == 0 {
-            let text = format_args!("I/O error writing to MASTER: Broken pipe");
-            self.log(ctx, Level::Warning, text);
+            warning!(self, ctx, "I/O error writing to MASTER: Broken pipe");
         } else {
             self.transfer_cut(ctx, loss);
         }
@@ -152,8 +145,7 @@ impl Node {
         };
         let message = match (option, message) {
             (_, ReplMessage::Refused(ANOTHER_NODE)) => {
-                let text = format_args!("Another node answers at the address of my master");
-                self.log(ctx, Level::Warning, text);
+                warning!(self, ctx, "Another node answers at the address of my master");
                 return self.close_upstream(ctx);
             }
             (Some(option), ReplMessage::Refused(error)) => {
@@ -164,11 +156,7 @@ impl Node {
         };
         let next = match (awaits, message) {
             (HandshakeStep::Ping, answer) if is_from_a_master(&answer) => {
-                self.log(
-                    ctx,
-                    Level::Notice,
-                    format_args!("Master replied to PING, replication can continue..."),
-                );
+                notice!(self, ctx, "Master replied to PING, replication can continue...");
                 match self.introduce_myself(ctx, link) {
                     true => HandshakeStep::Login,
                     false => HandshakeStep::ListeningPort,
@@ -176,7 +164,7 @@ impl Node {
             }
             (HandshakeStep::Login, ReplMessage::Fine(_)) => HandshakeStep::ListeningPort,
             (HandshakeStep::Login, ReplMessage::Refused(error)) => {
-                self.log(ctx, Level::Warning, format_args!("Unable to AUTH to MASTER: -{error}"));
+                warning!(self, ctx, "Unable to AUTH to MASTER: -{error}");
                 return self.close_upstream(ctx);
             }
             (HandshakeStep::ListeningPort, ReplMessage::Fine(_))
@@ -194,19 +182,14 @@ impl Node {
             (HandshakeStep::Psync, ReplMessage::Fine(_))
                 if self.config.version.release().has_rdb_channel() =>
             {
-                let text = format_args!("PSYNC is not possible, initialize RDB channel.");
-                self.log(ctx, Level::Notice, text);
+                notice!(self, ctx, "PSYNC is not possible, initialize RDB channel.");
                 HandshakeStep::RdbChannel
             }
             (HandshakeStep::Psync | HandshakeStep::RdbChannel, answer) => {
                 return self.psync_answered(ctx, link, answer, awaits);
             }
             (_, ReplMessage::Refused(error)) => {
-                self.log(
-                    ctx,
-                    Level::Warning,
-                    format_args!("Error reply to PING from master: '-{error}'"),
-                );
+                warning!(self, ctx, "Error reply to PING from master: '-{error}'");
                 return self.close_upstream(ctx);
             }
             _ => return,
@@ -251,16 +234,13 @@ impl Node {
 
     fn log_request(&self, ctx: &mut Ctx<'_>) {
         match self.replication.cached_master {
-            Some(Position { id, offset }) => self.log(
+            Some(Position { id, offset }) => notice!(
+                self,
                 ctx,
-                Level::Notice,
-                format_args!("Trying a partial resynchronization (request {id}:{}).", offset + 1),
+                "Trying a partial resynchronization (request {id}:{}).",
+                offset + 1
             ),
-            None => self.log(
-                ctx,
-                Level::Notice,
-                format_args!("Partial resynchronization not possible (no cached master)"),
-            ),
+            None => notice!(self, ctx, "Partial resynchronization not possible (no cached master)"),
         }
     }
 
@@ -275,11 +255,13 @@ impl Node {
             ReplMessage::FullResync(goal) => {
                 let has_channel = awaits == HandshakeStep::RdbChannel;
                 if has_channel {
-                    let text = "Starting to receive RDB and replication stream in parallel.";
-                    self.log(ctx, Level::Notice, format_args!("{text}"));
+                    notice!(
+                        self,
+                        ctx,
+                        "Starting to receive RDB and replication stream in parallel."
+                    );
                 } else {
-                    let text = format_args!("Full resync from master: {}:{}", goal.id, goal.offset);
-                    self.log(ctx, Level::Notice, text);
+                    notice!(self, ctx, "Full resync from master: {}:{}", goal.id, goal.offset);
                 }
                 if !self.config.version.release().keeps_history_while_syncing() {
                     self.discard_cached_master(ctx);
@@ -294,18 +276,16 @@ impl Node {
                 let (warning, error) = (Level::Warning, NOT_AUTHENTICATED);
                 let text = format_args!("Unexpected reply to PSYNC from master: -{error}");
                 self.log(ctx, warning, text);
-                self.log(ctx, Level::Notice, format_args!("Retrying with SYNC..."));
+                notice!(self, ctx, "Retrying with SYNC...");
                 let text = format_args!("MASTER aborted replication with an error: {error}");
                 self.log(ctx, warning, text);
                 self.close_upstream(ctx);
             }
             ReplMessage::Refused(error) => {
-                self.log(
+                notice!(
+                    self,
                     ctx,
-                    Level::Notice,
-                    format_args!(
-                        "Master is currently unable to PSYNC but should be in the future: -{error}"
-                    ),
+                    "Master is currently unable to PSYNC but should be in the future: -{error}"
                 );
                 self.close_upstream(ctx);
             }
@@ -316,13 +296,9 @@ impl Node {
     /// The master gives me only what I miss (A.8).
     fn continue_stream(&mut self, ctx: &mut Ctx<'_>, link: LinkId, id: ReplicationId) {
         let Some(mut known) = self.replication.cached_master.take() else { return };
-        self.log(
-            ctx,
-            Level::Notice,
-            format_args!("Successful partial resynchronization with master."),
-        );
+        notice!(self, ctx, "Successful partial resynchronization with master.");
         if id != known.id {
-            self.log(ctx, Level::Warning, format_args!("Master replication ID changed to {id}"));
+            warning!(self, ctx, "Master replication ID changed to {id}");
             let history = &mut self.replication.history;
             history.former = Some((known.id, history.offset + 1));
             history.id = id;
@@ -336,10 +312,6 @@ impl Node {
         self.replication.has_old_offset = false;
         self.replication.down_since = 0;
         self.replication.history.remember(size);
-        self.log(
-            ctx,
-            Level::Notice,
-            format_args!("MASTER <-> REPLICA sync: Master accepted a Partial Resynchronization."),
-        );
+        notice!(self, ctx, "MASTER <-> REPLICA sync: Master accepted a Partial Resynchronization.");
     }
 }

@@ -5,8 +5,11 @@ use std::fmt::Write as _;
 use crate::Node;
 use crate::replication::upstream::Upstream;
 use sim_store::resp3::Reply;
-use sim_store::rules::version::Release;
+use sim_store::rules::{ByRelease, Since};
 use sim_store::text::number::percentage;
+
+const REPLICA_LINE_SUFFIX: ByRelease<&str> =
+    ByRelease("", &[(Since::redis(8, 10), ",io-thread=0"), (Since::VALKEY, ",type=replica")]);
 
 impl Node {
     /// The lines of INFO's section `Replication`, without its title (A.2).
@@ -82,11 +85,7 @@ impl Node {
                 replica.stage.name(),
                 replica.acknowledged,
             );
-            let more = match self.config.version.release() {
-                Release::Redis(8, 10.., _) => ",io-thread=0",
-                Release::Valkey(..) => ",type=replica",
-                Release::Redis(..) => "",
-            };
+            let more = REPLICA_LINE_SUFFIX.get(self.config.version.release());
             line(&format!("slave{number}"), &(text + more));
         }
     }

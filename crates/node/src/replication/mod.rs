@@ -1,7 +1,7 @@
 //! Replication: how a replica gets its master's data and stays up to date (Appendix A).
 //!
 //! It is a conversation over ordinary connections to the master's client port, apart from the cluster bus. The bus
-//! decides *which* master to follow and tells it here (`follow`, `unfollow`); what comes back is how much of the
+//! decides *which* master to follow (`follow`, `unfollow`); what comes back is how much of the
 //! master's history is known (the offset by which replicas are ranked, §8.3), and how old that knowledge is (§8.2.2).
 //!
 //! One file for each side of the conversation. [`upstream`] talks to the own master, with `handshake`
@@ -34,6 +34,7 @@ mod tests;
 
 use std::collections::BTreeMap;
 
+use crate::bus::ReplicationStatus;
 use crate::clients::client::Registration;
 use crate::clients::command::propagate::Transacting;
 use crate::effect::LinkId;
@@ -59,9 +60,9 @@ pub struct Replication {
     /// What CLIENT LIST tells of my master. It outlives the link, with what is known by that.
     pub master_client: Registration,
     /// Whether I have data of my shard, if only old ones.
-    pub(crate) has_synced: bool,
+    has_synced: bool,
     /// Whether my offset is of the time before I got my present master, with `old-offsets-do-not-count`.
-    pub(crate) has_old_offset: bool,
+    has_old_offset: bool,
     /// What I knew when the link to the master ended, to go on from there.
     pub cached_master: Option<Position>,
     /// The history that I write or follow.
@@ -71,9 +72,9 @@ pub struct Replication {
     /// My replicas, in the order in which they asked for synchronization.
     pub replicas: Vec<Replica>,
     /// How many parts of data sets were sent that took a while.
-    pub(super) transfers: u32,
+    transfers: u32,
     /// What a child is writing to replicas.
-    pub(super) streaming: Option<Streaming>,
+    streaming: Option<Streaming>,
     /// When the link to the master was lost, in Unix seconds; 0 = never, which makes my data look
     /// decades old (§8.2.2, 15.14).
     pub down_since: i64,
@@ -86,7 +87,7 @@ pub struct Replication {
     /// Whether what is propagated belongs to a transaction.
     pub(crate) transacting: Transacting,
     /// What has come from my master and is not carried out yet.
-    pub(crate) incoming: StreamBuffer,
+    incoming: StreamBuffer,
     /// Whether replicas shall be asked to acknowledge before the process sleeps.
     pub acks_wanted: bool,
     /// Draws for names of histories.
@@ -131,9 +132,30 @@ impl Replication {
         }
     }
 
-    /// The offset that the bus announces, and by which replicas are ranked (§8.3). In all releases it may be one of another history.
-    pub(crate) fn offset_for_rank(&self) -> u64 {
-        if self.has_old_offset { 0 } else { self.processed_offset() }
+    /// Returns the facts that the bus depends on.
+    #[inline]
+    pub(crate) fn status(&self, unix_now: i64) -> ReplicationStatus {
+        let processed_offset = self.processed_offset();
+        ReplicationStatus {
+            has_master: self.master.is_some(),
+            is_connected: self.upstream.is_connected(),
+            has_synced: self.has_synced,
+            silence: self.silence(unix_now),
+            offset: self.history.offset,
+            processed_offset,
+            // In every release, this offset may belong to another replication history.
+            rank_offset: if self.has_old_offset { 0 } else { processed_offset },
+        }
+    }
+
+    /// Records whether the dataset came from this node's shard.
+    pub(crate) fn set_synced(&mut self, has_synced: bool) {
+        self.has_synced = has_synced;
+    }
+
+    /// Records whether the offset predates the current master and must not count in elections.
+    pub(crate) fn set_offset_stale(&mut self, is_stale: bool) {
+        self.has_old_offset = is_stale;
     }
 
     /// For how long nothing was heard from the master, in seconds of the cached clock (§8.2.2).
@@ -156,10 +178,26 @@ impl Replication {
         known.then(|| self.history.position())
     }
 
+    /// Returns a new number for an [`Effect::Transfer`](crate::effect::Effect::Transfer).
+    pub(crate) fn next_transfer(&mut self) -> u32 {
+        self.transfers += 1;
+        self.transfers
+    }
+
     /// A replica of mine.
     #[must_use]
     pub fn replica(&self, link: LinkId) -> Option<&Replica> {
         self.replicas.iter().find(|replica| replica.link == link)
+    }
+
+    /// Returns true on a master that keeps a replication stream.
+    fn has_stream(&self) -> bool {
+        self.master.is_none() && self.history.backlog.is_some()
+    }
+
+    /// Returns true on a replica whose link to its master is down.
+    pub fn lacks_master(&self) -> bool {
+        self.master.is_some() && !self.upstream.is_connected()
     }
 }
 

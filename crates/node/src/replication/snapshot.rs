@@ -9,7 +9,6 @@ use crate::replication::callers::Caller;
 use crate::replication::downstream::{NO_MASTER_LINK, Replica};
 use crate::wire::replication::ReplMessage;
 use sim_store::resp::Reply;
-use sim_store::text::log::Level;
 
 impl Node {
     /// A client asks for the data set (A.9). If it is a replica already, nothing happens.
@@ -24,13 +23,13 @@ impl Node {
         if self.replication.replica(client).is_some() {
             return Ok(());
         }
-        if self.lacks_master() {
+        if self.replication.lacks_master() {
             return Err(NO_MASTER_LINK);
         }
         let registration = self.clients.get(client).map(|it| it.registration).unwrap_or_default();
         let caller = Caller::new(IpAddr::V4(Ipv4Addr::LOCALHOST), registration);
         let asking = Replica { is_client: true, ..Replica::new(client, caller, self.unix_now()) };
-        self.log(ctx, Level::Notice, format_args!("Replica {asking} asks for synchronization"));
+        notice!(self, ctx, "Replica {asking} asks for synchronization");
         self.server.stats.sync_full += 1;
         self.restart_replica(ctx, asking);
         Ok(())
@@ -38,7 +37,7 @@ impl Node {
 
     /// What a client is told that says PSYNC: it can only ask for the data set.
     pub(crate) fn psync_refusal(&self) -> &'static str {
-        match self.lacks_master() {
+        match self.replication.lacks_master() {
             true => NO_MASTER_LINK,
             false => "ERR 'psync' is not modelled for clients",
         }

@@ -13,7 +13,6 @@ use crate::persistence::loading::key_delay;
 use crate::replication::downstream::{Replica, ReplicaStage};
 use crate::wire::replication::ReplMessage;
 use sim_store::keys::dump::{self, Dump, Mark};
-use sim_store::text::log::Level;
 use sim_store::time::Span;
 
 /// What a child has written of a data set.
@@ -45,8 +44,7 @@ impl Node {
     }
 
     fn write_next(&mut self, ctx: &mut Ctx<'_>, part: Option<usize>, takes: Span) {
-        self.replication.transfers += 1;
-        let number = self.replication.transfers;
+        let number = self.replication.next_transfer();
         self.replication.streaming = Some(Streaming { number, part });
         ctx.out.effects.push(Effect::Transfer { number, takes });
     }
@@ -60,8 +58,7 @@ impl Node {
         let Some(dump) = self.streamed() else { return };
         let links: Vec<LinkId> = self.streamed_to().map(|replica| replica.link).collect();
         if links.is_empty() {
-            let text = "Diskless rdb transfer, last replica dropped, killing fork child.";
-            self.log(ctx, Level::Warning, format_args!("{text}"));
+            warning!(self, ctx, "Diskless rdb transfer, last replica dropped, killing fork child.");
             return self.kill_save();
         }
         for link in &links {
@@ -87,9 +84,11 @@ impl Node {
             return;
         }
         let up = links.len();
-        let text =
-            format_args!("Diskless rdb transfer, done reading from pipe, {up} replicas still up.");
-        self.log(ctx, Level::Warning, text);
+        warning!(
+            self,
+            ctx,
+            "Diskless rdb transfer, done reading from pipe, {up} replicas still up."
+        );
     }
 
     fn streamed_to(&self) -> impl Iterator<Item = &Replica> {
@@ -112,7 +111,7 @@ impl Node {
                 "Streamed RDB transfer with replica {replica} succeeded (socket). Waiting for \
                  REPLCONF ACK from slave to enable streaming"
             );
-            self.log(ctx, Level::Notice, format_args!("{text}"));
+            notice!(self, ctx, "{text}");
         }
     }
 
@@ -131,8 +130,7 @@ impl Node {
         if let Some(at) = self.replication.replicas.iter().position(streamed) {
             if has_channel {
                 let replica = &self.replication.replicas[at];
-                let text = format_args!("Connection with replica (rdbchannel) {replica} lost.");
-                self.log(ctx, Level::Notice, text);
+                notice!(self, ctx, "Connection with replica (rdbchannel) {replica} lost.");
             }
             self.put_online(ctx, at);
         }

@@ -9,8 +9,20 @@ use crate::persistence::storage::CLEANING;
 use crate::replication::upstream::Upstream;
 use crate::wire::replication::{Position, ReplMessage};
 use sim_store::keys::dump::Dump;
-use sim_store::rules::version::Release::{Redis, Valkey};
-use sim_store::text::log::Level;
+use sim_store::rules::{ByRelease, Since};
+
+const WRITES_RDB_IN_A_THREAD: Since = Since::valkey(9, 1);
+
+const FLUSHING: &str = "MASTER <-> REPLICA sync: Flushing old data";
+const LOADING: &str = "MASTER <-> REPLICA sync: Loading DB in memory";
+const CHECKED: &str = "RDB signature and version check passed. Flushing old data";
+const LOAD_LINES: ByRelease<&[&str]> = ByRelease(
+    &[FLUSHING, LOADING],
+    &[
+        (Since::redis(8, 0), &[LOADING, FLUSHING]),
+        (Since::valkey(9, 0), &[LOADING, CLEANING, CHECKED]),
+    ],
+);
 
 impl Node {
     /// A message from the master while its data set is awaited or on its way.
@@ -53,18 +65,15 @@ impl Node {
         let to = if self.loads_from_connection() { "to parser" } else { "to disk" };
         let mut writer = "";
         if self.has_writing_thread() {
-            let text = "Replica main thread creating Bio thread to save RDB to disk";
-            self.log(ctx, Level::Notice, format_args!("{text}"));
+            notice!(self, ctx, "Replica main thread creating Bio thread to save RDB to disk");
             writer = "Replica bio thread: ";
         }
-        let text = format_args!("{writer}MASTER <-> REPLICA sync: {what} {to}");
-        self.log(ctx, Level::Notice, text);
+        notice!(self, ctx, "{writer}MASTER <-> REPLICA sync: {what} {to}");
     }
 
     /// Whether a thread of its own writes the data set to disk.
     fn has_writing_thread(&self) -> bool {
-        matches!(self.config.version.release(), Valkey(9, 1.., _) | Valkey(10.., ..))
-            && !self.loads_from_connection()
+        WRITES_RDB_IN_A_THREAD.is_in(self.config.version.release()) && !self.loads_from_connection()
     }
 
     /// The data set is about to take the place of what I have.
@@ -76,28 +85,19 @@ impl Node {
                 "Replica main thread detected RDB download completion in Bio thread",
                 "Loading the RDB and finalizing primary-replica sync...",
             ] {
-                self.log(ctx, Level::Notice, format_args!("{text}"));
+                notice!(self, ctx, "{text}");
             }
         }
         if release.keeps_history_while_syncing() {
             self.discard_cached_master(ctx);
             self.void_history(ctx);
         }
-        let flushing = "MASTER <-> REPLICA sync: Flushing old data";
-        let loading = "MASTER <-> REPLICA sync: Loading DB in memory";
-        let texts: &[&str] = match release {
-            Valkey(9.., ..) => {
-                &[loading, CLEANING, "RDB signature and version check passed. Flushing old data"]
-            }
-            Redis(8.., ..) => &[loading, flushing],
-            _ => &[flushing, loading],
-        };
-        let (first, rest) = texts.split_at(1);
-        self.log(ctx, Level::Notice, format_args!("{}", first[0]));
+        let (first, rest) = LOAD_LINES.get(release).split_at(1);
+        notice!(self, ctx, "{}", first[0]);
         self.kill_rewrite(ctx);
-        self.forget_slot_jobs();
+        self.slot_migration.forget_slot_jobs();
         for text in rest {
-            self.log(ctx, Level::Notice, format_args!("{text}"));
+            notice!(self, ctx, "{text}");
         }
     }
 
@@ -151,18 +151,14 @@ impl Node {
         let marked = self.replication.upstream.is_marked_transfer();
         let has_channel = self.replication.upstream.has_channel();
         self.follow_from(link, goal);
-        self.log(
-            ctx,
-            Level::Notice,
-            format_args!("MASTER <-> REPLICA sync: Finished with success"),
-        );
+        notice!(self, ctx, "MASTER <-> REPLICA sync: Finished with success");
         if has_channel {
             // The stream waits at the master, so there is nothing yet.
             for text in [
                 "Starting to stream replication buffer into the db (0 bytes).",
                 "Successfully streamed replication buffer into the db (0 bytes in total)",
             ] {
-                self.log(ctx, Level::Notice, format_args!("MASTER <-> REPLICA sync: {text}"));
+                notice!(self, ctx, "MASTER <-> REPLICA sync: {text}");
             }
         }
         if marked {

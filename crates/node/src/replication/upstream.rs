@@ -6,7 +6,6 @@ use crate::effect::{Ctx, Effect, LinkEnd, LinkId, LinkLoss};
 use crate::wire::replication::{Position, ReplMessage};
 use sim_store::id::Endpoint;
 use sim_store::keys::position::ReplicationId;
-use sim_store::text::log::Level;
 
 /// How far the link to the master has come (A.1).
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -149,12 +148,8 @@ impl Node {
         self.follow_with(ctx, master, true);
     }
 
-    /// Follows a master from now on that has another history: what I know is of no use.
-    pub(crate) fn follow_anew(&mut self, ctx: &mut Ctx<'_>, master: Endpoint) {
-        self.follow_with(ctx, master, false);
-    }
-
-    fn follow_with(&mut self, ctx: &mut Ctx<'_>, master: Endpoint, keeps_history: bool) {
+    /// Follows a master. Without `keeps_history`, no partial resync is attempted.
+    pub(crate) fn follow_with(&mut self, ctx: &mut Ctx<'_>, master: Endpoint, keeps_history: bool) {
         // The address is cleared while the old link is dropped, so that nothing reconnects and the
         // lines about it carry a master's letter (§13.1).
         let was_master = self.replication.master.take().is_none();
@@ -179,14 +174,12 @@ impl Node {
 
     /// What I know as a master is what I knew as a replica of the same history.
     pub(crate) fn cache_myself(&mut self, ctx: &mut Ctx<'_>) {
-        self.log(
+        notice!(
+            self,
             ctx,
-            Level::Notice,
-            format_args!(
-                "Before turning into a replica, using my own master parameters to synthesize a \
-                 cached master: I may be able to synchronize with the new master with just a \
-                 partial transfer."
-            ),
+            "Before turning into a replica, using my own master parameters to synthesize a \
+             cached master: I may be able to synchronize with the new master with just a \
+             partial transfer."
         );
         self.replication.cached_master = Some(self.replication.history.position());
         self.replication.master_client = self.clients.register(self.unix_now());
@@ -210,13 +203,11 @@ impl Node {
         let new = ReplicationId::random(&mut replication.draws);
         replication.history.rename(new);
         let limit = replication.history.offset + 1;
-        self.log(
+        warning!(
+            self,
             ctx,
-            Level::Warning,
-            format_args!(
-                "Setting secondary replication ID to {old}, valid up to offset: {limit}. \
-                 New replication ID is {new}"
-            ),
+            "Setting secondary replication ID to {old}, valid up to offset: {limit}. \
+             New replication ID is {new}"
         );
         self.drop_replicas(ctx);
         let unix_now = self.unix_now();
@@ -231,11 +222,11 @@ impl Node {
     pub(crate) fn connect_upstream(&mut self, ctx: &mut Ctx<'_>, why: &str, suffix: &str) {
         let Some(to) = self.replication.master else { return };
         let (ip, port) = (to.ip_text(), to.port);
-        self.log(ctx, Level::Notice, format_args!("{why} {ip}:{port}{suffix}"));
+        notice!(self, ctx, "{why} {ip}:{port}{suffix}");
         let link = ctx.out.new_link();
         ctx.out.effects.push(Effect::ReplConnect { link, to });
         self.replication.upstream = Upstream::Connecting { link, last_io: self.unix_now() };
-        self.log(ctx, Level::Notice, format_args!("MASTER <-> REPLICA sync started"));
+        notice!(self, ctx, "MASTER <-> REPLICA sync started");
     }
 
     /// Gives up what is being tried and tries again at once (A.4).
@@ -248,7 +239,7 @@ impl Node {
     pub(crate) fn close_upstream(&mut self, ctx: &mut Ctx<'_>) {
         if let Some(link) = self.replication.upstream.link() {
             if self.replication.upstream.has_channel() {
-                self.log(ctx, Level::Notice, format_args!("Aborting rdb channel sync"));
+                notice!(self, ctx, "Aborting rdb channel sync");
             }
             self.stop_reading_from(link);
             ctx.out.effects.push(Effect::ReplClose(link));
@@ -273,10 +264,10 @@ impl Node {
     fn cache_master(&mut self, ctx: &mut Ctx<'_>, is_useful: bool) {
         let Upstream::Connected { known, .. } = self.replication.upstream else { return };
         let incoming = std::mem::take(&mut self.replication.incoming);
-        self.log(ctx, Level::Warning, format_args!("Connection with master lost."));
+        warning!(self, ctx, "Connection with master lost.");
         // What is known includes a command that was never carried out, if one was held back (§8.5.3b).
         if is_useful && !incoming.is_held_back() {
-            self.log(ctx, Level::Notice, format_args!("Caching the disconnected master state."));
+            notice!(self, ctx, "Caching the disconnected master state.");
             self.replication.cached_master = Some(known);
         }
         self.replication.upstream = Upstream::Waiting;
@@ -285,11 +276,7 @@ impl Node {
 
     pub(crate) fn discard_cached_master(&mut self, ctx: &mut Ctx<'_>) {
         if self.replication.cached_master.take().is_some() {
-            self.log(
-                ctx,
-                Level::Notice,
-                format_args!("Discarding previously cached master state."),
-            );
+            notice!(self, ctx, "Discarding previously cached master state.");
         }
     }
 
@@ -301,11 +288,7 @@ impl Node {
         if link != mine {
             return;
         }
-        self.log(
-            ctx,
-            Level::Notice,
-            format_args!("Non blocking connect for SYNC fired the event."),
-        );
+        notice!(self, ctx, "Non blocking connect for SYNC fired the event.");
         self.replication.upstream =
             Upstream::Handshake { link, last_io, awaits: HandshakeStep::Ping };
         ctx.out.effects.push(Effect::ReplSend(link, ReplMessage::Ping));
@@ -321,22 +304,14 @@ impl Node {
         let why = loss_text(loss);
         match self.replication.upstream {
             Upstream::Connecting { .. } => {
-                self.log(
-                    ctx,
-                    Level::Warning,
-                    format_args!("Error condition on socket for SYNC: {why}"),
-                );
+                warning!(self, ctx, "Error condition on socket for SYNC: {why}");
                 self.replication.upstream = Upstream::Waiting;
             }
             Upstream::Handshake { awaits, .. } => self.handshake_cut(ctx, awaits, loss),
             Upstream::Transfer { size: None, .. } => self.transfer_cut(ctx, loss),
             Upstream::Transfer { .. } => {
                 let why = if loss == LinkLoss::Reset { why } else { "connection lost" };
-                self.log(
-                    ctx,
-                    Level::Warning,
-                    format_args!("I/O error trying to sync with MASTER: {why}"),
-                );
+                warning!(self, ctx, "I/O error trying to sync with MASTER: {why}");
                 self.connect_upstream(ctx, "Reconnecting to MASTER", " after failure");
             }
             Upstream::Connected { .. } => self.master_lost(ctx),
@@ -347,11 +322,7 @@ impl Node {
     /// The connection was lost while the data set was awaited.
     pub(super) fn transfer_cut(&mut self, ctx: &mut Ctx<'_>, loss: LinkLoss) {
         let why = loss_text(loss);
-        self.log(
-            ctx,
-            Level::Warning,
-            format_args!("I/O error reading bulk count from MASTER: {why}"),
-        );
+        warning!(self, ctx, "I/O error reading bulk count from MASTER: {why}");
         self.connect_upstream(ctx, "Reconnecting to MASTER", " after failure");
     }
 

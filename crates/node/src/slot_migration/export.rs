@@ -9,7 +9,6 @@ use crate::wire::migration::{MigrationId, SlotMessage, SlotSignal};
 use crate::wire::replication::Write;
 use sim_store::id::NodeIx;
 use sim_store::slot::{Slot, SlotSet};
-use sim_store::text::log::Level;
 use sim_store::time::Millis;
 
 impl Node {
@@ -103,7 +102,7 @@ impl Node {
             to.ip_text(),
             to.port
         );
-        self.log(ctx, Level::Notice, format_args!("{text}"));
+        notice!(self, ctx, "{text}");
         self.tell_replicas_of_task(ctx);
         Ok(())
     }
@@ -123,8 +122,7 @@ impl Node {
         task.channel_state = TaskState::WaitBgsaveStart;
         task.enter(ctx, TaskState::WaitBgsaveStart);
         if self.server.storage.child.is_some() {
-            let text = "BGSAVE for slots snapshot sync delayed";
-            self.log(ctx, Level::Notice, format_args!("{text}"));
+            notice!(self, ctx, "BGSAVE for slots snapshot sync delayed");
         }
         self.start_sending_keys(ctx);
         Ok(())
@@ -143,21 +141,18 @@ impl Node {
         task.channel_state = TaskState::RdbchannelTransfer;
         let slots = task.slots.clone();
         const TARGET: &str = "slot migration destination socket";
-        let text = format_args!("Starting BGSAVE for SYNC with target: {TARGET} (rdb-channel)");
-        self.log(ctx, Level::Notice, text);
+        notice!(self, ctx, "Starting BGSAVE for SYNC with target: {TARGET} (rdb-channel)");
         self.tell_slots(ctx, link, SlotMessage::Fine("SLOTSSNAPSHOT"));
         let pid = self.send_keys(ctx, link, &slots);
-        let text = format_args!("Background RDB transfer started by pid {pid} to {TARGET}");
-        self.log(ctx, Level::Notice, text);
+        notice!(self, ctx, "Background RDB transfer started by pid {pid} to {TARGET}");
     }
 
     /// The child has ended. The destination may have noticed that sooner.
     pub(super) fn keys_are_sent(&mut self, ctx: &mut Ctx<'_>, all: bool) {
         if !all {
-            return self.log(ctx, Level::Warning, format_args!("Background transfer error"));
+            return warning!(self, ctx, "Background transfer error");
         }
-        let text = "Background RDB transfer terminated with success";
-        self.log(ctx, Level::Notice, format_args!("{text}"));
+        notice!(self, ctx, "Background RDB transfer terminated with success");
         let now = self.unix_now();
         if let Some(task) = &mut self.slot_migration.task
             && task.state == TaskState::SendBulkAndStream
@@ -165,8 +160,7 @@ impl Node {
             task.enter(ctx, TaskState::SendStream);
             task.channel_state = TaskState::Completed;
             task.heard = now;
-            let text = "Streamed slots snapshot transfer succeeded";
-            self.log(ctx, Level::Notice, format_args!("{text}"));
+            notice!(self, ctx, "Streamed slots snapshot transfer succeeded");
         }
     }
 
@@ -201,13 +195,13 @@ impl Node {
         task.paused = Some(self.process.cached_time);
         let (id, slots) = (task.id, ranges(&task.slots));
         self.clients.hands_over = true;
-        let text = format_args!(
+        notice!(
+            self,
+            ctx,
             "The applied offset lag {lag} is less than the threshold {most}, pausing writes for slot \
              handoff"
         );
-        self.log(ctx, Level::Notice, text);
-        let text = format_args!("Migrate task {id} preparing to handoff for slots: {slots}");
-        self.log(ctx, Level::Notice, text);
+        notice!(self, ctx, "Migrate task {id} preparing to handoff for slots: {slots}");
     }
 
     /// Writes are held back, and all others are sent: the destination may take the slots.
@@ -218,8 +212,11 @@ impl Node {
         task.channel = None;
         task.channel_state = TaskState::Completed;
         task.enter(ctx, TaskState::StreamEof);
-        let text = "Slot migration command stream drained, sending STREAM-EOF to the destination";
-        self.log(ctx, Level::Notice, format_args!("{text}"));
+        notice!(
+            self,
+            ctx,
+            "Slot migration command stream drained, sending STREAM-EOF to the destination"
+        );
         self.signal_slots(ctx, link, SlotSignal::StreamEnds);
     }
 
@@ -229,7 +226,7 @@ impl Node {
         if task.channel == Some(link) {
             task.channel = None;
             task.channel_state = TaskState::Completed;
-            if self.has_keys_to_send() {
+            if self.slot_migration.has_keys_to_send() {
                 self.stop_sending_keys();
             }
             return;

@@ -7,7 +7,6 @@ use crate::effect::{Ctx, Effect};
 use crate::slot_migration::task::{TaskSide, TaskState, ranges};
 use sim_store::id::NodeIx;
 use sim_store::slot::{Slot, SlotSet};
-use sim_store::text::log::Level;
 
 /// So many tasks that are over are remembered.
 const REMEMBERED: usize = 32;
@@ -25,8 +24,7 @@ impl Node {
         let links = [task.main.take(), task.channel.take()];
         let (side, moved) = (task.side, task.slots.clone());
         task.buffer.clear();
-        let text = format_args!("{title} task {id} failed: slots={slots}, err={error}");
-        self.log(ctx, Level::Warning, text);
+        warning!(self, ctx, "{title} task {id} failed: slots={slots}, err={error}");
         if has_failed_before {
             return;
         }
@@ -45,8 +43,7 @@ impl Node {
         if !self.bus.is_master() {
             return;
         }
-        let text = format_args!("{title} task {id} failed for slots: {slots}");
-        self.log(ctx, Level::Notice, text);
+        notice!(self, ctx, "{title} task {id} failed for slots: {slots}");
         self.tell_replicas_of_task(ctx);
         if side == TaskSide::Destination {
             self.slot_migration.trims.push(moved);
@@ -89,10 +86,10 @@ impl Node {
             ));
         }
         let only = SlotSet::from_iter([slot]);
-        if self.exported_slot(&only).is_some() {
+        if self.slot_migration.exported_slot(&only).is_some() {
             return Some("Slot export in progress.".to_owned());
         }
-        if self.imports_any(&only) {
+        if self.slot_migration.imports_any(&only) {
             return Some("Slot import in progress.".to_owned());
         }
         self.slot_migration.is_trimming(slot).then(|| {
@@ -124,12 +121,6 @@ impl Node {
     pub(crate) fn flush_ends_migrations(&mut self, ctx: &mut Ctx<'_>) {
         self.cancel_migration(ctx, "flush");
         self.fail_jobs(ctx, None, "Data was flushed");
-    }
-
-    /// Another data set takes the place of mine: what was done with the old one is of no interest.
-    pub(crate) fn forget_slot_jobs(&mut self) {
-        self.slot_migration.jobs.clear();
-        self.slot_migration.of_master = None;
     }
 
     /// The task is over: it goes to those that STATUS shows only.

@@ -12,7 +12,6 @@ use crate::table::PeerIx;
 use crate::wire::migration::{MigrationId, SlotMessage, SlotSignal};
 use sim_store::rules::Rule;
 use sim_store::slot::SlotSet;
-use sim_store::text::log::Level;
 
 /// How many runs of the cron are between two attempts.
 const RETRY_RUNS: u64 = 10;
@@ -53,7 +52,7 @@ impl Node {
             task.id,
             ranges(&task.slots)
         );
-        self.log(ctx, Level::Notice, format_args!("{text}"));
+        notice!(self, ctx, "{text}");
         reach(ctx, task.state.name());
         self.slot_migration.task = Some(Box::new(task));
     }
@@ -109,9 +108,11 @@ impl Node {
             };
             if !std::mem::replace(&mut self.slot_migration.told_of_wait, true) {
                 let slots = ranges(&slots);
-                let text =
-                    format_args!("Can not start import task {id} for slots: {slots} due to {why}");
-                self.log(ctx, Level::Warning, text);
+                warning!(
+                    self,
+                    ctx,
+                    "Can not start import task {id} for slots: {slots} due to {why}"
+                );
             }
             return;
         }
@@ -141,15 +142,18 @@ impl Node {
         task.main = Some(link);
         if has_changed {
             let new = ctx.ids.id(node);
-            let text = format_args!(
+            notice!(
+                self,
+                ctx,
                 "Import task {id} source node changed: slots={slots}, new_source={new}"
             );
-            self.log(ctx, Level::Notice, text);
         }
         let address = format!("{}:{}", to.ip_text(), to.port);
-        let text =
-            format_args!("Import task {id} started for slots: {slots}, source address: {address}");
-        self.log(ctx, Level::Notice, text);
+        notice!(
+            self,
+            ctx,
+            "Import task {id} started for slots: {slots}, source address: {address}"
+        );
         self.tell_replicas_of_task(ctx);
         ctx.out.effects.push(Effect::ReplConnect { link, to });
     }
@@ -191,8 +195,11 @@ impl Node {
             SlotMessage::Signal(SlotSignal::StreamEnds)
                 if task.state == TaskState::WaitStreamEof =>
             {
-                let text = "CLUSTER SYNCSLOTS STREAM-EOF received when waiting for STREAM-EOF";
-                self.log(ctx, Level::Notice, format_args!("{text}"));
+                notice!(
+                    self,
+                    ctx,
+                    "CLUSTER SYNCSLOTS STREAM-EOF received when waiting for STREAM-EOF"
+                );
                 match self.config.version.has(Rule::ImportsComeFromOwners)
                     && !self.source_owns_slots()
                 {
@@ -233,15 +240,13 @@ impl Node {
             _ => return,
         };
         task.enter(ctx, next);
-        let text = format_args!("Source node replied to {command}, syncslots can continue...");
-        self.log(ctx, Level::Notice, text);
+        notice!(self, ctx, "Source node replied to {command}, syncslots can continue...");
         self.tell_slots(ctx, link, answer);
     }
 
     /// Opens the second connection.
     fn dial_for_keys(&mut self, ctx: &mut Ctx<'_>) {
-        let text = "Source node replied to SYNCSLOTS SYNC, syncslots can continue...";
-        self.log(ctx, Level::Notice, format_args!("{text}"));
+        notice!(self, ctx, "Source node replied to SYNCSLOTS SYNC, syncslots can continue...");
         let Some(task) = &mut self.slot_migration.task else { return };
         task.enter(ctx, TaskState::InitRdbchannel);
         let source = task.source;
@@ -255,7 +260,7 @@ impl Node {
             "RDB channel connection to source node {} established, waiting for AUTH reply...",
             ctx.ids.id(source)
         );
-        self.log(ctx, Level::Notice, format_args!("{text}"));
+        notice!(self, ctx, "{text}");
         ctx.out.effects.push(Effect::ReplConnect { link, to });
     }
 
@@ -265,15 +270,21 @@ impl Node {
         let id = task.id;
         if task.channel_state == TaskState::AuthReply {
             task.channel_state = TaskState::RdbchannelReply;
-            let text = "Source node replied to AUTH command, syncslots rdb channel operation can \
-                        continue...";
-            self.log(ctx, Level::Notice, format_args!("{text}"));
+            notice!(
+                self,
+                ctx,
+                "Source node replied to AUTH command, syncslots rdb channel operation can \
+                 continue..."
+            );
             return self.tell_slots(ctx, link, SlotMessage::Channel(id));
         }
         task.channel_state = TaskState::RdbchannelTransfer;
         task.enter(ctx, TaskState::AccumulateBuffer);
-        let text = "Source node replied to SLOTSSNAPSHOT, syncing slots snapshot can continue...";
-        self.log(ctx, Level::Notice, format_args!("{text}"));
+        notice!(
+            self,
+            ctx,
+            "Source node replied to SLOTSSNAPSHOT, syncing slots snapshot can continue..."
+        );
     }
 
     fn refused_by_source(&mut self, ctx: &mut Ctx<'_>, on_channel: bool, error: &str) {
@@ -300,8 +311,7 @@ impl Node {
         task.channel_state = TaskState::Completed;
         task.enter(ctx, TaskState::ReadyToStream);
         ctx.out.effects.push(Effect::ReplClose(link));
-        let text = "RDB channel snapshot transfer completed for the import task.";
-        self.log(ctx, Level::Notice, format_args!("{text}"));
+        notice!(self, ctx, "RDB channel snapshot transfer completed for the import task.");
     }
 
     /// Carries out the writes that have come while keys did.
@@ -310,20 +320,22 @@ impl Node {
         let Some(link) = task.main else { return };
         let writes = std::mem::take(&mut task.buffer);
         let bytes: u64 = writes.iter().map(|write| write.wire_bytes()).sum();
-        let text = format_args!(
+        notice!(
+            self,
+            ctx,
             "Starting to stream accumulated buffer for the import task ({bytes} bytes)"
         );
-        self.log(ctx, Level::Notice, text);
         for write in &writes {
             self.apply_migrated(ctx, link, write);
         }
         let Some(task) = &mut self.slot_migration.task else { return };
         task.applied = bytes;
         task.enter(ctx, TaskState::WaitStreamEof);
-        let text = format_args!(
+        notice!(
+            self,
+            ctx,
             "Successfully streamed accumulated buffer for the import task, applied offset: {bytes}"
         );
-        self.log(ctx, Level::Notice, text);
         self.tell_slots(ctx, link, SlotMessage::Applied(bytes));
     }
 

@@ -172,11 +172,6 @@ impl Node {
         Reply::Array(self.slot_migration.jobs.iter().map(|job| job.reply(ctx)).collect())
     }
 
-    /// The job that a connection belongs to.
-    pub(super) fn job_of(&self, link: LinkId) -> Option<usize> {
-        self.slot_migration.jobs.iter().position(|job| job.link == Some(link))
-    }
-
     /// Logs something about a job, with its description between two texts.
     pub(super) fn log_job(
         &self,

@@ -1,9 +1,9 @@
 //! How jobs end in Valkey 9, and what is done for them regularly.
 
 use crate::Node;
-use crate::bus::BusLine;
 use crate::effect::{Ctx, Effect};
 use crate::persistence::child::ChildTask;
+use crate::slot_migration::MIGRATES_WITH_JOBS;
 use crate::slot_migration::job::{JobSide, JobState};
 use crate::wire::migration::SlotSignal;
 use sim_store::resp::args;
@@ -65,22 +65,21 @@ impl Node {
         else {
             return;
         };
-        let text = "Slot migration target dropped, killing fork child.";
-        self.log(ctx, Level::Notice, format_args!("{text}"));
-        let text = match self.has_keys_to_send() {
+        notice!(self, ctx, "Slot migration target dropped, killing fork child.");
+        let text = match self.slot_migration.has_keys_to_send() {
             true => format!("Killing running slot migration child: {pid}"),
             false => format!("Slot migration child {pid} is already exiting, not killing."),
         };
         self.stop_sending_keys();
-        self.log(ctx, Level::Notice, format_args!("{text}"));
+        notice!(self, ctx, "{text}");
     }
 
     /// The child that sent keys has ended.
     pub(super) fn job_child_ended(&mut self, ctx: &mut Ctx<'_>, all: bool) {
         let begins = "Background SLOT MIGRATION transfer terminated";
         match all {
-            true => self.log(ctx, Level::Notice, format_args!("{begins} with success")),
-            false => self.log(ctx, Level::Warning, format_args!("{begins} by signal 10")),
+            true => notice!(self, ctx, "{begins} with success"),
+            false => warning!(self, ctx, "{begins} by signal 10"),
         }
         let jobs = self.slot_migration.jobs.iter();
         let waits = jobs.enumerate().find(|(_, job)| job.state == JobState::Snapshotting);
@@ -162,15 +161,10 @@ impl Node {
         true
     }
 
-    /// Deletes the keys of slots that a job has given away. A task of Redis deletes them when no pause forbids it.
-    pub(crate) fn drop_migrated_keys(&mut self, ctx: &mut Ctx<'_>, slots: &[Slot]) {
-        if !self.config.version.is_valkey() {
-            return;
-        }
-        for &slot in slots {
-            let (me, bus) = (self.bus.myself, &self.bus);
-            let (me, shard) = (bus.id_of(ctx.ids, me), bus.shard_id(ctx.ids, me));
-            self.log_cluster(ctx, BusLine::DirtySlot { slot, me, shard });
+    /// Deletes the keys of a slot that a job exported. A Redis task trims them later, when no pause forbids it.
+    pub(crate) fn drop_migrated_keys(&mut self, ctx: &mut Ctx<'_>, slot: Slot) {
+        if MIGRATES_WITH_JOBS.is_in(self.config.version.release()) {
+            self.with_bus(ctx, |bus, ctx| bus.log_dirty_slot(ctx, slot));
             self.delete_keys_of(ctx, slot);
         }
     }
@@ -204,10 +198,11 @@ impl Node {
         }
         if !exports.is_empty() {
             let client = self.requester();
-            let text = format_args!(
+            notice!(
+                self,
+                ctx,
                 "Canceled all in progress slot migrations (user request from '{client}')"
             );
-            self.log(ctx, Level::Notice, text);
         }
         !exports.is_empty()
     }

@@ -40,15 +40,6 @@ impl Node {
         }
     }
 
-    /// Whether one of these slots is being given away.
-    pub(crate) fn exported_slot(&self, slots: &SlotSet) -> Option<Slot> {
-        let jobs = self.slot_migration.jobs.iter();
-        let exports = jobs.filter(|job| job.side == JobSide::Export && !job.state.is_over());
-        let mut taken =
-            exports.filter_map(|job| slots.iter().find(|slot| job.slots.contains(*slot)));
-        taken.next()
-    }
-
     fn dial_target(&mut self, ctx: &mut Ctx<'_>, at: usize) {
         let target = self.slot_migration.jobs[at].ends.map(|(_, target)| target);
         let Some(peer) = target.and_then(|target| self.bus.table.find(target)) else {
@@ -65,7 +56,7 @@ impl Node {
 
     /// The connection to the target is there.
     pub(super) fn reached_target(&mut self, ctx: &mut Ctx<'_>, link: LinkId) {
-        let Some(at) = self.job_of(link) else { return };
+        let Some(at) = self.slot_migration.job_of(link) else { return };
         self.log_job(ctx, at, Level::Notice, ("Slot migration", " connection established."));
         self.move_job(ctx, at, JobState::Establishing);
         let job = &self.slot_migration.jobs[at];

@@ -2,7 +2,7 @@
 //! these when the source allows it. Its replicas are told that a job has begun and how it has ended.
 
 use crate::Node;
-use crate::bus::Todo;
+use crate::bus::{Bus, Todo};
 use crate::effect::{Ctx, LinkId, Notice};
 use crate::slot_migration::job::{JobSide, JobState, SlotJob};
 use crate::slot_migration::reach;
@@ -58,20 +58,11 @@ impl Node {
         let Some(source) = self.bus.table.find(from) else {
             return Some("Target node does not know the source node");
         };
-        if self.imports_any(slots) {
+        if self.slot_migration.imports_any(slots) {
             return Some("Slot is already being imported on the target by a different migration");
         }
         let is_owner = slots.iter().all(|slot| self.bus.slots.owner(slot) == Some(source));
         (!is_owner).then_some("Target node does not agree about current slot ownership")
-    }
-
-    /// Whether one of these slots is being got from another node.
-    pub(super) fn imports_any(&self, slots: &SlotSet) -> bool {
-        self.slot_migration.jobs.iter().any(|job| {
-            job.side == JobSide::Import
-                && !job.state.is_over()
-                && slots.iter().any(|slot| job.slots.contains(slot))
-        })
     }
 
     fn track_import(
@@ -132,7 +123,7 @@ impl Node {
     /// The slots are mine, and all nodes shall know.
     fn take_granted_slots(&mut self, ctx: &mut Ctx<'_>, at: usize) {
         self.move_job(ctx, at, JobState::FailoverGranted);
-        self.bump_epoch_without_consensus(ctx);
+        self.with_bus(ctx, Bus::bump_epoch_without_consensus);
         let job = &self.slot_migration.jobs[at];
         let (slots, ends) = (job.slots.clone(), job.ends);
         self.bus.take_slots(&slots, self.bus.myself);
@@ -141,7 +132,7 @@ impl Node {
                 ctx.out.notice(Notice::Imported { from, first, last });
             }
         }
-        self.bus.todo.add(Todo::UPDATE | Todo::SAVE | Todo::FSYNC | Todo::TELL_ALL);
+        self.bus.defer(Todo::UPDATE | Todo::SAVE | Todo::FSYNC | Todo::TELL_ALL);
         let after = " completed successfully. This node is now the owner of the slots";
         self.log_job(ctx, at, Level::Notice, ("Slot migration", after));
         self.finish_job(ctx, at, JobState::Success, "");

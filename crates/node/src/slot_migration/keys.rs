@@ -8,6 +8,7 @@ use crate::clients::command;
 use crate::effect::{Ctx, Effect, LinkId};
 use crate::persistence::child::ChildTask;
 use crate::persistence::loading::key_delay;
+use crate::slot_migration::MIGRATES_WITH_JOBS;
 use crate::wire::migration::{KeyBatch, SlotMessage, SlotSignal};
 use crate::wire::replication::Write;
 use sim_store::keys::dump::{self, Dump};
@@ -27,7 +28,7 @@ pub(super) struct KeySending {
     to: LinkId,
     /// What is being written, and the transfer by which it is.
     batch: KeyBatch,
-    transfer: u32,
+    pub(super) transfer: u32,
 }
 
 /// The keys that are written next, after so many, if each takes this long.
@@ -61,18 +62,9 @@ impl Node {
         let delay = self.config.rdb_key_save_delay;
         let batch = next_batch(dump, first, key_delay(1, delay));
         let takes = starts_in + key_delay(batch.count, delay) + dump::handling_time(batch.bytes);
-        self.replication.transfers += 1;
-        let transfer = self.replication.transfers;
+        let transfer = self.replication.next_transfer();
         self.slot_migration.sending = Some(KeySending { to, batch, transfer });
         ctx.out.effects.push(Effect::Transfer { number: transfer, takes });
-    }
-
-    pub(super) fn sends_keys_by(&self, transfer: u32) -> bool {
-        self.slot_migration.sending.as_ref().is_some_and(|sending| sending.transfer == transfer)
-    }
-
-    pub(super) fn has_keys_to_send(&self) -> bool {
-        self.slot_migration.sending.is_some()
     }
 
     /// The child has written some keys.
@@ -98,7 +90,7 @@ impl Node {
 
     /// The child has ended, because it had sent all keys or because it could not.
     pub(crate) fn slots_child_ended(&mut self, ctx: &mut Ctx<'_>, all: bool) {
-        match self.config.version.is_valkey() {
+        match MIGRATES_WITH_JOBS.is_in(self.config.version.release()) {
             true => self.job_child_ended(ctx, all),
             false => self.keys_are_sent(ctx, all),
         }

@@ -33,7 +33,11 @@ use crate::slot_migration::trim::MasterTask;
 use crate::wire::migration::{SlotMessage, SlotSignal};
 use crate::wire::replication::ReplMessage;
 use sim_store::keys::footprint::{Footprint, MemoryTally};
-use sim_store::slot::SlotSet;
+use sim_store::rules::Since;
+use sim_store::slot::{Slot, SlotSet};
+
+/// Valkey migrates slots with jobs, Redis with tasks.
+const MIGRATES_WITH_JOBS: Since = Since::VALKEY;
 
 /// A state that a side of a migration can get into, by the name that CLUSTER MIGRATION STATUS or CLUSTER
 /// GETSLOTMIGRATIONS has for it.
@@ -128,6 +132,43 @@ impl SlotMigrations {
         task.is_some_and(|task| task.main == Some(link) || task.channel == Some(link))
             || self.jobs.iter().any(|job| job.link == Some(link))
     }
+
+    /// Returns true if a job is importing one of these slots.
+    fn imports_any(&self, slots: &SlotSet) -> bool {
+        self.jobs.iter().any(|job| {
+            job.side == JobSide::Import
+                && !job.state.is_over()
+                && slots.iter().any(|slot| job.slots.contains(slot))
+        })
+    }
+
+    /// Returns one of these slots that a job is exporting.
+    pub(crate) fn exported_slot(&self, slots: &SlotSet) -> Option<Slot> {
+        let jobs = self.jobs.iter();
+        let exports = jobs.filter(|job| job.side == JobSide::Export && !job.state.is_over());
+        let mut taken =
+            exports.filter_map(|job| slots.iter().find(|slot| job.slots.contains(*slot)));
+        taken.next()
+    }
+
+    /// Returns the index of the job that owns a connection.
+    fn job_of(&self, link: LinkId) -> Option<usize> {
+        self.jobs.iter().position(|job| job.link == Some(link))
+    }
+
+    fn sends_keys_by(&self, transfer: u32) -> bool {
+        self.sending.as_ref().is_some_and(|sending| sending.transfer == transfer)
+    }
+
+    fn has_keys_to_send(&self) -> bool {
+        self.sending.is_some()
+    }
+
+    /// Drops all jobs, because the dataset is being replaced.
+    pub(crate) fn forget_slot_jobs(&mut self) {
+        self.jobs.clear();
+        self.of_master = None;
+    }
 }
 
 impl Node {
@@ -161,14 +202,14 @@ impl Node {
                 None
             }
             Input::ReplUp(end) if self.slot_migration.has_link(end.id) => {
-                match self.job_of(end.id) {
+                match self.slot_migration.job_of(end.id) {
                     Some(_) => self.reached_target(ctx, end.id),
                     None => self.reached_source(ctx, end.id),
                 }
                 None
             }
             Input::ReplLost(end, loss) if self.slot_migration.has_link(end.id) => {
-                match self.job_of(end.id) {
+                match self.slot_migration.job_of(end.id) {
                     Some(at) if end.id.is_opener() => self.target_lost(ctx, at, loss),
                     Some(at) => self.exporter_lost(ctx, at),
                     None if end.id.is_opener() => self.source_lost(ctx, end.id, loss),
@@ -176,7 +217,7 @@ impl Node {
                 }
                 Some(input)
             }
-            Input::TransferDone(number) if self.sends_keys_by(number) => {
+            Input::TransferDone(number) if self.slot_migration.sends_keys_by(number) => {
                 self.send_more_keys(ctx);
                 None
             }
@@ -186,7 +227,7 @@ impl Node {
 
     /// The other side of a migration says something.
     fn slot_message(&mut self, ctx: &mut Ctx<'_>, link: LinkId, message: SlotMessage) {
-        match (self.job_of(link), message) {
+        match (self.slot_migration.job_of(link), message) {
             (Some(at), message) if link.is_opener() => self.target_says(ctx, at, message),
             (Some(at), message) => self.exporter_says(ctx, at, message),
             (None, SlotMessage::Establish { id, slots, from }) => {

@@ -1,11 +1,10 @@
 //! The change of owners: the destination takes all slots in one step, and the source hears of it.
 
 use crate::Node;
-use crate::bus::Todo;
+use crate::bus::{Bus, Todo};
 use crate::effect::{Ctx, Effect, Notice};
 use crate::slot_migration::task::{TaskSide, TaskState, ranges};
 use sim_store::slot::SlotSet;
-use sim_store::text::log::Level;
 
 impl Node {
     /// The source has sent all and holds writes back: the slots are mine, and all nodes shall know.
@@ -16,16 +15,15 @@ impl Node {
         if let Some(link) = task.main.take() {
             ctx.out.effects.push(Effect::ReplClose(link));
         }
-        let text = format_args!("Import task {id} is ready to takeover slots: {}", ranges(&slots));
-        self.log(ctx, Level::Notice, text);
+        notice!(self, ctx, "Import task {id} is ready to takeover slots: {}", ranges(&slots));
         self.bus.take_slots(&slots, self.bus.myself);
         for (first, last) in slots.runs() {
             ctx.out.notice(Notice::Imported { from, first, last });
         }
-        self.bump_epoch_without_consensus(ctx);
-        self.save_config(ctx, true);
+        self.with_bus(ctx, Bus::bump_epoch_without_consensus);
+        self.bus.save_config(ctx, true);
         // The masters with slots are not counted again: `cluster_size` stays as it was until something else happens.
-        self.bus.todo.add(Todo::TELL_ALL);
+        self.bus.defer(Todo::TELL_ALL);
         self.complete_migration(ctx);
     }
 
@@ -45,11 +43,12 @@ impl Node {
         } else {
             let state = task.state.name();
             self.cancel_migration(ctx, "slots configuration updated");
-            let text = format_args!(
+            warning!(
+                self,
+                ctx,
                 "ASM config update failed: ASM task is not in the correct state for config update: \
                  {state}"
             );
-            self.log(ctx, Level::Warning, text);
         }
         true
     }
@@ -66,9 +65,7 @@ impl Node {
             TaskSide::Source => "migrated",
         };
         let title = side.title();
-        let text =
-            format_args!("{title} task {id} completed for slots: {slots} ({did} {keys} keys)");
-        self.log(ctx, Level::Notice, text);
+        notice!(self, ctx, "{title} task {id} completed for slots: {slots} ({did} {keys} keys)");
         if side == TaskSide::Source {
             self.clients.hands_over = false;
         }

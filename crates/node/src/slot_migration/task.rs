@@ -1,8 +1,8 @@
 //! A task: what one side of a migration remembers of it, in Redis 8.4 and later, and how CLUSTER MIGRATION STATUS
 //! shows it.
 
-use crate::Node;
 use crate::effect::{Ctx, LinkId, Notice};
+use crate::slot_migration::SlotMigrations;
 use crate::slot_migration::reach;
 use crate::wire::migration::MigrationId;
 use crate::wire::replication::Write;
@@ -224,11 +224,11 @@ pub(super) fn ranges(slots: &SlotSet) -> String {
     runs.collect::<Vec<_>>().join(" ")
 }
 
-impl Node {
+impl SlotMigrations {
     /// `CLUSTER MIGRATION STATUS [ID id | ALL]`: the task that runs, and those that are over.
     pub(crate) fn migration_status(&self, ctx: &Ctx<'_>, id: Option<&str>) -> Reply {
-        let running = self.slot_migration.task.iter().map(|task| &**task);
-        let all = running.chain(&self.slot_migration.over);
+        let running = self.task.iter().map(|task| &**task);
+        let all = running.chain(&self.over);
         let meant = all.filter(|task| id.is_none_or(|id| task.id.to_string() == id));
         Reply::Array(meant.map(|task| task.reply(ctx)).collect())
     }

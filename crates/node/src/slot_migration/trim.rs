@@ -7,7 +7,6 @@ use crate::slot_migration::job::JobSide;
 use crate::slot_migration::task::{TaskSide, TaskState, ranges};
 use sim_store::resp::{Args, args};
 use sim_store::slot::{Slot, SlotSet};
-use sim_store::text::log::Level;
 use sim_store::text::number;
 
 /// What a replica knows of a task of its master.
@@ -36,15 +35,13 @@ impl Node {
         if !self.bus.is_master() {
             for slots in std::mem::take(&mut self.slot_migration.trims) {
                 let slots = ranges(&slots);
-                let text = format_args!("Cancelling the pending trim job for slots: {slots}");
-                self.log(ctx, Level::Notice, text);
+                notice!(self, ctx, "Cancelling the pending trim job for slots: {slots}");
             }
             return;
         }
         if self.clients_paused() {
             if !std::mem::replace(&mut self.slot_migration.told_of_wait, true) {
-                let text = "Trim job is deferred since pause action is in effect.";
-                self.log(ctx, Level::Notice, format_args!("{text}"));
+                notice!(self, ctx, "Trim job is deferred since pause action is in effect.");
             }
             return;
         }
@@ -58,8 +55,7 @@ impl Node {
     fn trim(&mut self, ctx: &mut Ctx<'_>, slots: &SlotSet) {
         let keys: usize = slots.iter().map(|slot| self.keys.delete_slot(slot)).sum();
         let slots = ranges(slots);
-        let text = format_args!("Background trim started for slots: {slots} to trim {keys} keys.");
-        self.log(ctx, Level::Notice, text);
+        notice!(self, ctx, "Background trim started for slots: {slots} to trim {keys} keys.");
     }
 
     /// My master has deleted the keys of some slots: `TRIMSLOTS RANGES count first last …`.
@@ -87,7 +83,7 @@ impl Node {
              slots: {}",
             ranges(&left)
         );
-        self.log(ctx, Level::Notice, format_args!("{text}"));
+        notice!(self, ctx, "{text}");
         self.slot_migration.trims.push(left);
     }
 
@@ -127,8 +123,7 @@ impl Node {
         let imports = task.side == TaskSide::Destination;
         if imports && task.end.is_none() {
             let (id, slots) = (&task.id, ranges(&task.slots));
-            let text = format_args!("Import task {id} from old master failed: slots={slots}");
-            self.log(ctx, Level::Warning, text);
+            warning!(self, ctx, "Import task {id} from old master failed: slots={slots}");
         }
         let has_failed = task.end == Some(TaskState::Failed) || imports && task.end.is_none();
         // What was not imported to the end is of no use, and what was given away is at its new owner.

@@ -3,7 +3,7 @@
 //!
 //! Everything is indexed by [`PeerIx`], which stays the same for as long as the node is known, also
 //! when a handshake gives it its real id. What gossip touches for every node it speaks of takes two
-//! bytes each (`vital`). What a packet touches once is in [`Peer`]; the rest is in [`History`].
+//! bytes each (`vital`). What a packet touches once is in [`Peer`]; the rest is in [`PeerHistory`].
 //!
 //! Pings, pongs, flags, links and failure reports change only through the table. It keeps count of
 //! the nodes that make the cron look closer ([`Census`]), and marks those that gossip and the cron need

@@ -28,7 +28,7 @@ pub struct Peer {
     /// The slots I assign to it.
     pub slots: Arc<SlotSet>,
     /// The connection that is my outbound link to it, or `NO_LINK`; and `REPORTED` if any report says that it fails
-    /// (see [`History::fail_reports`]).
+    /// (see [`PeerHistory::fail_reports`]).
     link: u32,
     /// Its master; `NOBODY` = it has none, or I do not know it.
     replica_of: u16,

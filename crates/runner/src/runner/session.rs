@@ -15,10 +15,10 @@ use sim_engine::stage::external::{ClientAct, ExternalAct, RecordedAct};
 use sim_engine::world::remote::{RemoteAct, RemoteEvent, RemoteLink};
 use sim_engine::world::{ClientEvent, ProcessStatus};
 use sim_scenario::diagnostic::{Diagnostic, Rejected};
-use sim_scenario::file::{ScenarioFile, ScriptStep, ScriptTable};
+use sim_scenario::file::{ScenarioFile, ScriptStep};
 use sim_scenario::located::Located;
-use sim_scenario::plan::{Plan, recording};
-use sim_scenario::step::Step;
+use sim_scenario::plan::{Added, Plan, ScriptBuilder, recording};
+use sim_scenario::step::{Command, ProcessAction, Step};
 use sim_store::id::NodeId;
 use sim_store::time::{Span, Time};
 
@@ -37,6 +37,8 @@ pub struct LiveSession<'a> {
     load: Load<'a>,
     /// What stands above the steps.
     above: ScenarioFile,
+    /// The plan that the next step is appended to. It has only the earlier steps that later ones depend on.
+    context: Plan,
     /// The plan of the last step, or that which the session began with.
     plan: Plan,
     /// The run, unless a step is running.
@@ -95,10 +97,21 @@ pub struct StepError {
 }
 
 impl StepError {
+    fn invalid(message: &str) -> StepError {
+        StepError { message: message.to_owned(), is_unmet: false }
+    }
+
     fn of(diagnostic: &Diagnostic, is_unmet: bool) -> StepError {
         let Diagnostic { message, label, hint, .. } = diagnostic;
         let hint = hint.as_deref().map_or_else(String::new, |hint| format!(" ({hint})"));
         StepError { message: format!("{message}: {label}{hint}").replace('\n', " "), is_unmet }
+    }
+}
+
+impl From<Box<Rejected>> for StepError {
+    fn from(rejected: Box<Rejected>) -> StepError {
+        let last = rejected.diagnostics.last();
+        last.map_or_else(|| StepError::invalid("invalid step"), |error| StepError::of(error, false))
     }
 }
 
@@ -145,9 +158,12 @@ impl<'a> LiveSession<'a> {
             ExternalAct::Server(..) => None,
         };
         let next_client = plan.recording.iter().filter_map(client).max().unwrap_or(1);
+        let mut context = load(&text(&lenient(&above)))?;
+        context.steps.retain(|step| is_context(&step.step));
         Ok(LiveSession {
             load,
             above,
+            context,
             plan,
             run,
             lent: None,
@@ -357,7 +373,7 @@ impl<'a> LiveSession<'a> {
         let plan = self.plan_of(&format!("expect {text}"))?;
         match plan.steps.last().map(|step| &step.step) {
             Some(Step::Expect(_) | Step::ExpectReply(_)) => Ok(SessionCondition(plan)),
-            _ => Err(StepError { message: "this is no condition".to_owned(), is_unmet: false }),
+            _ => Err(StepError::invalid("this is no condition")),
         }
     }
 
@@ -372,23 +388,11 @@ impl<'a> LiveSession<'a> {
         }
     }
 
-    /// A plan that ends with this step, behind those that name something in it.
+    /// Parses a step, and returns a plan that ends with it.
     fn plan_of(&self, line: &str) -> Result<Plan, StepError> {
-        let own = self.above.script.value.steps.iter().filter_map(|step| match &step.value {
-            ScriptStep::Line(line) => Some(line),
-            ScriptStep::Repeat(_) => None,
-        });
-        let lines = own.chain(self.done.iter().map(|step| &step.line));
-        let steps = lines.filter(|line| prepares_others(line)).cloned().chain([line.to_owned()]);
-        let steps = steps.collect();
-        self.load(&self.with_steps(steps))
-    }
-
-    fn with_steps(&self, steps: Vec<String>) -> ScenarioFile {
-        let steps = steps.into_iter().map(|line| Located::new(ScriptStep::Line(line))).collect();
-        // A session may end before a fault has done anything.
-        let script = Located::new(ScriptTable { strict: Some(Located::new(false)), steps });
-        ScenarioFile { script, recording: None, ..self.above.clone() }
+        let mut script = ScriptBuilder::new(self.context.clone());
+        script.parse(&[Added { place: "the step", text: line }]);
+        Ok(script.finish()?)
     }
 
     /// The session up to now as a scenario. `None` if clients have said too much to keep it.
@@ -408,18 +412,11 @@ impl<'a> LiveSession<'a> {
     /// If the last step is wrong, or clients have said too much to keep it.
     pub fn again(&self, then: Option<&str>) -> Result<Plan, StepError> {
         let too_long = "clients have said too much to keep it; SIM RESET begins again";
-        let mistake = || StepError { message: too_long.to_owned(), is_unmet: false };
-        let mut file = self.file(true, |_, step| !step.is_unmet).ok_or_else(mistake)?;
-        let then = then.map(|line| Located::new(ScriptStep::Line(line.to_owned())));
-        file.script.value.steps.extend(then);
-        self.load(&file)
-    }
-
-    fn load(&self, file: &ScenarioFile) -> Result<Plan, StepError> {
-        (self.load)(&text(file)).map_err(|rejected| match rejected.diagnostics.last() {
-            Some(mistake) => StepError::of(mistake, false),
-            None => StepError { message: "not understood".to_owned(), is_unmet: false },
-        })
+        let mut file = self
+            .file(true, |_, step| !step.is_unmet)
+            .ok_or_else(|| StepError::invalid(too_long))?;
+        file.script.value.steps.extend(then.map(script_line));
+        Ok((self.load)(&text(&file))?)
     }
 
     fn file(
@@ -433,9 +430,8 @@ impl<'a> LiveSession<'a> {
             true => "# the end of the session came during the last step".to_owned(),
             false => format!("{}# the end of the session", time_of(self.now())),
         };
-        let mut file = self.with_steps(steps.chain([end]).collect());
-        let own = self.above.script.value.steps.iter().cloned();
-        file.script.value.steps.splice(0..0, own);
+        let mut file = lenient(&self.above);
+        file.script.value.steps.extend(steps.chain([end]).map(script_line));
         let lasted = self.now().since(Time::ZERO);
         let limit = format!("{}s", (lasted + USUAL_LIMIT).as_micros() / 1_000_000);
         file.limit = (lasted > USUAL_LIMIT).then(|| Located::new(limit));
@@ -443,7 +439,7 @@ impl<'a> LiveSession<'a> {
             // The replay stops where the session did. A step whose length is known in advance would be rejected for
             // exceeding that limit, and runs to its end instead.
             file.limit = Some(Located::new(seconds(self.now())));
-            if self.load(&file).is_err() {
+            if (self.load)(&text(&file)).is_err() {
                 file.limit = Some(Located::new(seconds(Time::ZERO + LONGEST)));
             }
         }
@@ -471,11 +467,31 @@ fn seconds(time: Time) -> String {
     format!("{}.{:06}s", time.0 / 1_000_000, time.0 % 1_000_000)
 }
 
-/// Whether a later step may name what this one gives a name or an address to, or ask a node that this one starts.
-fn prepares_others(line: &str) -> bool {
-    let mut words = line.split_whitespace();
-    matches!(words.next(), Some("let" | "move" | "start" | "restart"))
-        || words.any(|word| word == "at")
+/// Returns true if the validity of later steps depends on this one: it defines a name or an address, or starts a node,
+/// a listener or a workload.
+fn is_context(step: &Step) -> bool {
+    use ProcessAction::{Restart, Start};
+    step.moves().next().is_some()
+        || matches!(
+            step,
+            Step::Let(..)
+                | Step::Process(Start | Restart, _)
+                | Step::Command(Command::Server(_))
+                | Step::Listen(_)
+                | Step::StartWorkload(_)
+                | Step::StopWorkload(_)
+        )
+}
+
+/// Returns the scenario without its recording, and not strict: a session may end before a fault has any effect.
+fn lenient(file: &ScenarioFile) -> ScenarioFile {
+    let mut file = ScenarioFile { recording: None, ..file.clone() };
+    file.script.value.strict = Some(Located::new(false));
+    file
+}
+
+fn script_line(line: impl Into<String>) -> Located<ScriptStep> {
+    Located::new(ScriptStep::Line(line.into()))
 }
 
 fn without_limit(file: &ScenarioFile) -> ScenarioFile {
@@ -582,6 +598,34 @@ mod tests {
             assert!(outcome.is_ok(), "{line}: {outcome:?}");
         }
         assert_eq!(session.holds("7206 state fail"), Ok(true));
+    }
+
+    #[test]
+    fn steps_and_conditions_do_not_reload_the_scenario() {
+        let loads = std::cell::Cell::new(0);
+        let counting = |text: &str| {
+            loads.set(loads.get() + 1);
+            read(text)
+        };
+        let file = sim_scenario::parse("session", CLUSTER.as_bytes(), &[]).unwrap();
+        let mut session = LiveSession::begin(&file, &counting).unwrap();
+        loads.set(0);
+        for line in [
+            "let victim = owner of slot 0",
+            "listen on 7001 subscribe news",
+            "send on 7002 publish news hello",
+            "wait until listeners heard hello",
+            "restart 7004 at 10.0.0.9",
+            "redis-cli --cluster info 10.0.0.9:7004",
+            "kill {victim}",
+            "wait until 7001 sees {victim} fail",
+        ] {
+            let outcome = session.step(line);
+            assert!(outcome.is_ok(), "{line}: {outcome:?}");
+        }
+        assert_eq!(session.holds("7000 stopped"), Ok(true));
+        assert_eq!(loads.get(), 0);
+        assert_eq!(replay(&session), (Ending::Done, session.fingerprint()));
     }
 
     /// What a real server says that has this name and no slots.

@@ -15,6 +15,7 @@ use crate::listing::{
     ListedCluster, ListedNode, ListedRole, ListingUse, Mistake, Place, Problem, absent, suspicion,
 };
 use sim_store::id::NodeId;
+use sim_store::rules::majority;
 use sim_store::slot::{SLOTS, Slot, SlotSet};
 
 /// All that is said of one node.
@@ -354,7 +355,7 @@ fn nodes(reports: &IndexMap<NodeId, NodeReports>) -> Result<Vec<ListedNode>, Vec
             host_name: name.or(host_name.as_ref()).cloned(),
             role,
             config_epoch: *config_epoch,
-            is_up: report.has_spoken || report.failing * 2 < report.listed,
+            is_up: report.has_spoken || report.listed - report.failing >= majority(report.listed),
             never_takes_over: flags.never_takes_over,
             place: place.clone(),
         });

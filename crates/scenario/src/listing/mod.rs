@@ -2,7 +2,7 @@
 //! --cluster check`, or what a client library made of them.
 //!
 //! The text comes out of a terminal, a ticket or a log: with prompts, quotes and line numbers around it, from any
-//! version since 3.0, and from one node or from several that disagree. [`read`] makes one [`Cluster`] of it, or
+//! version since 3.0, and from one node or from several that disagree. [`read`] makes one [`ListedCluster`] of it, or
 //! says which line is wrong and what was expected there.
 //!
 //! *Architecture invariant:* pure text in, plain data out. Nothing here knows what the cluster is for, and no

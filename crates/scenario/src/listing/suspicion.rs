@@ -4,6 +4,7 @@ use crate::listing::ListedNode;
 use crate::listing::entry::{ListedEntry, ListedHealth};
 use crate::listing::views::NodeListing;
 use sim_store::id::NodeId;
+use sim_store::rules::majority;
 
 /// Takes nodes to run that are only suspected, and says which these are.
 ///
@@ -11,7 +12,8 @@ use sim_store::id::NodeId;
 /// there it is enough that all nodes that were asked agree, if there are several.
 pub(super) fn without_proof(nodes: &mut [ListedNode], views: &[NodeListing]) -> Vec<NodeId> {
     let masters = || nodes.iter().filter(|node| node.slots().is_some());
-    let is_majority_gone = masters().filter(|node| !node.is_up).count() * 2 >= masters().count();
+    let is_majority_gone =
+        masters().filter(|node| node.is_up).count() < majority(masters().count());
     let mut suspected = Vec::new();
     for node in nodes.iter_mut().filter(|node| !node.is_up) {
         let said = || views.iter().flat_map(|view| &view.entries).filter(|it| it.id == node.id);

@@ -3,6 +3,7 @@
 //! A plan is plain data. It is made before anything runs and does not depend on how anything runs.
 
 mod braces;
+mod builder;
 pub mod defects;
 pub mod directive;
 mod header;
@@ -18,6 +19,7 @@ mod validate;
 pub mod versions;
 mod workloads;
 
+pub use builder::{Added, ScriptBuilder};
 pub use header::LIMIT;
 pub(crate) use nodes::listing_mistakes;
 pub use snapshot_test::TestSettings;
@@ -230,7 +232,7 @@ fn assemble(
     let has_all_workloads = has_all_keys && reader.mistakes.len() == before;
     let recording = recording::read(file.recording.as_ref(), &mut reader);
     let script::Script { steps, gaps } =
-        script::read(&file.script, &source, &roster, header.start, &mut reader);
+        script::read(&file.script, &[], &roster, header.start, &mut reader);
     let lesson = lesson::read(file, &steps, &mut reader);
     let test = snapshot_test::read(file.test.as_ref(), &mut reader);
     let ValueReader { mut mistakes, mut notes, .. } = reader;

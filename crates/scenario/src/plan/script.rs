@@ -28,32 +28,27 @@ pub(super) struct Script {
     pub(super) gaps: Vec<usize>,
 }
 
+/// Parses a script that follows the `earlier` steps, and can use the names that they define.
 pub(super) fn read(
     script: &Located<ScriptTable>,
-    source: &Source,
+    earlier: &[PlannedStep],
     roster: &Roster,
     start: Wall,
     reader: &mut ValueReader<'_>,
 ) -> Script {
-    let mut roster = roster.clone();
+    let (source, mut roster) = (reader.source, roster.clone());
     for address in moved_to(&script.value.steps, source, Context { roster: &roster, start }) {
         roster.add_later(address);
     }
     let context = Context { roster: &roster, start };
     let all_names = braces::names_given(lines(&script.value.steps).into_iter());
-    let mut block = StepReader {
-        source,
-        context,
-        names: BTreeMap::new(),
-        all_names,
-        invalid: Vec::new(),
-        reader,
-    };
+    let names = earlier.iter().filter_map(|step| defined_name(&step.step)).collect();
+    let mut block = StepReader { source, context, names, all_names, invalid: Vec::new(), reader };
     let steps = block.read(&script.value.steps, false);
     let gap = |line: &usize| steps.iter().position(|step| step.span.start > *line);
     let gaps = block.invalid.iter().map(|line| gap(line).unwrap_or(steps.len())).collect();
-    // Where entries were taken out because they are wrong, the script was not empty.
-    if script.value.steps.is_empty() && reader.mistakes.is_empty() {
+    // Invalid entries have been removed. A script without a location is generated, and gets its steps later.
+    if script.value.steps.is_empty() && !script.span.is_empty() && reader.mistakes.is_empty() {
         let mistake =
             Diagnostic::new("the script has no steps", script.span.clone(), "nothing to do");
         reader.complain(mistake.hint("for example steps = [\"start all\", \"wait 5s\"]"));
@@ -117,14 +112,7 @@ impl StepReader<'_, '_> {
                     last_is_known = true;
                     // A date has no braces, so the step begins at the same place in both.
                     let text = line.text[begin..].trim_end().to_owned();
-                    if let Step::Let(name, what) = &step {
-                        let example = match what {
-                            Nameable::Node(_) => Named::Node(NodeNo(0)),
-                            Nameable::Number(..) => Named::Number(1),
-                            Nameable::Id(id) => Named::Id(*id),
-                        };
-                        self.names.insert(name.clone(), example);
-                    }
+                    self.names.extend(defined_name(&step));
                     let span = line.whole();
                     let lasts = lasts.or_else(|| usually_lasts(&step));
                     steps.push(PlannedStep {
@@ -260,8 +248,19 @@ impl StepReader<'_, '_> {
     }
 }
 
-/// How long a step lasts that does not say so; forever, if nothing is given.
-fn usually_lasts(step: &Step) -> Option<Span> {
+/// Returns the name that a `let` defines, with an example of its value.
+fn defined_name(step: &Step) -> Option<(String, Named)> {
+    let Step::Let(name, what) = step else { return None };
+    let example = match what {
+        Nameable::Node(_) => Named::Node(NodeNo(0)),
+        Nameable::Number(..) => Named::Number(1),
+        Nameable::Id(id) => Named::Id(*id),
+    };
+    Some((name.clone(), example))
+}
+
+/// Returns the default duration of a step without `for`.
+pub(super) fn usually_lasts(step: &Step) -> Option<Span> {
     match step {
         Step::Process(action, _) => action.usually_lasts(),
         _ => None,

@@ -3,8 +3,9 @@
 //! One file for each family of steps. A family is a list of verbs and a function that reads the words
 //! behind one of them; nothing else has to know it. A step only *says* what is to be done:
 //! whether it can be is checked in [`plan`](crate::plan), and the
-//! [`runner`](sim_runner::runner) does it.
+//! `sim_runner` does it.
 
+mod build;
 mod client;
 mod conjunction;
 mod direct;
@@ -22,6 +23,7 @@ mod typed;
 mod wait;
 mod workload;
 
+pub use build::TimedStep;
 pub(crate) use direct::is_redis_command;
 pub use name::{Nameable, Selector};
 pub use pasted::{as_typed, redis_prompt};

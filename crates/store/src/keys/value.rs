@@ -13,9 +13,14 @@ use crate::keys::footprint;
 use crate::keys::list::List;
 use crate::keys::sorted_set::SortedSet;
 use crate::keys::stream::Stream;
+use crate::rules::Since;
 use crate::rules::version::Release;
 use crate::text::number;
 use crate::time::Millis;
+
+const LISTPACK_REPLACES_ZIPLIST: Since = Since::redis(7, 0);
+const SMALL_COLLECTIONS_ARE_LISTPACKS: Since = Since::redis(7, 2);
+const HAS_LISTPACKEX: Since = Since::REDIS;
 
 /// A set of at most this many integers is an intset (`set-max-intset-entries`).
 pub const INTSET_ENTRIES: usize = 512;
@@ -114,7 +119,7 @@ impl Value {
         /// An element takes so many bytes beside its own, about.
         const FRAME: usize = 2;
         let is_small = match self {
-            _ if release.is_before_7_2() => false,
+            _ if !SMALL_COLLECTIONS_ARE_LISTPACKS.is_in(release) => false,
             Value::Set(Set::Members(members)) => {
                 members.len() <= SMALL_SET && members.iter().all(|it| it.len() <= ZIPLIST_VALUE)
             }
@@ -128,11 +133,11 @@ impl Value {
         if let Value::Hash(hash) = self
             && hash.deadlines.is_some()
         {
-            let is_small = !hash.table && matches!(release, Release::Redis(..));
+            let is_small = !hash.table && HAS_LISTPACKEX.is_in(release);
             return if is_small { "listpackex" } else { "hashtable" };
         }
         match self.encoding() {
-            "ziplist" if !release.is_before_7() => "listpack",
+            "ziplist" if LISTPACK_REPLACES_ZIPLIST.is_in(release) => "listpack",
             _ if is_small => "listpack",
             encoding => encoding,
         }

@@ -5,6 +5,7 @@ use std::net::IpAddr;
 use crate::diagnosis::{Diagnosis, Trouble};
 use sim_scenario::listing::ListedNode;
 use sim_store::id::NodeId;
+use sim_store::rules::majority;
 
 /// With fewer of them the loss of one leaves no majority.
 pub(super) const FEWEST_MASTERS: usize = 3;
@@ -67,6 +68,10 @@ impl Diagnosis {
         if of < FEWEST_MASTERS {
             return Some(Trouble::FewMasters(self.shards().map(|node| node.id).collect()));
         }
-        (masters.len() * 2 >= of).then_some(Trouble::MastersOnOneHost { host, masters, of })
+        (of - masters.len() < majority(of)).then_some(Trouble::MastersOnOneHost {
+            host,
+            masters,
+            of,
+        })
     }
 }

@@ -14,6 +14,8 @@ mod service;
 mod spread;
 mod trial;
 
+pub use trial::RemedyError;
+
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
@@ -40,6 +42,8 @@ pub struct Finding {
     pub trouble: Trouble,
     /// What helps; none if nothing that was tried did.
     pub remedy: Option<Remedy>,
+    /// The reason why a remedy could not be tested.
+    pub error: Option<RemedyError>,
 }
 
 /// What can be wrong, the worst first.
@@ -249,7 +253,10 @@ impl Diagnosis {
     }
 
     fn with_remedies(&self, troubles: Vec<Trouble>) -> Vec<Finding> {
-        let finding = |trouble| Finding { remedy: self.remedy(&trouble), trouble };
+        let finding = |trouble| match self.remedy(&trouble).transpose() {
+            Ok(remedy) => Finding { trouble, remedy, error: None },
+            Err(error) => Finding { trouble, remedy: None, error: Some(error) },
+        };
         troubles.into_iter().map(finding).collect()
     }
 

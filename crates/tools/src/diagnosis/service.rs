@@ -3,6 +3,7 @@
 use crate::diagnosis::{Diagnosis, Move, Trouble};
 use sim_scenario::listing::ListedNode;
 use sim_store::id::NodeId;
+use sim_store::rules::majority;
 
 impl Diagnosis {
     /// Why slots are not served now.
@@ -17,7 +18,7 @@ impl Diagnosis {
             self.shards().filter(|node| !node.is_up && !lost.contains(&&node.id)).collect();
         let ids = |nodes: &[&ListedNode]| nodes.iter().map(|node| node.id).collect::<Vec<NodeId>>();
         let mut troubles = Vec::new();
-        let has_no_majority = !down.is_empty() && (of - down.len()) * 2 <= of;
+        let has_no_majority = !down.is_empty() && of - down.len() < majority(of);
         if has_no_majority {
             troubles.push(Trouble::NoMajority { down: ids(&down), of });
         }

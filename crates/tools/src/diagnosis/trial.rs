@@ -1,52 +1,131 @@
-//! A trouble and its remedy, carried out on simulated nodes.
+//! Tests a remedy: simulated nodes are given the problem, then the commands, and must reach a goal.
 
 use std::net::SocketAddr;
 
+use crate::diagnosis::{Diagnosis, Remedy, Way};
+use sim_engine::network::NodeNo;
 use sim_runner::runner::record::{Ending, Silence};
 use sim_runner::runner::{self, Options};
-use sim_scenario::Added;
+use sim_scenario::condition::{Condition, Sight, State};
+use sim_scenario::diagnostic::{Diagnostic, Rejected};
+use sim_scenario::file::{ClusterTable, NodeTable, ScenarioFile};
 use sim_scenario::listing::ListedCluster;
+use sim_scenario::located::Located;
+use sim_scenario::plan::ScriptBuilder;
+use sim_scenario::step::{ProcessAction, RedisCli, Step};
 use sim_store::rng::Seed;
+use sim_store::time::Span;
 
-/// A remedy has to help with each of these.
+/// The number of seeds with which a remedy must succeed.
 const SEEDS: u64 = 3;
 
-/// What is done, in steps of a scenario.
-#[derive(Debug, Default)]
+pub(super) const MINUTE: Span = Span::secs(60);
+
+/// A remedy could not be tested, because its scenario is invalid. Whether it works is unknown.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{}: {}", .0.message, .0.label)]
+pub struct RemedyError(pub Diagnostic);
+
+impl From<Box<Rejected>> for RemedyError {
+    fn from(mut rejected: Box<Rejected>) -> RemedyError {
+        RemedyError(rejected.diagnostics.swap_remove(0))
+    }
+}
+
+/// The outcome of the search for a remedy; `None` if none applies or none has worked.
+pub(super) type Tested = Option<Result<Remedy, RemedyError>>;
+
+/// The script of a test.
 pub(super) struct RemedyTrial {
-    /// A server that is no part of the cluster yet.
-    pub(super) newcomer: Option<SocketAddr>,
-    /// What brings the trouble about.
-    pub(super) trouble: Vec<String>,
-    /// What is typed.
-    pub(super) cure: Vec<String>,
-    /// What has to be so in the end.
-    pub(super) goal: Vec<String>,
+    pub(super) script: ScriptBuilder,
+    /// The command lines of the remedy.
+    pub(super) commands: Vec<String>,
 }
 
 impl RemedyTrial {
-    /// Whether the goal is reached in each run, with nodes of this version.
-    pub(super) fn succeeds(&self, cluster: &ListedCluster, version: &str) -> bool {
-        let newcomer = self.newcomer.map_or(String::new(), |at| {
-            format!("[[node]]\nip = \"{}\"\nport = {}\n", at.ip(), at.port())
+    /// Returns the node at an address. For an unknown address it is one that validation rejects.
+    pub(super) fn node(&self, address: SocketAddr) -> NodeNo {
+        self.script.plan.roster.at(address).unwrap_or(NodeNo(u32::MAX))
+    }
+
+    /// Adds a command that is part of the remedy.
+    pub(super) fn fix(&mut self, command: RedisCli) {
+        self.commands.push(command.line.clone());
+        self.script.push(command);
+    }
+
+    pub(super) fn process(&mut self, action: ProcessAction, addresses: &[SocketAddr]) {
+        let nodes = addresses.iter().map(|&address| self.node(address)).collect();
+        self.script.push(Step::Process(action, nodes));
+    }
+
+    /// Kills nodes, and waits until the others have noticed. Replicas keep their data, as in a real cluster.
+    pub(super) fn kill(&mut self, addresses: &[SocketAddr]) {
+        self.process(ProcessAction::Kill, addresses);
+        self.wait(20);
+    }
+
+    pub(super) fn wait(&mut self, seconds: u64) {
+        self.script.push(Step::wait(Span::secs(seconds)));
+    }
+
+    pub(super) fn wait_until(&mut self, condition: Condition, within: Span) {
+        self.script.push(Step::wait_until(condition, within));
+    }
+
+    pub(super) fn wait_until_served(&mut self) {
+        self.wait_until(Condition::Cluster(State::Ok), MINUTE.times(3));
+    }
+
+    pub(super) fn wait_until_all_see(&mut self, address: SocketAddr, sight: Sight, within: Span) {
+        let seen = self.node(address);
+        let view = |node| (node, Condition::Sees(node, seen, sight));
+        let views = self.script.plan.roster.members().map(view).collect();
+        self.wait_until(Condition::Every(views), within);
+    }
+
+    pub(super) fn wait_until_linked(&mut self, replica: SocketAddr, within: Span) {
+        let replica = self.node(replica);
+        self.script.push(Step::wait_for_info(replica, "master_link_status", "up", within));
+    }
+}
+
+impl Diagnosis {
+    /// Returns the remedy if the script that `write` adds runs to its end with every seed.
+    pub(super) fn test(
+        &self,
+        way: Way,
+        cluster: &ListedCluster,
+        write: &dyn Fn(&mut RemedyTrial),
+    ) -> Tested {
+        self.test_with(None, way, cluster, write).transpose()
+    }
+
+    /// Like [`Diagnosis::test`], with an optional server that runs outside of the cluster.
+    pub(super) fn test_with(
+        &self,
+        newcomer: Option<SocketAddr>,
+        way: Way,
+        cluster: &ListedCluster,
+        write: &dyn Fn(&mut RemedyTrial),
+    ) -> Result<Option<Remedy>, RemedyError> {
+        let text = |text: String| Some(Located::new(text));
+        let (nodes, version) = (text(cluster.to_string()), text(self.version.to_owned()));
+        let cluster = Some(Located::new(ClusterTable { nodes, version, ..Default::default() }));
+        let node = newcomer.iter().map(|address| {
+            let (ip, port) = (text(address.ip().to_string()), Located::new(address.port()));
+            Located::new(NodeTable { ip, port, ..Default::default() })
         });
-        let head = format!("{newcomer}[script]\nsteps = []\n");
-        let start = self.newcomer.map(|at| format!("start {at}"));
-        let start = ["wait 5s".to_owned()].into_iter().chain(start).collect::<Vec<_>>();
-        let steps = start.iter().chain(&self.trouble).chain(&self.cure).chain(&self.goal);
-        let steps: Vec<Added<'_>> = steps.map(|text| Added { place: "the remedy", text }).collect();
-        let no_files = |_: &str| Err("there is none".to_owned());
-        let version = [format!("cluster.version=\"{version}\"")];
-        let plan = sim_scenario::compose(
-            "the trial",
-            head.as_bytes(),
-            &version,
-            cluster,
-            &steps,
-            &no_files,
-        );
-        let Ok(plan) = plan else { return false };
-        (0..SEEDS).all(|seed| {
+        let file = ScenarioFile { cluster, node: node.collect(), ..Default::default() };
+        let script = ScriptBuilder::new(sim_scenario::load_settings(file)?);
+        let mut trial = RemedyTrial { script, commands: Vec::new() };
+        trial.wait(5);
+        if let Some(address) = newcomer {
+            trial.process(ProcessAction::Start, &[address]);
+        }
+        write(&mut trial);
+        let plan = trial.script.finish()?;
+        let works = (0..SEEDS).all(|seed| {
             let options = Options {
                 seed: Some(Seed(seed)),
                 without_logs: true,
@@ -54,6 +133,26 @@ impl RemedyTrial {
                 ..Options::default()
             };
             runner::run(&plan, &options, &mut Silence).summary.ending == Ending::Done
-        })
+        });
+        let commands = trial.commands.iter().map(|command| self.printed(command)).collect();
+        Ok(works.then_some(Remedy { way, commands }))
+    }
+}
+
+/// Returns the first remedy that works, or else the first error.
+pub(super) fn either(first: Tested, second: impl FnOnce() -> Tested) -> Tested {
+    match first {
+        Some(Err(_)) => second().filter(Result::is_ok).or(first),
+        _ => first.or_else(second),
+    }
+}
+
+/// Combines the test of doing nothing with that of a remedy, which becomes the fallback if waiting is enough.
+pub(super) fn wait_or(by_itself: Tested, fallback: Tested) -> Tested {
+    match (by_itself, fallback) {
+        (Some(Ok(wait)), Some(Ok(Remedy { commands, .. }))) => {
+            Some(Ok(Remedy { commands, ..wait }))
+        }
+        (by_itself, fallback) => either(by_itself, || fallback),
     }
 }

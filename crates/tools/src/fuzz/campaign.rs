@@ -7,8 +7,8 @@ use rayon::prelude::*;
 use crate::fuzz::cause::{BreachCause, RuleChange};
 use crate::fuzz::change::alterations;
 use crate::fuzz::changed_runs::{self, ChangedRuns};
-use crate::fuzz::draw::{self, Ground};
-use crate::fuzz::kind::Kinds;
+use crate::fuzz::draw::{self, Ground, TestCase};
+use crate::fuzz::kind::{FaultKind, Kinds};
 use crate::fuzz::known::Weakness;
 use crate::fuzz::profile::Profile;
 use crate::fuzz::shrink::{self, Shrunk};
@@ -122,7 +122,11 @@ impl Campaign {
     /// The plan of a seed.
     #[must_use]
     pub fn plan(&self, seed: Seed) -> ScenarioFile {
-        draw::plan(seed, &self.profile, self.ground.as_ref())
+        self.case(seed).into_file()
+    }
+
+    pub(super) fn case(&self, seed: Seed) -> TestCase {
+        draw::case(seed, &self.profile, self.ground.as_ref())
     }
 
     /// Runs the plans of these seeds, on all threads of the pool that this is called in.
@@ -145,17 +149,20 @@ impl Campaign {
     /// # Errors
     /// If it cannot be run, which is a mistake in drawing it.
     pub fn run_one(&self, seed: Seed) -> Result<Tally, Box<Rejected>> {
-        let file = self.plan(seed);
-        let plan = trial::load_drawn(&file)?;
+        let case = self.case(seed);
+        // Errors in the file have locations.
+        let plan =
+            case.plan().map_err(|error| trial::load(&self.plan(seed)).err().unwrap_or(error))?;
         let mut verdict = trial::judge(&plan);
         if !verdict.broken.is_empty()
-            && let Some(sound) = trial::without_defects(&file)
+            && let Some(settings) = trial::without_defects(&case.settings)
         {
             // What is broken without the defects, too, is not due to them.
-            let sound = trial::judge(&trial::load_drawn(&sound)?);
+            let sound = trial::judge(&TestCase { settings, ..case }.plan()?);
             verdict.broken.retain(|signature| !sound.broken.contains(signature));
         }
-        let (mut tally, kinds) = (Tally::default(), Kinds::of(&file));
+        let kinds: Kinds = plan.steps.iter().filter_map(|step| FaultKind::of(&step.text)).collect();
+        let mut tally = Tally::default();
         tally.add(seed, kinds, &verdict);
         for signature in changed_runs::due_to_alterations(&plan, verdict.broken) {
             tally.altered.entry(signature).or_default().count_plan(kinds, seed);
@@ -228,7 +235,7 @@ impl Campaign {
         /// So many plans are cut down at most for each way to break an invariant.
         const TRIES: usize = 3;
         let mut breaches = PlanBreach::all(&tally.altered, TRIES);
-        let plan = breaches.first().and_then(|first| trial::load(&self.plan(first.seed)).ok());
+        let plan = breaches.first().and_then(|first| self.case(first.seed).plan().ok());
         let changes = plan.as_ref().map(alterations).unwrap_or_default();
         // A rule that is missing shows best by the weakness that it was made for.
         breaches.sort_by_key(|it| {

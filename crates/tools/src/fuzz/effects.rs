@@ -40,7 +40,7 @@ impl Campaign {
     /// If a plan cannot be run, which is a mistake in drawing it.
     pub fn effects(&self, seeds: &[Seed]) -> Result<RuleEffects, Box<Rejected>> {
         let plans = seeds.par_iter().map(|&seed| {
-            let plan = trial::load(&self.plan(seed))?;
+            let plan = self.case(seed).plan()?;
             let before = trial::judge(&plan).broken;
             let changed = RuleChange::all().map(|change| {
                 let changed = with_change(&plan, change)?;

@@ -37,11 +37,6 @@ pub fn load(file: &ScenarioFile) -> Result<Plan, Box<Rejected>> {
     read(&text(file))
 }
 
-/// The same for a plan that was drawn, without the way through its text.
-pub(super) fn load_drawn(file: &ScenarioFile) -> Result<Plan, Box<Rejected>> {
-    sim_scenario::load_tables(file.clone()).map_or_else(|| load(file), Ok)
-}
-
 /// The text that a plan is run as.
 pub(super) fn text(file: &ScenarioFile) -> String {
     file.to_toml().unwrap_or_default()
@@ -185,10 +180,10 @@ mod tests {
         {
             let mut profile = Profile::default();
             profile.version = Some(version);
-            let file = Campaign { profile, ground: None }.plan(Seed(seed));
+            let case = crate::fuzz::draw::case(Seed(seed), &profile, None);
             let run = |plan: Plan| runner::run(&plan, &options(true), &mut Silence);
-            let direct = run(sim_scenario::load_tables(file.clone()).expect("it is a plan"));
-            let written = run(load(&file).unwrap());
+            let direct = run(case.plan().unwrap());
+            let written = run(load(&case.into_file()).unwrap());
             assert_eq!(direct.summary.fingerprint, written.summary.fingerprint, "{seed}");
             assert_eq!(direct.report, written.report, "{seed}");
         }

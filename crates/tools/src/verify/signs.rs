@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 
 use crate::verify::evidence::{Evidence, Topic};
+use sim_store::rules::majority;
 
 /// How often real servers have broken an invariant, as far as that can be told.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -65,7 +66,7 @@ impl<'a> Signs<'a> {
         let fitting =
             self.lines.iter().filter(|(topic, line, is_there)| has(topic, line) == *is_there);
         match self.are_special {
-            true => fitting.count() * 2 > self.lines.len(),
+            true => fitting.count() >= majority(self.lines.len()),
             false => fitting.count() == self.lines.len(),
         }
     }

@@ -7,13 +7,16 @@ mod now;
 pub use crate::whatif::advice::later::rebalance;
 pub use crate::whatif::names::command_to;
 
+use std::cell::RefCell;
 use std::net::IpAddr;
 
 use crate::whatif::question::ExtraSteps;
 use crate::whatif::{Answer, Bench, FaultOutcome, Reason, Spread, Trial, WhatifQuestion};
 use sim_engine::network::NodeNo;
 use sim_engine::world::FormedMaster;
+use sim_scenario::diagnostic::Rejected;
 use sim_scenario::plan::Plan;
+use sim_scenario::step::{ProcessAction, RedisCli, Step};
 use sim_store::time::Span;
 
 /// How often each is tried.
@@ -98,11 +101,16 @@ struct Advisor<'a> {
     question: &'a WhatifQuestion<'a>,
     bench: &'a Bench<'a>,
     answer: &'a Answer,
+    untested: RefCell<Vec<Rejected>>,
 }
 
-/// What to do, in the order in which it should be read.
-pub(super) fn of(question: &WhatifQuestion<'_>, bench: &Bench<'_>, answer: &Answer) -> Vec<Advice> {
-    let advisor = Advisor { question, bench, answer };
+/// Returns the advice in reading order, and the errors of the mitigations that could not be tested.
+pub(super) fn of(
+    question: &WhatifQuestion<'_>,
+    bench: &Bench<'_>,
+    answer: &Answer,
+) -> (Vec<Advice>, Vec<Rejected>) {
+    let advisor = Advisor { question, bench, answer, untested: RefCell::default() };
     let first = || advisor.fail_over_first();
     let advice = match &answer.verdict {
         FaultOutcome::Stuck(Reason::NoMajority { left, of }) => {
@@ -133,7 +141,7 @@ pub(super) fn of(question: &WhatifQuestion<'_>, bench: &Bench<'_>, answer: &Answ
         FaultOutcome::Unnoticed => vec![advisor.start_soon()],
         FaultOutcome::DownAlready => Vec::new(),
     };
-    advice.into_iter().flatten().collect()
+    (advice.into_iter().flatten().collect(), advisor.untested.into_inner())
 }
 
 impl Advisor<'_> {
@@ -160,28 +168,33 @@ impl Advisor<'_> {
         left.clone().find(|&replica| self.may_take_over(replica)).or_else(|| left.next())
     }
 
-    /// The fault with something done about it; none if that cannot be done, or went wrong.
+    /// Runs the fault with a mitigation. Returns `None` if a run fails, or the scenario is invalid, which is recorded.
     fn attempt(&self, change: &ExtraSteps) -> Option<Trial> {
         self.attempt_on(self.question, change)
     }
 
     fn attempt_on(&self, question: &WhatifQuestion<'_>, change: &ExtraSteps) -> Option<Trial> {
-        let plan = question.changed(change).ok()?;
+        let plan = question.changed(change);
+        let plan = plan.map_err(|rejected| self.untested.borrow_mut().push(*rejected)).ok()?;
         let trial = self.bench.run(&plan, RUNS.min(self.question.runs));
         trial.failure().is_none().then_some(trial)
     }
 
-    /// What a simulated node is told. It knows addresses only.
-    fn tell(&self, node: NodeNo, command: &str) -> String {
-        let address = self.plan().roster.address(node);
-        format!("redis-cli -h {} -p {} {command}", address.ip(), address.port())
+    /// Runs the fault, and these steps once the cluster has had time to recover.
+    fn attempt_after(&self, after: Vec<Step>) -> Option<Trial> {
+        self.attempt(&ExtraSteps { after, ..ExtraSteps::default() })
     }
 
-    /// `start` and the nodes that are down, but not those that were so before.
-    fn start_all(&self) -> Option<String> {
-        let absent = self.plan().absent();
-        let dead = self.answer.down.iter().filter(|node| !absent.contains(node));
-        let names: Vec<String> = dead.map(|&node| self.plan().name(node)).collect();
-        (!names.is_empty()).then(|| format!("restart {}", names.join(" ")))
+    /// `CLUSTER FAILOVER [OPTION]` on a replica.
+    fn failover(&self, replica: NodeNo, option: Option<&str>) -> Step {
+        let command = ["cluster", "failover"].into_iter().chain(option).map(str::to_owned);
+        RedisCli::to(self.plan().roster.address(replica), command.collect()).into()
+    }
+
+    /// Restarts the nodes that the fault has taken down.
+    fn start_all(&self) -> Option<Vec<Step>> {
+        let (mut dead, absent) = (self.answer.down.clone(), self.plan().absent());
+        dead.retain(|node| !absent.contains(node));
+        (!dead.is_empty()).then(|| vec![Step::Process(ProcessAction::Restart, dead)])
     }
 }

@@ -1,11 +1,12 @@
 //! The answer: a verdict, numbers, and what to do.
 
 use crate::whatif::faults::{self, Extent};
-use crate::whatif::question::{Times, is_healed_for_them};
+use crate::whatif::question::Times;
 use crate::whatif::{Advice, Bench, FaultOutcome, Trial, WhatifQuestion, advice};
 use sim_engine::network::NodeNo;
 use sim_scenario::diagnostic::Rejected;
 use sim_scenario::plan::Plan;
+use sim_store::rules::majority;
 use sim_store::time::Span;
 
 /// How much longer a master's slots are out than those of all others, if it is more than chance: clients that were
@@ -28,6 +29,8 @@ pub struct Answer {
     pub others: Vec<usize>,
     /// What to do, each tried out.
     pub advice: Vec<Advice>,
+    /// The errors of the mitigations that could not be tested, because their scenario is invalid.
+    pub untested: Vec<Rejected>,
     /// The nodes that do not run any more.
     pub down: Vec<NodeNo>,
     /// The nodes that were taken away, if only for a while, or were down before.
@@ -79,7 +82,7 @@ impl WhatifQuestion<'_> {
 
     /// Tries out what to do, and adds what helps to an answer.
     pub fn advise(&self, bench: &Bench<'_>, answer: &mut Answer) {
-        answer.advice = advice::of(self, bench, answer);
+        (answer.advice, answer.untested) = advice::of(self, bench, answer);
     }
 
     /// The same without saying what to do.
@@ -97,11 +100,12 @@ impl WhatifQuestion<'_> {
             hit,
             others,
             advice: Vec::new(),
+            untested: Vec::new(),
             down: trial.down().to_vec(),
             away,
             lasts: (lasts > Span::ZERO).then_some(lasts),
             only_kills: faults::only_kills(&plan),
-            cut: is_healed_for_them(&plan).then(|| Times::of(&plan).cut),
+            cut: faults::stays_cut(&plan).then(|| Times::of(&plan).cut),
             plan,
             trial,
         })
@@ -114,7 +118,7 @@ fn hit(plan: &Plan, trial: &Trial) -> (Vec<usize>, Vec<usize>) {
     let shards = || (0..plan.masters.len()).filter(|&shard| !plan.masters[shard].slots.is_empty());
     let is_gone = |shard: usize| {
         let replaced = trial.fates(shard).filter(|fate| fate.heir.is_some()).count();
-        trial.down().contains(&plan.masters[shard].node) || replaced * 2 > trial.runs()
+        trial.down().contains(&plan.masters[shard].node) || replaced >= majority(trial.runs())
     };
     // What happens in a few runs only is no part of the picture.
     let missed = |shard: usize| trial.outage(&[shard]).percentile(75);

@@ -57,10 +57,9 @@ struct RunNotes {
 
 impl Sink for RunNotes {
     fn record(&mut self, record: &Record) -> ControlFlow<()> {
-        let is = |text: &str, mark: &str| mark.strip_prefix("note ") == Some(text);
         match &record.what {
-            What::Note(text) if is(text, FAULT_MARK) => self.fault = record.at,
-            What::Note(text) if is(text, CURE_MARK) => self.cure = Some(record.at),
+            What::Note(text) if text == FAULT_MARK => self.fault = record.at,
+            What::Note(text) if text == CURE_MARK => self.cure = Some(record.at),
             What::Workload(outcome) => {
                 (self.summary, self.end) = (Some(outcome.summary.clone()), record.at);
             }

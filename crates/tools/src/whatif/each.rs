@@ -1,7 +1,10 @@
 //! `each host`, `each zone`, `each master`: one fault that is tried on all of them.
 
+use crate::whatif::question::ExtraSteps;
 use crate::whatif::{Bench, WhatifQuestion};
 use sim_scenario::listing::ListedNode;
+use sim_scenario::step::{ProcessAction, Step};
+use sim_store::time::Span;
 
 /// What a fault is tried on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -53,8 +56,10 @@ impl WhatifQuestion<'_> {
         const RUNS: u32 = 40;
         let able = |node: &&ListedNode| node.is_up && node.slots().is_some();
         let master = self.cluster.nodes.iter().find(able)?;
-        let faults = vec![format!("pause {} for 4s", master.address)];
-        let plan = WhatifQuestion { faults, ..self.clone() }.plan().ok()?;
+        let master = self.settings(&self.files).ok()?.roster.at(master.address)?;
+        let pause = Step::Process(ProcessAction::Pause, vec![master]).lasting(Span::secs(4));
+        let change = ExtraSteps { first: vec![pause], ..ExtraSteps::default() };
+        let plan = WhatifQuestion { faults: Vec::new(), ..self.clone() }.changed(&change).ok()?;
         let trial = bench.run(&plan, self.runs.min(RUNS));
         Some((trial.replaced(), trial.runs()))
     }

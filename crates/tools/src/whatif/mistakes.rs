@@ -33,18 +33,14 @@ pub(super) fn explained(
     let Rejected { source, diagnostics } = &mut *rejected;
     for mistake in diagnostics {
         let piece = source.piece(mistake.span.start);
-        if piece.name == FAULT {
-            let fault: String = toml::from_str(&format!("text = {}", piece.text))
-                .map_or_else(|_| piece.text.clone(), |Quoted { text }| text);
-            mistake.hint = hint(question, source, &fault, mistake).or(mistake.hint.take());
+        let is_quoted =
+            |fault: &&String| toml::Value::from(fault.as_str()).to_string() == piece.text;
+        if let Some(fault) = question.faults.iter().find(is_quoted).filter(|_| piece.name == FAULT)
+        {
+            mistake.hint = hint(question, source, fault, mistake).or(mistake.hint.take());
         }
     }
     rejected
-}
-
-#[derive(serde::Deserialize)]
-struct Quoted {
-    text: String,
 }
 
 fn hint(

@@ -1,8 +1,8 @@
 //! "What happens to my cluster if …": the answer in numbers, and what to do.
 //!
-//! A [`Question`] is a cluster that there is, faults in the words of a scenario's steps, and settings. It becomes a
+//! A [`WhatifQuestion`] is a cluster that there is, faults in the words of a scenario's steps, and settings. It becomes a
 //! scenario with virtual clients, which runs under many seeds ([`Trial`]). What these clients have seen decides the
-//! [`Verdict`]. Whatever is advised was carried out before, in the same way, and comes with its own result.
+//! [`FaultOutcome`]. Whatever is advised was carried out before, in the same way, and comes with its own result.
 //!
 //! *Architecture invariant:* the answer depends on the question only, never on threads or clocks. Nothing here knows
 //! how it looks.

@@ -4,28 +4,26 @@ use std::net::IpAddr;
 
 use crate::whatif::faults::{Extent, FAULT, stays_cut};
 use crate::whatif::mistakes;
+use sim_engine::world::Fault;
 use sim_scenario::diagnostic::Rejected;
 use sim_scenario::listing::{ListedCluster, ListedNode};
-use sim_scenario::plan::Plan;
-use sim_scenario::step::{ProcessAction, Step};
-use sim_scenario::{Added, FileSource, Files};
+use sim_scenario::plan::{Added, Plan, ScriptBuilder};
+use sim_scenario::step::{ProcessAction, Step, TimedStep};
+use sim_scenario::units::SpanRange;
+use sim_scenario::{FileSource, Files};
 use sim_store::time::Span;
 
-const SCRIPT: &str = "the script";
 const SETTINGS: &str = "the settings";
 /// How long the cluster runs before anything happens: its nodes' crons are then at any point of their round.
-const BEFORE: &str = "wait 5s..7s";
+const BEFORE: SpanRange = SpanRange { low: Span::secs(5), high: Span::secs(7) };
 /// A fault may last for days.
 const LIMIT: &str = "720h";
 /// How many clients share the rate.
 const CLIENTS: u32 = 10;
 
-/// Lets a step name nodes that are down.
-const LENIENT: &str = "script.strict=false";
-
-/// Marks in the script, which say when something was done.
-pub(super) const FAULT_MARK: &str = "note the fault";
-pub(super) const CURE_MARK: &str = "note the cure";
+/// Notes in the script that mark the times of the fault and of the mitigation.
+pub(super) const FAULT_MARK: &str = "the fault";
+pub(super) const CURE_MARK: &str = "the cure";
 
 /// What an operator wants to know.
 #[derive(Clone)]
@@ -52,11 +50,11 @@ pub struct WhatifQuestion<'a> {
 #[derive(Debug, Clone, Default)]
 pub(super) struct ExtraSteps {
     /// Steps before anything happens, which clients do not count.
-    pub(super) before: Vec<String>,
+    pub(super) before: Vec<Step>,
     /// Steps just before the fault. What clients notice of them counts.
-    pub(super) first: Vec<String>,
+    pub(super) first: Vec<TimedStep>,
     /// Steps when it has shown that the cluster does not recover, or long after it has.
-    pub(super) after: Vec<String>,
+    pub(super) after: Vec<Step>,
     /// Keys of the scenario.
     pub(super) set: Vec<String>,
 }
@@ -75,84 +73,39 @@ impl WhatifQuestion<'_> {
     /// # Errors
     /// Returns the errors in the settings and in the redis.conf.
     pub fn settings(&self, files: &dyn FileSource) -> Result<Plan, Box<Rejected>> {
-        let (head, lines) = (self.head(), [Added { place: SCRIPT, text: "wait 1s" }]);
-        sim_scenario::compose_from(
-            SETTINGS,
-            head.as_bytes(),
-            &self.set,
-            &self.cluster,
-            &lines,
-            files,
-        )
-        .map_err(|rejected| mistakes::explained(self, rejected))
+        self.load(&[], files)
     }
 
-    /// The same with something done about it.
+    fn load(&self, set: &[String], files: &dyn FileSource) -> Result<Plan, Box<Rejected>> {
+        let (head, set) = (self.head(), [&self.set, set].concat());
+        sim_scenario::load_with_cluster(SETTINGS, head.as_bytes(), &set, &self.cluster, files)
+    }
+
+    /// Returns the scenario with a mitigation.
     pub(super) fn changed(&self, change: &ExtraSteps) -> Result<Plan, Box<Rejected>> {
-        // How long things take is known when the settings are read.
-        let plan = self.compose(&change.set, &[Added { place: SCRIPT, text: "wait 1s" }])?;
-        let times = Times::of(&plan);
-        let wait = |span: Span| (SCRIPT, format!("wait {}s", whole(span).as_micros() / 1_000_000));
-        let ours = |lines: &[String]| -> Vec<(&str, String)> {
-            lines.iter().map(|line| (SCRIPT, line.clone())).collect()
-        };
-        let mut lines: Vec<(&str, String)> = vec![(SCRIPT, BEFORE.to_owned())];
-        lines.extend(ours(&change.before));
-        lines.push((SCRIPT, FAULT_MARK.to_owned()));
-        lines.extend(ours(&change.first));
-        lines.extend(self.faults.iter().map(|line| (FAULT, line.clone())));
-        let fault = self.compose(&change.set, &added(&lines))?;
-        let extent = Extent::of(&fault);
-        if stays_cut(&fault) {
-            lines.push(wait(extent.begun + times.cut));
-            lines.push((SCRIPT, "heal".to_owned()));
+        let mut script = ScriptBuilder::new(self.load(&change.set, &self.files)?);
+        script.push(Step::Wait(BEFORE));
+        change.before.iter().for_each(|step| script.push(step.clone()));
+        script.push(Step::Note(FAULT_MARK.to_owned()));
+        change.first.iter().for_each(|step| script.push(step.clone()));
+        // The meaning of `host 10.0.0.5` depends on the cluster, which a mitigation may have changed.
+        let faults = self.faults.iter().map(|text| Added { place: FAULT, text });
+        script.parse(&faults.collect::<Vec<_>>());
+        let (times, extent) = (Times::of(&script.plan), Extent::of(&script.plan));
+        if stays_cut(&script.plan) {
+            script.push(Step::wait(whole(extent.begun + times.cut)));
+            script.push(Fault::Heal);
         }
         if !change.after.is_empty() {
-            lines.push(wait(extent.begun + times.stuck));
-            lines.push((SCRIPT, CURE_MARK.to_owned()));
-            lines.extend(ours(&change.after));
+            script.push(Step::wait(whole(extent.begun + times.stuck)));
+            script.push(Step::Note(CURE_MARK.to_owned()));
+            change.after.iter().for_each(|step| script.push(step.clone()));
         }
         // A fault that ends by itself is judged after that.
-        lines.push(wait(extent.over + times.horizon));
-        self.compose(&change.set, &added(&lines))
-    }
-
-    fn compose(&self, set: &[String], lines: &[Added<'_>]) -> Result<Plan, Box<Rejected>> {
-        match self.composed(set, lines) {
-            Err(rejected) => match self.without_the_dead(set, lines) {
-                Some(plan) => Ok(plan),
-                None => Err(mistakes::explained(self, rejected)),
-            },
-            plan => plan,
-        }
-    }
-
-    /// A host is named as a whole, although some of its nodes may be down already. These stay down.
-    fn without_the_dead(&self, set: &[String], lines: &[Added<'_>]) -> Option<Plan> {
-        if self.cluster.nodes.iter().all(|node| node.is_up) {
-            return None;
-        }
-        let set: Vec<String> = set.iter().cloned().chain([LENIENT.to_owned()]).collect();
-        let mut plan = self.composed(&set, lines).ok()?;
-        let absent = plan.absent();
-        let mut is_changed = false;
-        for step in &mut plan.steps {
-            if let Step::Process(action, nodes) = &mut step.step
-                && !matches!(action, ProcessAction::Start | ProcessAction::Restart)
-            {
-                let named = nodes.len();
-                nodes.retain(|node| !absent.contains(node));
-                is_changed |= nodes.len() < named;
-            }
-        }
-        plan.strict = true;
-        is_changed.then_some(plan)
-    }
-
-    fn composed(&self, set: &[String], lines: &[Added<'_>]) -> Result<Plan, Box<Rejected>> {
-        let set: Vec<String> = self.set.iter().chain(set).cloned().collect();
-        let head = self.head();
-        sim_scenario::compose(SETTINGS, head.as_bytes(), &set, &self.cluster, lines, self.files)
+        script.push(Step::wait(whole(extent.over + times.horizon)));
+        script.clone().finish().or_else(|rejected| {
+            without_the_dead(script).ok_or_else(|| mistakes::explained(self, rejected))
+        })
     }
 
     /// Everything above the script.
@@ -192,8 +145,24 @@ impl WhatifQuestion<'_> {
     }
 }
 
-fn added<'l>(lines: &'l [(&'l str, String)]) -> Vec<Added<'l>> {
-    lines.iter().map(|(place, text)| Added { place, text }).collect()
+/// Removes the nodes that are already down from the faults, which may name a whole host. Returns `None` if there are
+/// none, or the script has other errors.
+fn without_the_dead(mut script: ScriptBuilder) -> Option<Plan> {
+    script.plan.strict = false;
+    let mut plan = script.finish().ok()?;
+    let absent = plan.absent();
+    let mut is_changed = false;
+    for step in &mut plan.steps {
+        if let Step::Process(action, nodes) = &mut step.step
+            && !matches!(action, ProcessAction::Start | ProcessAction::Restart)
+        {
+            let named = nodes.len();
+            nodes.retain(|node| !absent.contains(node));
+            is_changed |= nodes.len() < named;
+        }
+    }
+    plan.strict = true;
+    is_changed.then_some(plan)
 }
 
 /// How long what takes.
@@ -224,8 +193,48 @@ fn whole(span: Span) -> Span {
     Span::secs(span.as_micros().div_ceil(1_000_000))
 }
 
-/// Whether the network is mended at some time although the faults do not say when.
-pub(super) fn is_healed_for_them(plan: &Plan) -> bool {
-    let is_ours = |at: usize| plan.source.piece(at).name == SCRIPT;
-    plan.steps.iter().any(|step| step.text == "heal" && is_ours(step.span.start))
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use sim_engine::network::NodeNo;
+    use sim_runner::runner::record::{Ending, Silence};
+    use sim_runner::runner::{self, Options};
+    use sim_scenario::step::RedisCli;
+    use sim_scenario::{argv, draft};
+
+    #[test]
+    fn a_saved_scenario_replays_like_the_generated_plan() {
+        let listing = include_bytes!("../../../../examples/nodes.txt");
+        let question = WhatifQuestion {
+            cluster: draft::cluster("nodes.txt", listing).unwrap(),
+            faults: Vec::new(),
+            redis_conf: None,
+            zones: Vec::new(),
+            set: argv!["config.cluster-node-timeout=1000"],
+            rate: 10,
+            runs: 1,
+            files: &|_| Err(String::new()),
+        };
+        let Plan { roster, masters, .. } = question.plan().unwrap();
+        let replica = masters[0].replicas[0];
+        let failover = RedisCli::to(roster.address(replica), argv!["cluster", "failover"]);
+        let promoted = Step::wait_for_info(replica, "role", "master", Span::secs(60));
+        let change = ExtraSteps {
+            first: vec![failover.into(), promoted.into()],
+            after: vec![Step::Process(ProcessAction::Restart, vec![NodeNo(0), NodeNo(1)])],
+            ..ExtraSteps::default()
+        };
+        let faults = vec![format!("partition {} | rest", roster.name(replica))];
+        let typed = WhatifQuestion { faults, ..question.clone() }.changed(&change).unwrap();
+
+        let mut file = sim_scenario::parse("", question.head().as_bytes(), &question.set).unwrap();
+        file.cluster.as_mut().unwrap().value.nodes =
+            Some(sim_scenario::located::Located::new(question.cluster.to_string()));
+        file.script.value = typed.steps.iter().flat_map(|step| step.lines()).collect();
+        let saved = sim_scenario::load("", file.to_toml().unwrap().as_bytes(), &[]).unwrap();
+
+        let [typed, saved] = [typed, saved]
+            .map(|plan| runner::run(&plan, &Options::default(), &mut Silence).summary);
+        assert_eq!((typed.ending, typed.fingerprint), (Ending::Done, saved.fingerprint));
+    }
 }

@@ -3,6 +3,7 @@
 use crate::whatif::Trial;
 use sim_engine::network::NodeNo;
 use sim_scenario::plan::Plan;
+use sim_store::rules::majority;
 
 /// What comes of a fault.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -56,7 +57,7 @@ impl Reason {
         let masters = || plan.masters.iter().filter(|master| !master.slots.is_empty());
         let left = masters().filter(|it| !down.contains(&it.node)).count();
         let (of, without_heir) = (masters().count(), without_heir(plan, down));
-        if left * 2 <= of {
+        if left < majority(of) {
             Reason::NoMajority { left, of }
         } else if without_heir.is_empty() {
             Reason::Unclear

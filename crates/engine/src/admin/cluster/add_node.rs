@@ -3,6 +3,9 @@
 use super::join::JOIN_START;
 use super::{ClusterMember, Host, Manager, MemberIx, REFERENCE, Stop};
 use sim_store::resp::{Reply, args};
+use sim_store::rules::Since;
+
+const COPIES_FUNCTIONS: Since = Since::redis(7, 0);
 
 impl<H: Host> Manager<'_, H> {
     /// `add-node new_host:new_port existing_host:existing_port`
@@ -21,7 +24,7 @@ impl<H: Host> Manager<'_, H> {
             return Err(Stop::Failed);
         }
         self.vet(node).await?;
-        if self.release.is_since_7() && master.is_none() {
+        if self.release.has(COPIES_FUNCTIONS) && master.is_none() {
             self.copy_functions(node).await?;
         }
         self.info(format_args!(

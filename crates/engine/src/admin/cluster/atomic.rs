@@ -4,8 +4,11 @@
 use super::load::text_of;
 use super::{Host, Manager, MemberIx, Stop};
 use sim_store::resp::{Reply, args};
+use sim_store::rules::Since;
 use sim_store::slot::{Slot, SlotSet};
 use sim_store::time::Span;
+
+const IMPORTS_ATOMICALLY: Since = Since::redis(8, 10);
 
 /// The first release whose servers can.
 const SERVER: (u32, u32) = (8, 4);
@@ -23,7 +26,7 @@ fn release(info: &str) -> Option<(u32, u32)> {
 impl<H: Host> Manager<'_, H> {
     /// Whether slots are moved at once: the tool can, and so can all nodes.
     pub(super) async fn moves_at_once(&mut self) -> bool {
-        if !self.release.imports_at_once() {
+        if !self.release.has(IMPORTS_ATOMICALLY) {
             return false;
         }
         for node in self.all() {

@@ -4,8 +4,12 @@ use super::join::JOIN_START;
 use super::model::slot_number;
 use super::{ClusterMember, Host, Manager, MemberIx, REFERENCE, Stop, split_address};
 use crate::admin::host::Address;
+use crate::admin::release::SAYS_PRIMARY;
 use sim_store::resp::{Reply, args};
+use sim_store::rules::Since;
 use sim_store::slot::deal;
+
+const ALLOWS_FEW_MASTERS: Since = Since::VALKEY;
 
 impl<H: Host> Manager<'_, H> {
     /// `create host1:port1 ... hostN:portN`
@@ -15,7 +19,7 @@ impl<H: Host> Manager<'_, H> {
         }
         let replicas = self.options.replicas;
         let masters = self.count_masters(replicas).await?;
-        let nodes = if self.release.is_valkey() { "node(s)" } else { "nodes" };
+        let nodes = if self.release.has(SAYS_PRIMARY) { "node(s)" } else { "nodes" };
         self.info(format_args!(
             ">>> Performing hash slots allocation on {} {nodes}...\n",
             self.nodes.len()
@@ -53,7 +57,7 @@ impl<H: Host> Manager<'_, H> {
         if masters >= 3 {
             return Ok(masters as usize);
         }
-        if self.release.is_valkey() {
+        if self.release.has(ALLOWS_FEW_MASTERS) {
             self.info(format_args!(
                 "Requested to create a cluster with {masters} primaries and {replicas} replicas per \
                  primary.\n"

@@ -1,6 +1,7 @@
 //! `del-node`: every other node forgets it, and it forgets every other node (cli §7).
 
 use super::{Host, Manager, MemberIx, Stop};
+use crate::admin::release::REMOVES_UNREACHABLE;
 use sim_store::resp::args;
 
 impl<H: Host> Manager<'_, H> {
@@ -46,7 +47,7 @@ impl<H: Host> Manager<'_, H> {
             self.info(">>> Sending CLUSTER RESET SOFT to the deleted node.\n");
             self.demand(doomed, args(["CLUSTER", "RESET", "SOFT"])).await?;
         }
-        if self.release.removes_absent() {
+        if self.release.has(REMOVES_UNREACHABLE) {
             self.success(format_args!("[OK] Node {id} removed from the cluster.\n"));
         }
         Ok(())

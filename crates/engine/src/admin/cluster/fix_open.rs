@@ -4,7 +4,11 @@ use super::model::HalfMovedSlot;
 use super::move_slot::{MovedBy, SlotMove};
 use super::{Host, Manager, MemberIx, REFERENCE, Stop};
 use sim_store::resp::{Reply, args};
+use sim_store::rules::Since;
 use sim_store::slot::Slot;
+
+const PRINTS_REFERENCE_HOST: Since = Since::redis(7, 0);
+const SKIPS_SECOND_BUMP: Since = Since::redis(7, 0);
 
 /// What the nodes say of an open slot.
 struct OpenState {
@@ -78,7 +82,7 @@ impl<H: Host> Manager<'_, H> {
                 self.warn(format_args!("*** Found keys about slot {slot} in node {name}!\n"));
                 importing.push(node);
                 // The tool of 6.2.3 prints the host of the reference node from a wrong place.
-                let is_misread = node == REFERENCE && !self.release.is_since_7();
+                let is_misread = node == REFERENCE && !self.release.has(PRINTS_REFERENCE_HOST);
                 let port = self[node].address.port;
                 importing_names.push(if is_misread { format!(":{port}") } else { name });
             }
@@ -111,7 +115,7 @@ impl<H: Host> Manager<'_, H> {
         self.set_stable(owner, slot).await?;
         self.take_ownership(owner, slot, false).await?;
         self[owner].slots.insert(slot);
-        if !self.release.is_since_7() {
+        if !self.release.has(SKIPS_SECOND_BUMP) {
             self.bump_epoch(owner).await?;
         }
         state.migrating.retain(|&node| node != owner);

@@ -1,6 +1,18 @@
 //! Which sub-commands there are, how many arguments they take, and `help` (cli §2.2, cli §17).
 
 use super::{Host, Manager, Stop, ToolRelease};
+use sim_store::rules::{ByRelease, Since};
+
+const LATER_HELP: ByRelease<Option<&str>> = ByRelease(
+    None,
+    &[
+        (Since::redis(7, 0), Some(include_str!("help/redis-7.0.txt"))),
+        (Since::redis(8, 10), Some(include_str!("help/redis-8.10.txt"))),
+        (Since::VALKEY, Some(include_str!("help/valkey.txt"))),
+    ],
+);
+
+const CREATES_SINGLE_NODE: Since = Since::redis(7, 4).and_valkey(8, 0);
 
 /// How many arguments a sub-command takes.
 #[derive(Debug, Clone, Copy)]
@@ -101,7 +113,7 @@ const ENTRIES: [HelpEntry; 13] = [
 
 /// The arity of a sub-command, if there is one of this name.
 pub(super) fn arity(name: &str, release: ToolRelease) -> Option<Arity> {
-    if name == "create" && release.creates_of_one() {
+    if name == "create" && release.has(CREATES_SINGLE_NODE) {
         return Some(Arity::AtLeast(1));
     }
     ENTRIES.iter().find(|entry| entry.name == name).map(|entry| entry.arity)
@@ -110,13 +122,7 @@ pub(super) fn arity(name: &str, release: ToolRelease) -> Option<Arity> {
 impl<H: Host> Manager<'_, H> {
     /// `help` never succeeds. That of 6.2.3 prints on standard error.
     pub(super) fn help(&mut self) -> Result<(), Stop> {
-        let later = match self.release {
-            release if !release.is_since_7() => None,
-            release if release.is_valkey() => Some(include_str!("help/valkey.txt")),
-            release if release.imports_at_once() => Some(include_str!("help/redis-8.10.txt")),
-            _ => Some(include_str!("help/redis-7.0.txt")),
-        };
-        if let Some(text) = later {
+        if let Some(text) = LATER_HELP.get(self.release.0) {
             self.say(text);
             return Err(Stop::Failed);
         }

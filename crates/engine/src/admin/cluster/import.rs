@@ -9,7 +9,10 @@ use super::{Host, Manager, MemberIx, Stop, split_address};
 use crate::admin::host::{Address, Connection};
 use crate::admin::numbers::atoi;
 use sim_store::resp::{Args, Reply, args};
+use sim_store::rules::Since;
 use sim_store::slot::Slot;
+
+const FIXES_COPY_AND_REPLACE: Since = Since::redis(7, 0);
 
 /// The exit code of a process that was ended by SIGABRT.
 const ABORTED: u8 = 134;
@@ -31,7 +34,7 @@ impl<H: Host> Manager<'_, H> {
         let source = self.open_source(from).await?;
         self.import_from(&source).await?;
         self.host.close(source.connection);
-        if !self.release.is_since_7() && self.options.copy && self.options.replace {
+        if !self.release.has(FIXES_COPY_AND_REPLACE) && self.options.copy && self.options.replace {
             self.complain("free(): invalid next size (fast)\n");
             return Err(Stop::exit(ABORTED));
         }
@@ -118,7 +121,7 @@ impl<H: Host> Manager<'_, H> {
         match (self.options.copy, self.options.replace) {
             (false, false) => &[],
             (true, true) => &["COPY", "REPLACE"],
-            (false, true) if self.release.is_since_7() => &["REPLACE"],
+            (false, true) if self.release.has(FIXES_COPY_AND_REPLACE) => &["REPLACE"],
             _ => &["COPY"],
         }
     }

@@ -39,7 +39,7 @@ pub(super) use join::JOINING;
 use super::host::{Address, Channel, Host};
 use super::numbers::atoi;
 use super::options::{ClusterCommand, ClusterOptions, Credentials, ToolOptions};
-use super::release::{ToolRelease, Words};
+use super::release::{REMOVES_UNREACHABLE, ToolRelease, Words};
 use super::{Shell, Stop};
 use model::{ClusterMember, NodeName};
 use sim_store::resp::{Args, Reply};
@@ -66,7 +66,7 @@ pub(super) async fn run<H: Host>(
         verbose: options.verbose,
         fixing: command.name == "fix",
         refusal: None,
-        keeps_absent: release.removes_absent() && command.name == "del-node",
+        keeps_absent: release.has(REMOVES_UNREACHABLE) && command.name == "del-node",
         nodes: Vec::new(),
         unreachable_masters: 0,
         errors: 0,

@@ -2,8 +2,13 @@
 
 use super::load::text_of;
 use super::{Host, Manager, MemberIx, Stop, ToolRelease};
+use crate::admin::release::MOVES_SLOT_RANGES;
 use sim_store::resp::{Reply, args};
+use sim_store::rules::Since;
 use sim_store::slot::Slot;
+
+const REPORTS_REFUSALS: Since = Since::redis(7, 0);
+const ASSIGNS_TARGET_FIRST: Since = Since::redis(7, 0);
 
 /// How a slot is moved.
 #[derive(Debug, Clone, Copy)]
@@ -38,7 +43,7 @@ impl MovedBy {
     fn keeps_refusals(self, release: ToolRelease) -> bool {
         match self {
             MovedBy::Reshard => true,
-            MovedBy::Rebalance => release.is_since_7(),
+            MovedBy::Rebalance => release.has(REPORTS_REFUSALS),
             MovedBy::Fix | MovedBy::FixKeysOnly => false,
         }
     }
@@ -62,7 +67,7 @@ impl<H: Host> Manager<'_, H> {
         self.refusal = None;
         if !manner.is_quiet() {
             let (from, to) = (&self[source].address, &self[target].address);
-            let colon = if self.release.is_valkey_9_1() { "" } else { ": " };
+            let colon = if self.release.has(MOVES_SLOT_RANGES) { "" } else { ": " };
             let text = format!("Moving slot {slot} from {from} to {to}{colon}");
             self.say(text);
         }
@@ -108,7 +113,7 @@ impl<H: Host> Manager<'_, H> {
 
     /// Prints what was said against a step. The tool of 6.2.3 does not.
     pub(super) fn say_refusal(&mut self, what: &str) {
-        if self.release.is_since_7() {
+        if self.release.has(REPORTS_REFUSALS) {
             let refusal = self.refusal.take().unwrap_or_else(|| "(null)".to_owned());
             self.error(format_args!("{what}: {refusal}\n"));
         }
@@ -140,7 +145,7 @@ impl<H: Host> Manager<'_, H> {
 
     /// Tells every master the new owner of the slot: first the target, then the source, then the others.
     async fn assign_slot(&mut self, step: SlotMove) -> Result<(), Stop> {
-        if !self.release.is_since_7() {
+        if !self.release.has(ASSIGNS_TARGET_FIRST) {
             return self.assign_in_order(step).await;
         }
         let SlotMove { source, target, manner, .. } = step;

@@ -4,7 +4,11 @@ use super::move_slot::{MovedBy, SlotMove};
 use super::plan::Planned;
 use super::{Host, Manager, MemberIx, Stop};
 use crate::admin::numbers::{atof, to_int};
+use crate::admin::release::MOVES_SLOT_RANGES;
+use sim_store::rules::Since;
 use sim_store::slot::SLOTS;
+
+const REJECTS_MISSING_WEIGHT: Since = Since::redis(7, 0);
 
 impl<H: Host> Manager<'_, H> {
     /// `rebalance host:port`
@@ -50,7 +54,7 @@ impl<H: Host> Manager<'_, H> {
         for word in &self.options.weights {
             let (name, weight) = match word.split_once('=') {
                 Some(parts) => parts,
-                None if self.release.is_since_7() => {
+                None if self.release.has(REJECTS_MISSING_WEIGHT) => {
                     self.error(format_args!("*** invalid input {word}\n"));
                     return Err(Stop::Failed);
                 }
@@ -147,7 +151,7 @@ impl<H: Host> Manager<'_, H> {
         let line = format!("Moving {count} slots from {from} to {to}\n");
         self.say(line);
         let plan = self.plan(&[source], count);
-        if self.release.is_valkey_9_1() {
+        if self.release.has(MOVES_SLOT_RANGES) {
             if self.options.simulate {
                 self.say("#".repeat(count as usize) + "\n");
             } else if self.apply_table(&plan, target, MovedBy::Rebalance).await? {

@@ -5,6 +5,7 @@ use super::plan::Planned;
 use super::table::Batch;
 use super::{Host, Manager, MemberIx, Stop};
 use crate::admin::numbers::atoi;
+use crate::admin::release::MOVES_SLOT_RANGES;
 use sim_store::slot::{SLOTS, Slot};
 
 const ASK_SOURCES: &str = "Please enter all the source node IDs.\n  \
@@ -50,7 +51,7 @@ impl<H: Host> Manager<'_, H> {
         if self.moves_at_once().await {
             return self.carry_out_at_once(&sources, target, &plan).await;
         }
-        if self.release.is_valkey_9_1() {
+        if self.release.has(MOVES_SLOT_RANGES) {
             // A failure does not change the exit code.
             return self.apply_table(&plan, target, MovedBy::Reshard).await.map(drop);
         }
@@ -178,7 +179,7 @@ impl<H: Host> Manager<'_, H> {
         text += &format!("  Destination node:\n{}\n", self[target].describe(4));
         text += "  Resharding plan:\n";
         let plan = self.plan(sources, count);
-        if self.release.is_valkey_9_1() {
+        if self.release.has(MOVES_SLOT_RANGES) {
             for batch in Batch::all(&plan) {
                 let name = &self[batch.source].name;
                 text += &format!("    Moving slot range {} from {name}\n", batch.ranges());

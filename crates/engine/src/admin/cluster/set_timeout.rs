@@ -3,6 +3,9 @@
 use super::{Host, Manager, MemberIx, Stop};
 use crate::admin::numbers::atoi;
 use sim_store::resp::{Args, Reply, args};
+use sim_store::rules::Since;
+
+const FIXES_TIMEOUT_TYPO: Since = Since::redis(7, 0);
 
 impl<H: Host> Manager<'_, H> {
     /// `set-timeout host:port milliseconds`
@@ -25,7 +28,8 @@ impl<H: Host> Manager<'_, H> {
                     done += 1;
                 }
                 Err(error) => {
-                    let what = if self.release.is_since_7() { "timeout" } else { "timeot" };
+                    let what =
+                        if self.release.has(FIXES_TIMEOUT_TYPO) { "timeout" } else { "timeot" };
                     self.error(format_args!("ERR setting node-{what} for {address}: {error}\n"));
                     failed += 1;
                 }

@@ -7,7 +7,11 @@ use crate::admin::host::{Address, Connection, ConnectionLoss, Host, Lost};
 use crate::admin::numbers::atoi;
 use crate::admin::options::Resp3;
 use sim_store::resp::{Reply, args};
+use sim_store::rules::Since;
 use sim_store::time::Span;
+
+const REPORTS_FAILED_HELLO: Since = Since::redis(7, 0);
+const FOLLOWS_ASK: Since = Since::redis(7, 0);
 
 impl<H: Host> Session<'_, H> {
     /// Sends a command until it was answered by a server that does not redirect it. A lost
@@ -90,7 +94,7 @@ impl<H: Host> Session<'_, H> {
         }
         let reply = self.host.call(connection, args(["HELLO", "3"])).await?;
         if let Some(error) = reply.error() {
-            if self.release.is_since_7() {
+            if self.release.has(REPORTS_FAILED_HELLO) {
                 self.complain(format!("HELLO 3 failed: {error}\n"));
             }
             return Ok(self.options.resp3 == Resp3::IfPossible);
@@ -148,7 +152,7 @@ impl<H: Host> Session<'_, H> {
         };
         self.last_reply_was_error = reply.error().is_some();
         if let Some(error) = reply.error() {
-            let asks = self.release.is_since_7() && error.starts_with("ASK ");
+            let asks = self.release.has(FOLLOWS_ASK) && error.starts_with("ASK ");
             if self.options.follow_redirections && (error.starts_with("MOVED") || asks) {
                 self.redirect(error);
                 self.asks = asks;

@@ -6,6 +6,7 @@ use crate::world::View;
 use crate::world::view::NodeView;
 use sim_node::effect::notice::NodeRole;
 use sim_store::id::NodeIx;
+use sim_store::rules::majority;
 use sim_store::slot::Slot;
 use sim_store::time::Time;
 
@@ -105,7 +106,7 @@ impl Electorate {
                     || is_replaced(name)
                     || is_unaware(name)
             };
-            2 * some.iter().filter(counts).count() > all
+            some.iter().filter(counts).count() >= majority(all)
         };
         were_most(&self.present)
             || were_most(&self.settled)
@@ -161,7 +162,7 @@ impl Electorate {
         let its = masters.iter().filter(|&&master| self.is_member(view, node, master));
         let (such, all) =
             its.fold((0, 0), |(such, all), &master| (such + usize::from(is_such(master)), all + 1));
-        2 * such > all
+        such >= majority(all)
     }
 
     /// Whether a master belongs to the cluster of a node: it is itself a member, or, if it is dead, a master that is one holds it for

@@ -4,18 +4,23 @@
 //! over again soon after it won finds the votes of last time and believes them. That is how the real one behaves,
 //! too.
 
-use crate::Node;
-use crate::bus::{BusLine, PongTo, Todo};
+use crate::bus::{Bus, BusCtx, BusLine, Decision, PongTo, Todo};
+use crate::config::Config;
+use crate::effect::Notice;
 use crate::effect::notice::Mandate;
-use crate::effect::{Ctx, Notice};
 use crate::table::PeerIx;
 use crate::wire::flags::Flags;
 use crate::wire::packet::{Body, Epoch, MessageType};
-use sim_store::id::{Ids, NodeIx};
+use sim_store::id::NodeIx;
 use sim_store::rng::Stream;
-use sim_store::rules::version::Release::{self, Redis, Valkey};
-use sim_store::rules::{Defect, Rule};
+use sim_store::rules::{ByRelease, Defect, Rule, Since};
 use sim_store::time::Millis;
+
+/// Seconds between log lines about an obstacle that persists.
+const DATA_AGE_LOG_PERIOD: ByRelease<i64> = ByRelease(300, &[(Since::redis(7, 2), 10)]);
+const OBSTACLE_LOG_PERIOD: ByRelease<i64> =
+    ByRelease(300, &[(Since::redis(7, 2), 10), (Since::VALKEY, 1)]);
+const LOGS_OBSTACLES_AT_ONCE: Since = Since::VALKEY;
 
 /// The record of my last election (§8.1).
 #[derive(Debug, Clone)]
@@ -66,17 +71,6 @@ const OBSTACLE_QUIET: Millis = Millis(5_000);
 /// `ordered-elections-are-repeated`).
 const ASKED_AGAIN: Millis = Millis(500);
 
-impl Obstacle {
-    /// How often it is logged while nothing changes, in seconds.
-    const fn period(self, release: Release) -> i64 {
-        match (release, self) {
-            (Valkey(..), Obstacle::DataAge) | (Redis(7, 2.., _) | Redis(8.., ..), _) => 10,
-            (Valkey(..), _) => 1,
-            (Redis(..), _) => 300,
-        }
-    }
-}
-
 impl Election {
     /// No election yet (§2.6).
     #[must_use]
@@ -104,45 +98,45 @@ impl Election {
     }
 }
 
-impl Node {
+impl Bus {
     /// Decides whether to take my master's place, and takes the next step (§8.2).
-    pub(crate) fn failover_step(&mut self, ctx: &mut Ctx<'_>) {
+    pub(super) fn failover_step(&mut self, ctx: &mut BusCtx<'_>) {
         let now = ctx.now.millis();
         // Before anything is rescheduled.
-        let mut age = now - self.bus.election.time;
-        self.bus.todo.clear(Todo::FAILOVER);
-        let Some(master) = self.master_to_replace() else {
-            self.bus.election.obstacle = None;
+        let mut age = now - self.election.time;
+        self.todo.clear(Todo::FAILOVER);
+        let Some(master) = self.master_to_replace(ctx.config) else {
+            self.election.obstacle = None;
             return;
         };
-        if self.data_is_too_old() || self.lacks_data() {
+        if self.data_is_too_old(ctx) || self.lacks_data(ctx) {
             return self.cannot_fail_over(ctx, master, Obstacle::DataAge);
         }
-        let timing = self.config.timing();
+        let timing = ctx.config.timing();
         if age > timing.election_retry() {
             self.schedule_election(ctx, master);
-            let goes_on = self.bus.rules.version.has(Rule::ElectionsRestart);
-            if !goes_on || now < self.bus.election.time {
+            let goes_on = self.rules.version.has(Rule::ElectionsRestart);
+            if !goes_on || now < self.election.time {
                 return;
             }
             age = Millis(0);
         }
-        if !self.bus.election.asked && !self.bus.manual_failover.runs() {
+        if !self.election.asked && !self.manual_failover.runs() {
             self.update_rank(ctx, master);
         }
-        if now < self.bus.election.time {
+        if now < self.election.time {
             return self.cannot_fail_over(ctx, master, Obstacle::WaitingDelay);
         }
         if age > timing.election_timeout() {
             return self.cannot_fail_over(ctx, master, Obstacle::Expired);
         }
-        if !self.bus.election.asked {
+        if !self.election.asked {
             return self.ask_for_votes(ctx);
         }
-        if self.bus.election.vote_count() < self.bus.quorum() {
-            if self.bus.rules.version.has(Rule::OrderedElectionsAreRepeated)
-                && self.bus.manual_failover.runs()
-                && now - self.bus.election.asked_at >= ASKED_AGAIN
+        if self.election.vote_count() < self.quorum() {
+            if self.rules.version.has(Rule::OrderedElectionsAreRepeated)
+                && self.manual_failover.runs()
+                && now - self.election.asked_at >= ASKED_AGAIN
             {
                 return self.repeat_election(ctx, master);
             }
@@ -153,53 +147,53 @@ impl Node {
     }
 
     /// My master, if it should be replaced and I may do so (§8.2.1).
-    pub(crate) fn master_to_replace(&self) -> Option<PeerIx> {
-        let manual = self.bus.manual_failover.may_go_on();
-        if self.bus.is_master() || (self.config.replica_no_failover && !manual) {
+    pub(super) fn master_to_replace(&self, config: &Config) -> Option<PeerIx> {
+        let manual = self.manual_failover.may_go_on();
+        if self.is_master() || (config.replica_no_failover && !manual) {
             return None;
         }
-        let master = self.bus.my_master()?;
-        let failed = self.bus.table.flags(master).any(Flags::FAIL);
-        let serves = self.bus.table.peer(master).slot_count > 0
-            || self.bus.rules.version.has(Rule::EmptyMastersAreReplaced);
+        let master = self.my_master()?;
+        let failed = self.table.flags(master).any(Flags::FAIL);
+        let serves = self.table.peer(master).slot_count > 0
+            || self.rules.version.has(Rule::EmptyMastersAreReplaced);
         ((failed || manual) && serves).then_some(master)
     }
 
     /// Whether I have not heard from my master for so long that I should not take its place
     /// (§8.2.2, §8.2.3).
-    fn data_is_too_old(&self) -> bool {
-        let matters = self.config.replica_validity_factor != 0;
-        let (age, allowed) = self.data_age();
-        matters && !self.bus.manual_failover.may_go_on() && age > allowed
+    fn data_is_too_old(&self, ctx: &BusCtx<'_>) -> bool {
+        let matters = ctx.config.replica_validity_factor != 0;
+        let (age, allowed) = self.data_age(ctx);
+        matters && !self.manual_failover.may_go_on() && age > allowed
     }
 
     /// Whether I have nothing of my master yet, in versions in which that matters (`empty-replicas-wait`).
-    pub(super) fn lacks_data(&self) -> bool {
-        let replication = &self.replication;
-        self.bus.rules.version.has(Rule::EmptyReplicasWait)
-            && !replication.upstream.is_connected()
+    pub(super) fn lacks_data(&self, ctx: &BusCtx<'_>) -> bool {
+        let replication = ctx.replication();
+        self.rules.version.has(Rule::EmptyReplicasWait)
+            && !replication.is_connected
             && !replication.has_synced
     }
 
     /// How old my data is, less a node timeout, and how old it may be.
-    fn data_age(&self) -> (Millis, Millis) {
-        let node_timeout = self.config.node_timeout.0;
-        let mut age = self.replication.silence(self.unix_now()).saturating_mul(1_000);
+    fn data_age(&self, ctx: &BusCtx<'_>) -> (Millis, Millis) {
+        let node_timeout = ctx.config.node_timeout.0;
+        let mut age = ctx.replication().silence.saturating_mul(1_000);
         if age > node_timeout {
             age -= node_timeout;
         }
-        let allowed = (self.config.repl_ping_replica_period.saturating_mul(1_000))
-            .saturating_add(node_timeout.saturating_mul(self.config.replica_validity_factor));
+        let allowed = (ctx.config.repl_ping_replica_period.saturating_mul(1_000))
+            .saturating_add(node_timeout.saturating_mul(ctx.config.replica_validity_factor));
         (Millis(age), Millis(allowed))
     }
 
     /// Sets the time of a new election (§8.2.4).
-    pub(super) fn schedule_election(&mut self, ctx: &mut Ctx<'_>, master: PeerIx) {
-        let (now, timing) = (ctx.now.millis(), self.config.timing());
-        let (rank, shard_rank) = (self.rank(ctx.ids, master), self.shard_rank(ctx));
-        let manual = self.bus.manual_failover.runs();
-        let is_empty = self.replication.offset_for_rank() == 0;
-        let election = &mut self.bus.election;
+    pub(super) fn schedule_election(&mut self, ctx: &mut BusCtx<'_>, master: PeerIx) {
+        let (now, timing) = (ctx.now.millis(), ctx.config.timing());
+        let (rank, shard_rank) = (self.rank(ctx, master), self.shard_rank(ctx));
+        let manual = self.manual_failover.runs();
+        let is_empty = ctx.replication().rank_offset == 0;
+        let election = &mut self.election;
         let jitter = election.draws.below(timing.election_jitter().0 as u32);
         election.votes.clear();
         election.asked = false;
@@ -215,63 +209,62 @@ impl Node {
         if manual {
             election.time = now;
             (election.rank, election.shard_rank) = (0, 0);
-            self.bus.todo.add(Todo::FAILOVER);
+            self.todo.add(Todo::FAILOVER);
         }
         self.ask_at_once_if_best(ctx, master, BusLine::BestReplica);
-        let (delay, rank) = (self.bus.election.time - now, self.bus.election.rank);
-        let shard_rank = self.bus.election.shard_rank;
-        self.bus.election.delay = delay;
-        let offset = self.replication.offset_for_rank();
+        let (delay, rank) = (self.election.time - now, self.election.rank);
+        let shard_rank = self.election.shard_rank;
+        self.election.delay = delay;
+        let offset = ctx.replication().rank_offset;
         ctx.out.notice(Notice::Candidate { delay, rank, offset });
-        self.log_cluster(ctx, BusLine::ElectionDelayed { delay, rank, shard_rank, offset });
+        self.log(ctx, BusLine::ElectionDelayed { delay, rank, shard_rank, offset });
         self.broadcast_pong(ctx, PongTo::LocalReplicas);
     }
 
     /// The best replica does not wait, if all know that their master has failed.
-    fn ask_at_once_if_best(&mut self, ctx: &mut Ctx<'_>, master: PeerIx, line: BusLine<'_>) {
+    fn ask_at_once_if_best(&mut self, ctx: &mut BusCtx<'_>, master: PeerIx, line: BusLine<'_>) {
         let now = ctx.now.millis();
-        if self.bus.rules.version.has(Rule::BestReplicaAsksAtOnce)
-            && self.bus.election.time != now
-            && self.is_best_replica(master)
+        if self.rules.version.has(Rule::BestReplicaAsksAtOnce)
+            && self.election.time != now
+            && self.is_best_replica(ctx, master)
         {
-            (self.bus.election.time, self.bus.election.delay) = (now, Millis(0));
-            self.log_cluster(ctx, line);
+            (self.election.time, self.election.delay) = (now, Millis(0));
+            self.log(ctx, line);
         }
     }
 
     /// How many failed shards go before mine: those whose id is smaller.
-    fn shard_rank(&self, ctx: &Ctx<'_>) -> u32 {
-        let bus = &self.bus;
-        if !bus.rules.version.has(Rule::ShardsTakeTurns) {
+    fn shard_rank(&self, ctx: &BusCtx<'_>) -> u32 {
+        if !self.rules.version.has(Rule::ShardsTakeTurns) {
             return 0;
         }
-        let valid = self.config.node_timeout.times(self.config.replica_validity_factor);
-        let id = |ix| bus.shard(ix).map(|shard| ctx.ids.id(shard));
-        let mine = id(bus.myself);
+        let valid = ctx.config.node_timeout.times(ctx.config.replica_validity_factor);
+        let id = |ix| self.shard(ix).map(|shard| ctx.ids.id(shard));
+        let mine = id(self.myself);
         let goes_first = |&&ix: &&PeerIx| {
-            let age = ctx.now.millis() - bus.table.history(ix).fail_time;
-            bus.table.flags(ix).any(Flags::FAIL)
-                && bus.owns_slots(ix)
-                && !bus.table.replicas(ix).is_empty()
+            let age = ctx.now.millis() - self.table.history(ix).fail_time;
+            self.table.flags(ix).any(Flags::FAIL)
+                && self.owns_slots(ix)
+                && !self.table.replicas(ix).is_empty()
                 && (valid == Millis(0) || age <= valid)
                 && id(ix) < mine
         };
-        bus.table.order().iter().filter(goes_first).count() as u32
+        self.table.order().iter().filter(goes_first).count() as u32
     }
 
     /// How many of my master's other replicas are ahead of me, dead ones included (§8.3, 15.23).
-    pub(super) fn rank(&self, ids: &Ids, master: PeerIx) -> u32 {
-        if self.bus.rules.defects.has(Defect::NoRanks) {
+    pub(super) fn rank(&self, ctx: &BusCtx<'_>, master: PeerIx) -> u32 {
+        if self.rules.defects.has(Defect::NoRanks) {
             return 0;
         }
-        let mine = self.replication.offset_for_rank();
-        let table = &self.bus.table;
-        let others = table.replicas(master).iter().filter(|&&ix| ix != self.bus.myself);
+        let mine = ctx.replication().rank_offset;
+        let table = &self.table;
+        let others = table.replicas(master).iter().filter(|&&ix| ix != self.myself);
         let ahead = others.filter(|&&ix| {
             let theirs = table.peer(ix).repl_offset;
             let wins_tie = theirs == mine
-                && self.bus.rules.version.has(Rule::TiesGoById)
-                && self.bus.id_of(ids, ix) < self.bus.id_of(ids, self.bus.myself);
+                && self.rules.version.has(Rule::TiesGoById)
+                && self.id_of(ctx.ids, ix) < self.id_of(ctx.ids, self.myself);
             !table.flags(ix).any(Flags::NOFAILOVER) && (theirs > mine || wins_tie)
         });
         ahead.count() as u32
@@ -279,18 +272,18 @@ impl Node {
 
     /// Waits longer if others turn out to be ahead (§8.2.5). Where shards take turns, waits shorter, too, if they are
     /// not any more.
-    fn update_rank(&mut self, ctx: &mut Ctx<'_>, master: PeerIx) {
-        match self.bus.rules.version.has(Rule::ShardsTakeTurns) {
-            true if self.bus.election.time != ctx.now.millis() => self.change_rank(ctx, master),
+    fn update_rank(&mut self, ctx: &mut BusCtx<'_>, master: PeerIx) {
+        match self.rules.version.has(Rule::ShardsTakeTurns) {
+            true if self.election.time != ctx.now.millis() => self.change_rank(ctx, master),
             true => {}
             false => self.raise_rank(ctx, master),
         }
     }
 
-    fn change_rank(&mut self, ctx: &mut Ctx<'_>, master: PeerIx) {
-        let timing = self.config.timing();
-        let (rank, shard_rank) = (self.rank(ctx.ids, master), self.shard_rank(ctx));
-        let election = &mut self.bus.election;
+    fn change_rank(&mut self, ctx: &mut BusCtx<'_>, master: PeerIx) {
+        let timing = ctx.config.timing();
+        let (rank, shard_rank) = (self.rank(ctx, master), self.shard_rank(ctx));
+        let election = &mut self.election;
         let more = |new: u32, old: u32| i64::from(new) - i64::from(old);
         let added = timing.rank_delay().times(more(rank, election.rank));
         let waits = timing.shard_delay().times(more(shard_rank, election.shard_rank));
@@ -298,178 +291,175 @@ impl Node {
         election.delay = election.delay + added + waits;
         (election.rank, election.shard_rank) = (rank, shard_rank);
         if added != Millis(0) {
-            self.log_cluster(ctx, BusLine::RankRaised { rank, added });
+            self.log(ctx, BusLine::RankRaised { rank, added });
         }
         if waits != Millis(0) {
-            self.log_cluster(ctx, BusLine::ShardRankChanged { rank: shard_rank, added: waits });
+            self.log(ctx, BusLine::ShardRankChanged { rank: shard_rank, added: waits });
         }
         self.ask_at_once_if_best(ctx, master, BusLine::NowBestReplica);
     }
 
-    fn raise_rank(&mut self, ctx: &mut Ctx<'_>, master: PeerIx) {
-        let rank = self.rank(ctx.ids, master);
-        let election = &mut self.bus.election;
+    fn raise_rank(&mut self, ctx: &mut BusCtx<'_>, master: PeerIx) {
+        let rank = self.rank(ctx, master);
+        let election = &mut self.election;
         if rank <= election.rank {
             return;
         }
-        let added = self.config.timing().rank_delay().times((rank - election.rank).into());
+        let added = ctx.config.timing().rank_delay().times((rank - election.rank).into());
         election.time = election.time + added;
         election.delay = election.delay + added;
         election.rank = rank;
         let delay = election.time - ctx.now.millis();
-        let offset = self.replication.offset_for_rank();
+        let offset = ctx.replication().rank_offset;
         ctx.out.notice(Notice::Candidate { delay, rank, offset });
-        self.log_cluster(ctx, BusLine::RankRaised { rank, added });
+        self.log(ctx, BusLine::RankRaised { rank, added });
     }
 
     /// Begins an epoch and asks all masters for their votes (§8.2.8, §4.6).
-    pub(super) fn ask_for_votes(&mut self, ctx: &mut Ctx<'_>) {
+    pub(super) fn ask_for_votes(&mut self, ctx: &mut BusCtx<'_>) {
         self.leap(ctx, &[Rule::SuccessorsLeap, Rule::ElectionsComeFirst]);
-        let bus = &mut self.bus;
-        if !bus.rules.defects.has(Defect::ElectionsKeepTheEpoch) {
-            bus.set_current_epoch(ctx, bus.current_epoch.next());
+        if !self.rules.defects.has(Defect::ElectionsKeepTheEpoch) {
+            self.set_current_epoch(ctx, self.current_epoch.next());
         }
-        bus.election.epoch = bus.current_epoch;
-        (bus.election.asked, bus.election.asked_at) = (true, ctx.now.millis());
-        if bus.rules.version.has(Rule::CandidatesHaveVoted) {
-            bus.last_vote_epoch = bus.current_epoch;
+        self.election.epoch = self.current_epoch;
+        (self.election.asked, self.election.asked_at) = (true, ctx.now.millis());
+        if self.rules.version.has(Rule::CandidatesHaveVoted) {
+            self.last_vote_epoch = self.current_epoch;
         }
-        bus.todo.add(Todo::UPDATE);
-        if !bus.rules.defects.has(Defect::ElectionsAreNotSaved) {
-            bus.todo.add(Todo::SAVE | Todo::FSYNC);
+        self.todo.add(Todo::UPDATE);
+        if !self.rules.defects.has(Defect::ElectionsAreNotSaved) {
+            self.todo.add(Todo::SAVE | Todo::FSYNC);
         }
-        let epoch = bus.current_epoch;
-        let own = self.bus.my_master().map_or(Epoch(0), |ix| self.bus.table.peer(ix).config_epoch);
-        self.log_cluster(ctx, BusLine::ElectionStarts { epoch, own });
-        let Election { rank, delay, .. } = self.bus.election;
-        let offset = self.replication.offset_for_rank();
+        let epoch = self.current_epoch;
+        let own = self.my_master().map_or(Epoch(0), |ix| self.table.peer(ix).config_epoch);
+        self.log(ctx, BusLine::ElectionStarts { epoch, own });
+        let Election { rank, delay, .. } = self.election;
+        let offset = ctx.replication().rank_offset;
         ctx.out.notice(Notice::Election { epoch, rank, delay, offset });
-        self.bus.election.forces = self.bus.rules.version.has(Rule::BestReplicaForcesVotes)
-            && self.bus.my_master().is_some_and(|master| self.is_best_replica(master));
+        self.election.forces = self.rules.version.has(Rule::BestReplicaForcesVotes)
+            && self.my_master().is_some_and(|master| self.is_best_replica(ctx, master));
         self.broadcast(ctx, MessageType::AuthRequest, &Body::Empty);
     }
 
     /// Begins an ordered election anew. The replica of another shard that has taken votes may do the same, so that each waits for
     /// some time.
-    fn repeat_election(&mut self, ctx: &mut Ctx<'_>, master: PeerIx) {
+    fn repeat_election(&mut self, ctx: &mut BusCtx<'_>, master: PeerIx) {
         self.schedule_election(ctx, master);
-        let election = &mut self.bus.election;
+        let election = &mut self.election;
         let jitter = election.draws.below(ASKED_AGAIN.0 as u32);
         election.time = ctx.now.millis() + Millis(jitter.into());
     }
 
     /// Asks the masters again that have not voted for me, in versions in which that is done (`requests-are-repeated`). In
     /// a later epoch they would vote in another election.
-    pub(super) fn ask_again(&mut self, ctx: &mut Ctx<'_>) {
-        let (now, election) = (ctx.now.millis(), &self.bus.election);
-        if !self.bus.rules.version.has(Rule::RequestsAreRepeated)
-            || election.epoch != self.bus.current_epoch
+    pub(super) fn ask_again(&mut self, ctx: &mut BusCtx<'_>) {
+        let (now, election) = (ctx.now.millis(), &self.election);
+        if !self.rules.version.has(Rule::RequestsAreRepeated)
+            || election.epoch != self.current_epoch
             || now - election.asked_at < ASKED_AGAIN
         {
             return;
         }
-        self.bus.election.asked_at = now;
-        for place in 0..self.bus.table.len() {
-            let ix = self.bus.table.at(place);
-            let has_voted = self.bus.election.votes.contains(&self.bus.table.node(ix));
-            if let Some(link) = self.broadcast_link(ix).filter(|_| !has_voted) {
-                let request = self.message(ctx, MessageType::AuthRequest);
-                self.queue(ctx, link, request);
-            }
-        }
+        self.election.asked_at = now;
+        let has_not_voted = |bus: &Bus, ix| !bus.election.votes.contains(&bus.table.node(ix));
+        self.multicast(ctx, MessageType::AuthRequest, &Body::Empty, has_not_voted);
     }
 
-    fn election_won(&mut self, ctx: &mut Ctx<'_>) {
-        self.log_cluster(ctx, BusLine::ElectionWon);
-        let epoch = self.bus.election.epoch;
-        if self.bus.table.peer(self.bus.myself).config_epoch < epoch {
-            self.bus.set_config_epoch(ctx, self.bus.myself, epoch);
-            self.log_cluster(ctx, BusLine::EpochWon { epoch });
+    fn election_won(&mut self, ctx: &mut BusCtx<'_>) {
+        self.log(ctx, BusLine::ElectionWon);
+        let epoch = self.election.epoch;
+        if self.table.peer(self.myself).config_epoch < epoch {
+            self.set_config_epoch(ctx, self.myself, epoch);
+            self.log(ctx, BusLine::EpochWon { epoch });
         }
         self.replace_my_master(ctx, true);
     }
 
     /// Remembers why I do not fail over, and says so now and then (§8.3b).
-    fn cannot_fail_over(&mut self, ctx: &mut Ctx<'_>, master: PeerIx, obstacle: Obstacle) {
+    fn cannot_fail_over(&mut self, ctx: &mut BusCtx<'_>, master: PeerIx, obstacle: Obstacle) {
         let seconds = ctx.now.secs();
-        let election = &mut self.bus.election;
-        let release = self.config.version.release();
-        let recent = seconds - election.obstacle_logged < obstacle.period(release);
+        let election = &mut self.election;
+        let release = ctx.config.version.release();
+        let period =
+            if obstacle == Obstacle::DataAge { DATA_AGE_LOG_PERIOD } else { OBSTACLE_LOG_PERIOD };
+        let recent = seconds - election.obstacle_logged < period.get(release);
         let before = election.obstacle.replace(obstacle);
         if before != Some(obstacle) {
             self.report_obstacle(ctx, obstacle);
         } else if recent {
             return;
         }
-        let failed = self.bus.table.flags(master).any(Flags::FAIL);
-        let since = ctx.now.millis() - self.bus.table.history(master).fail_time;
-        let is_quiet = !self.config.version.is_valkey();
-        if is_quiet && failed && since < self.config.node_timeout + OBSTACLE_QUIET {
+        let failed = self.table.flags(master).any(Flags::FAIL);
+        let since = ctx.now.millis() - self.table.history(master).fail_time;
+        let is_quiet = !LOGS_OBSTACLES_AT_ONCE.is_in(release);
+        if is_quiet && failed && since < ctx.config.node_timeout + OBSTACLE_QUIET {
             return;
         }
-        self.bus.election.obstacle_logged = seconds;
-        self.log_cluster(ctx, BusLine::NoFailover { why: obstacle });
+        self.election.obstacle_logged = seconds;
+        self.log(ctx, BusLine::NoFailover { why: obstacle });
         let is_about_votes = matches!(obstacle, Obstacle::Expired | Obstacle::WaitingVotes);
-        if is_about_votes && self.config.version.release().names_nodes() {
-            let (needed, votes) = (self.bus.quorum(), self.bus.election.vote_count());
-            self.log_cluster(ctx, BusLine::VotesSoFar { needed, votes });
+        if is_about_votes && release.names_nodes() {
+            let (needed, votes) = (self.quorum(), self.election.vote_count());
+            self.log(ctx, BusLine::VotesSoFar { needed, votes });
         }
     }
 
     /// Says what the obstacle is in numbers, where nothing else has told it.
-    fn report_obstacle(&self, ctx: &mut Ctx<'_>, obstacle: Obstacle) {
-        let election = &self.bus.election;
+    fn report_obstacle(&self, ctx: &mut BusCtx<'_>, obstacle: Obstacle) {
+        let election = &self.election;
         match obstacle {
             Obstacle::DataAge => {
-                let (age, allowed) = self.data_age();
+                let (age, allowed) = self.data_age(ctx);
                 ctx.out.notice(Notice::DataTooOld { age, allowed });
             }
             Obstacle::Expired if election.asked => {
-                let (epoch, votes, needed) =
-                    (election.epoch, election.vote_count(), self.bus.quorum());
+                let (epoch, votes, needed) = (election.epoch, election.vote_count(), self.quorum());
                 ctx.out.notice(Notice::ElectionExpired { epoch, votes, needed });
             }
             Obstacle::Expired | Obstacle::WaitingDelay | Obstacle::WaitingVotes => {}
         }
     }
 
-    /// Takes over all that my master has, and tells all nodes (§8.6). I was elected, or told to do so without asking.
-    pub(crate) fn replace_my_master(&mut self, ctx: &mut Ctx<'_>, elected: bool) {
-        let Some(old) = self.bus.my_master().filter(|_| !self.bus.is_master()) else { return };
-        let me = self.bus.myself;
-        let (shard, id) = (self.bus.shard_id(ctx.ids, me), self.bus.id_of(ctx.ids, old));
-        self.log_cluster(ctx, BusLine::NewMaster { shard, old: id });
+    /// Promotes this replica, takes its master's slots and announces it (§8.6). `elected` is false for a takeover.
+    pub(super) fn replace_my_master(&mut self, ctx: &mut BusCtx<'_>, elected: bool) {
+        let Some(old) = self.my_master().filter(|_| !self.is_master()) else { return };
+        let me = self.myself;
+        let (shard, id) = (self.shard_id(ctx.ids, me), self.id_of(ctx.ids, old));
+        self.log(ctx, BusLine::NewMaster { shard, old: id });
         self.make_master(ctx, me);
         if ctx.out.notices {
             self.report_promotion(ctx, old, elected);
         }
-        self.unfollow(ctx);
-        let slots = std::sync::Arc::clone(&self.bus.table.peer(old).slots);
-        self.bus.take_slots(&slots, me);
-        let is_ordered = !elected || self.bus.manual_failover.runs();
-        self.bus.taken_from = is_ordered.then_some(old);
-        self.update_state(ctx);
-        self.end_master_task(ctx);
-        self.save_config(ctx, true);
-        // Later versions tell the others in the next pass, when the order to take over is done: what they say does not look
-        // like the word of a master that holds back writes.
-        match self.bus.rules.version.has(Rule::WinnersTellLater) {
-            true => self.bus.todo.add(Todo::TELL_ALL),
-            false => self.broadcast_pong(ctx, PongTo::All),
-        }
-        self.reset_manual_failover();
-        self.forget_election();
+        ctx.decide(Decision::BecomeMaster);
+        self.then(ctx, move |bus, ctx| {
+            let slots = std::sync::Arc::clone(&bus.table.peer(old).slots);
+            bus.take_slots(&slots, me);
+            let is_ordered = !elected || bus.manual_failover.runs();
+            bus.taken_from = is_ordered.then_some(old);
+            bus.update_state(ctx);
+            ctx.decide(Decision::AbortInheritedMigrations);
+        });
+        self.then(ctx, |bus, ctx| {
+            bus.save_config(ctx, true);
+            // Later versions broadcast in the next pass, when the manual failover is over, so the PONG lacks the PAUSED flag.
+            match bus.rules.version.has(Rule::WinnersTellLater) {
+                true => bus.todo.add(Todo::TELL_ALL),
+                false => bus.broadcast_pong(ctx, PongTo::All),
+            }
+            bus.reset_manual_failover(ctx);
+            bus.forget_election();
+        });
     }
 
-    fn report_promotion(&self, ctx: &mut Ctx<'_>, old: PeerIx, elected: bool) {
-        let table = &self.bus.table;
+    fn report_promotion(&self, ctx: &mut BusCtx<'_>, old: PeerIx, elected: bool) {
+        let table = &self.table;
         let by = if elected {
-            let from = ctx.ids.intern_group(&self.bus.election.votes);
-            Mandate::Votes { from, needed: self.bus.quorum() }
+            let from = ctx.ids.intern_group(&self.election.votes);
+            Mandate::Votes { from, needed: self.quorum() }
         } else {
             Mandate::Nobody
         };
-        let (over, epoch) = (table.node(old), table.peer(self.bus.myself).config_epoch);
+        let (over, epoch) = (table.node(old), table.peer(self.myself).config_epoch);
         ctx.out.notice(Notice::Promoted { over, epoch, by });
     }
 }

@@ -118,7 +118,7 @@ fn without_ranks_who_knows_less_does_not_wait_8_3() {
         lab.mislead(wrong.then_some(Defect::NoRanks));
         let (master, better) = (lab.peer(3, 0), lab.peer(3, 6));
         lab.node(3).bus.table.peer_mut(better).repl_offset = 1_000;
-        assert_eq!(lab.act(3, |node, ctx| node.rank(ctx.ids, master)), rank);
+        assert_eq!(lab.on_bus(3, |bus, ctx| bus.rank(ctx, master)), rank);
     }
 }
 
@@ -167,12 +167,12 @@ fn a_rank_that_gets_worse_adds_delay_and_never_takes_it_away_8_2_5() {
     let before = lab.node(3).bus.election.time;
     let other = lab.peer(3, 6);
     lab.node(3).bus.table.peer_mut(other).repl_offset = 1_000;
-    lab.act(3, Node::failover_step);
+    lab.on_bus(3, Bus::failover_step);
     assert_eq!(lab.node(3).bus.election.time, before + Millis(1_000));
     let text = "Replica rank updated to #1, added 1000 milliseconds of delay.";
     assert_eq!(starting_with(&told(&lab, 3, from), text).len(), 1);
     lab.node(3).bus.table.peer_mut(other).repl_offset = 0;
-    lab.act(3, Node::failover_step);
+    lab.on_bus(3, Bus::failover_step);
     assert_eq!(lab.node(3).bus.election.time, before + Millis(1_000));
 }
 
@@ -266,7 +266,7 @@ fn a_master_without_slots_is_not_replaced_8_2_1() {
     }
     lab.node(3).bus.table.set_flags(gone, Flags::FAIL);
     let from = lab.lines.len();
-    lab.act(3, Node::failover_step);
+    lab.on_bus(3, Bus::failover_step);
     assert!(starting_with(&told(&lab, 3, from), "Start of election").is_empty());
 }
 
@@ -311,14 +311,14 @@ fn stale_votes_win_the_next_election_at_once_with_the_old_epoch_15_11() {
     let other = lab.peer(3, 1);
     lab.act(3, |node, ctx| {
         node.bus.del_node_slots(node.bus.myself);
-        node.set_my_master(ctx, other);
+        node.with_bus(ctx, |bus, ctx| bus.set_my_master(ctx, other));
         node.bus.table.set_flags(other, Flags::FAIL);
         node.replication.down_since = node.unix_now();
     });
     assert!(lab.now.millis() - won < Millis(2_000));
     let from = lab.lines.len();
     lab.sent.clear();
-    lab.act(3, Node::failover_step);
+    lab.on_bus(3, Bus::failover_step);
     let lines = told(&lab, 3, from);
     assert!(lines[0].starts_with("Failover election won"), "{lines:#?}");
     assert!(starting_with(&lines, "configEpoch set to").is_empty(), "the epoch is the old one");

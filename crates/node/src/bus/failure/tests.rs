@@ -176,18 +176,18 @@ fn a_report_is_renewed_taken_back_or_expires_6_4() {
     lab.run(3_000);
     let (peer, a, b) = (lab.peer(0, 4), lab.peer(0, 1), lab.peer(0, 2));
     lab.forget_records();
-    let reports = |lab: &mut Lab| lab.act(0, |node, ctx| node.failure_report_count(ctx, peer));
-    lab.act(0, |node, ctx| node.update_failure_report(ctx, a, peer, true));
-    lab.act(0, |node, ctx| node.update_failure_report(ctx, b, peer, true));
+    let reports = |lab: &mut Lab| lab.on_bus(0, |bus, ctx| bus.failure_report_count(ctx, peer));
+    lab.on_bus(0, |bus, ctx| bus.update_failure_report(ctx, a, peer, true));
+    lab.on_bus(0, |bus, ctx| bus.update_failure_report(ctx, b, peer, true));
     let text = format!("Node {} reported node {} as not reachable.", id(1), id(4));
     assert!(lab.logged(0, &text));
     lab.isolate(0);
     lab.now = sim_store::time::Wall(lab.now.0 + 6_000_000);
-    lab.act(0, |node, ctx| node.update_failure_report(ctx, a, peer, true));
+    lab.on_bus(0, |bus, ctx| bus.update_failure_report(ctx, a, peer, true));
     assert_eq!(reports(&mut lab), 2, "two timeouts old is not too old");
     lab.now = sim_store::time::Wall(lab.now.0 + 1_000);
     assert_eq!(reports(&mut lab), 1);
-    lab.act(0, |node, ctx| node.update_failure_report(ctx, a, peer, false));
+    lab.on_bus(0, |bus, ctx| bus.update_failure_report(ctx, a, peer, false));
     assert_eq!(reports(&mut lab), 0);
     assert!(lab.logged(0, &format!("Node {} reported node {} is back online.", id(1), id(4))));
 }
@@ -199,9 +199,9 @@ fn a_report_that_does_not_expire_counts_for_ever_6_4() {
     lab.mislead([Defect::ReportsNeverExpire]);
     let (peer, by) = (lab.peer(0, 4), lab.peer(0, 1));
     lab.isolate(0);
-    lab.act(0, |node, ctx| node.update_failure_report(ctx, by, peer, true));
+    lab.on_bus(0, |bus, ctx| bus.update_failure_report(ctx, by, peer, true));
     lab.now = sim_store::time::Wall(lab.now.0 + 3_600_000_000);
-    assert_eq!(lab.act(0, |node, ctx| node.failure_report_count(ctx, peer)), 1);
+    assert_eq!(lab.on_bus(0, |bus, ctx| bus.failure_report_count(ctx, peer)), 1);
 }
 
 #[test]
@@ -369,7 +369,7 @@ fn who_was_in_a_minority_may_report_no_failure() {
         (lab.node(0).bus.pfail_nodes, lab.node(0).bus.among_minority) = (1, lab.now.millis());
         lab.forget_records();
         let link = lab.node(0).bus.table.link(other).unwrap();
-        lab.act(0, |node, ctx| node.send_heartbeat(ctx, link, Some(other), MessageType::Ping));
+        lab.on_bus(0, |bus, ctx| bus.send_heartbeat(ctx, link, Some(other), MessageType::Ping));
         let told = lab.sent.iter().filter(|sent| (sent.from, sent.to) == (0, 2));
         let mut told = told.flat_map(|sent| sent.packet.gossip.full());
         assert_eq!(told.any(|gossip| gossip.flags.any(Flags::PFAIL)), reports);

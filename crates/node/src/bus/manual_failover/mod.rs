@@ -3,9 +3,8 @@
 //! The replica asks; the master stops writing and says how far its stream goes; the replica waits
 //! until it has processed all of it, and then has itself elected although the master is well.
 
-use crate::Node;
-use crate::bus::{Bus, BusLine, Todo};
-use crate::effect::{Ctx, LinkId, Notice};
+use crate::bus::{Bus, BusCtx, BusLine, Decision, Todo};
+use crate::effect::{LinkId, Notice};
 use crate::table::PeerIx;
 use crate::wire::flags::Flags;
 use crate::wire::packet::{MessageType, Packet};
@@ -64,31 +63,34 @@ impl ManualFailover {
 impl Bus {
     /// The replica that wants my place. The cron pings it each time, so that it hears of the end of the stream at
     /// once (§7.4.4).
-    pub(crate) fn successor(&self) -> Option<PeerIx> {
+    pub(super) fn successor(&self) -> Option<PeerIx> {
         let manual = self.manual_failover;
         manual.replica.filter(|_| manual.runs() && self.is_master())
     }
-}
 
-impl Node {
-    /// CLUSTER FAILOVER (§9.15, §8.5.1).
-    pub(crate) fn start_manual_failover(&mut self, ctx: &mut Ctx<'_>, mode: FailoverMode) -> Reply {
-        if self.bus.is_master() {
+    /// Starts CLUSTER FAILOVER for `client`, or returns why it cannot start (§9.15, §8.5.1).
+    pub(crate) fn start_manual_failover(
+        &mut self,
+        ctx: &mut BusCtx<'_>,
+        mode: FailoverMode,
+        client: &str,
+    ) -> Reply {
+        if self.is_master() {
             return Reply::err("You should send CLUSTER FAILOVER to a replica");
         }
-        let Some(master) = self.bus.my_master() else {
+        let Some(master) = self.my_master() else {
             return Reply::err("I'm a replica but my master is unknown to me");
         };
-        if self.lacks_data() {
+        if self.lacks_data(ctx) {
             return Reply::err("I do not have the data of my master yet");
         }
-        let link = self.bus.table.link(master);
-        let reachable = link.filter(|_| !self.bus.table.flags(master).any(Flags::FAIL));
+        let link = self.table.link(master);
+        let reachable = link.filter(|_| !self.table.flags(master).any(Flags::FAIL));
         let way = match (mode, reachable) {
             (FailoverMode::Takeover, _) => FailoverStart::TakeOver,
             (FailoverMode::Force | FailoverMode::ForcedByMaster, _) => FailoverStart::Force,
             (FailoverMode::Agreed, Some(_))
-                if self.bus.rules.defects.has(Defect::ManualFailoversDoNotWait) =>
+                if self.rules.defects.has(Defect::ManualFailoversDoNotWait) =>
             {
                 FailoverStart::Force
             }
@@ -97,9 +99,21 @@ impl Node {
                 return Reply::err("Master is down or failed, please use CLUSTER FAILOVER FORCE");
             }
         };
-        self.reset_manual_failover();
-        self.bus.manual_failover.end = ctx.now.millis() + self.config.timing().manual_failover();
-        let client = &self.requester();
+        self.reset_manual_failover(ctx);
+        self.then_with(ctx, client, move |bus, ctx, client| {
+            bus.begin_failover(ctx, mode, way, client)
+        });
+        Reply::ok()
+    }
+
+    fn begin_failover(
+        &mut self,
+        ctx: &mut BusCtx<'_>,
+        mode: FailoverMode,
+        way: FailoverStart,
+        client: &str,
+    ) {
+        self.manual_failover.end = ctx.now.millis() + ctx.config.timing().manual_failover();
         let line = match way {
             FailoverStart::TakeOver => BusLine::TakesOver { client },
             FailoverStart::Ask(_) => BusLine::FailoverAccepted { client },
@@ -108,7 +122,7 @@ impl Node {
             }
             FailoverStart::Force => BusLine::ForceAccepted { client },
         };
-        self.log_cluster(ctx, line);
+        self.log(ctx, line);
         match way {
             FailoverStart::TakeOver => {
                 self.leap(ctx, &[Rule::SuccessorsLeap, Rule::ElectionsComeFirst]);
@@ -119,83 +133,94 @@ impl Node {
                 let request = self.message(ctx, MessageType::MfStart);
                 self.queue(ctx, link, request);
             }
-            FailoverStart::Force => self.bus.manual_failover.can_start = true,
+            FailoverStart::Force => self.manual_failover.can_start = true,
         }
-        Reply::ok()
     }
 
     /// MFSTART: a replica wants my place. I stop writing and tell it how far my stream goes (§5.10).
-    pub(crate) fn manual_failover_asked(&mut self, ctx: &mut Ctx<'_>, link: LinkId, from: PeerIx) {
-        if self.bus.table.peer(from).replica_of() != Some(self.bus.myself) {
+    pub(super) fn manual_failover_asked(
+        &mut self,
+        ctx: &mut BusCtx<'_>,
+        link: LinkId,
+        from: PeerIx,
+    ) {
+        if self.table.peer(from).replica_of() != Some(self.myself) {
             return;
         }
         let now = ctx.now.millis();
-        self.cancel_migration(ctx, "manual failover");
-        self.reset_manual_failover();
-        self.bus.manual_failover.end = now + self.config.timing().manual_failover();
-        self.bus.manual_failover.replica = Some(from);
-        self.pause_writes(now + self.config.timing().failover_pause());
-        ctx.out.notice(Notice::Yields(self.bus.table.node(from)));
-        let by = self.bus.id_of(ctx.ids, from);
-        self.log_cluster(ctx, BusLine::FailoverRequested { by });
-        // The connection that it came on is assigned to no node, so no pending ping is overwritten.
-        self.send_heartbeat(ctx, link, None, MessageType::Ping);
+        ctx.decide(Decision::CancelMigration("manual failover"));
+        self.reset_manual_failover(ctx);
+        self.manual_failover.end = now + ctx.config.timing().manual_failover();
+        self.manual_failover.replica = Some(from);
+        ctx.decide(Decision::PauseWrites(now + ctx.config.timing().failover_pause()));
+        self.then(ctx, move |bus, ctx| {
+            ctx.out.notice(Notice::Yields(bus.table.node(from)));
+            bus.log(ctx, BusLine::FailoverRequested { by: bus.id_of(ctx.ids, from) });
+            // The inbound link belongs to no peer, so no pending ping is overwritten.
+            bus.send_heartbeat(ctx, link, None, MessageType::Ping);
+        });
     }
 
     /// The paused master has said how far its stream goes (§5.1.5d).
-    pub(crate) fn note_paused_offset(&mut self, ctx: &mut Ctx<'_>, from: PeerIx, packet: &Packet) {
-        let awaited = self.bus.manual_failover.runs()
-            && self.bus.manual_failover.master_offset.is_none()
-            && !self.bus.is_master()
-            && self.bus.my_master() == Some(from);
+    pub(super) fn note_paused_offset(
+        &mut self,
+        ctx: &mut BusCtx<'_>,
+        from: PeerIx,
+        packet: &Packet,
+    ) {
+        let awaited = self.manual_failover.runs()
+            && self.manual_failover.master_offset.is_none()
+            && !self.is_master()
+            && self.my_master() == Some(from);
         if !awaited || !packet.paused {
             return;
         }
         let offset = packet.offset;
-        self.bus.manual_failover.master_offset = Some(offset);
-        self.bus.todo.add(Todo::MANUAL_FAILOVER);
-        self.log_cluster(ctx, BusLine::PausedOffset { offset });
+        self.manual_failover.master_offset = Some(offset);
+        self.todo.add(Todo::MANUAL_FAILOVER);
+        self.log(ctx, BusLine::PausedOffset { offset });
     }
 
     /// Looks whether all of the paused master's stream is processed (§8.5.6).
-    pub(crate) fn manual_failover_step(&mut self, ctx: &mut Ctx<'_>) {
-        let manual = self.bus.manual_failover;
+    pub(super) fn manual_failover_step(&mut self, ctx: &mut BusCtx<'_>) {
+        let manual = self.manual_failover;
         if !manual.runs() || manual.can_start {
             return;
         }
         let Some(goal) = manual.master_offset else { return };
-        // Without a link my offset may be one of another history.
-        let is_unsure =
-            self.bus.rules.version.has(Rule::PlannedFailoversNeedALink) && self.lacks_master();
-        if is_unsure || goal != self.replication.processed_offset() {
-            self.bus.todo.add(Todo::MANUAL_FAILOVER);
+        let replication = ctx.replication();
+        // Without a link, the offset may belong to another replication history.
+        let is_unsure = self.rules.version.has(Rule::PlannedFailoversNeedALink)
+            && replication.has_master
+            && !replication.is_connected;
+        if is_unsure || goal != replication.processed_offset {
+            self.todo.add(Todo::MANUAL_FAILOVER);
             return;
         }
-        self.bus.manual_failover.can_start = true;
-        self.bus.todo.add(Todo::FAILOVER);
-        self.log_cluster(ctx, BusLine::StreamProcessed);
+        self.manual_failover.can_start = true;
+        self.todo.add(Todo::FAILOVER);
+        self.log(ctx, BusLine::StreamProcessed);
     }
 
     /// Gives up a manual failover that takes too long (§7.6).
-    pub(crate) fn time_out_manual_failover(&mut self, ctx: &mut Ctx<'_>) {
-        let manual = self.bus.manual_failover;
+    pub(super) fn time_out_manual_failover(&mut self, ctx: &mut BusCtx<'_>) {
+        let manual = self.manual_failover;
         if manual.runs() && manual.end < ctx.now.millis() {
-            self.log_cluster(ctx, BusLine::FailoverTimedOut);
-            self.reset_manual_failover();
+            self.log(ctx, BusLine::FailoverTimedOut);
+            self.reset_manual_failover(ctx);
         }
     }
 
     /// Forgets the manual failover (§8.5.8). In 6.2.3 the pause goes on until it expires.
-    pub(crate) fn reset_manual_failover(&mut self) {
-        if self.bus.manual_failover.runs() {
-            self.clients_paused();
+    pub(super) fn reset_manual_failover(&mut self, ctx: &mut BusCtx<'_>) {
+        if self.manual_failover.runs() {
+            ctx.decide(Decision::ExpirePause);
         }
-        if self.bus.manual_failover.replica.is_some()
-            && self.bus.rules.version.has(Rule::FailoverPauseEnds)
+        if self.manual_failover.replica.is_some() && self.rules.version.has(Rule::FailoverPauseEnds)
         {
-            self.clients.end_pause();
+            ctx.decide(Decision::EndPause);
         }
-        self.bus.manual_failover = ManualFailover::default();
+        self.manual_failover = ManualFailover::default();
     }
 }
 

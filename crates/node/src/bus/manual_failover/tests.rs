@@ -15,7 +15,7 @@ fn calm() -> Lab {
 }
 
 fn fail_over(lab: &mut Lab, replica: usize, mode: FailoverMode) -> Reply {
-    lab.act(replica, |node, ctx| node.start_manual_failover(ctx, mode))
+    lab.on_bus(replica, |bus, ctx| bus.start_manual_failover(ctx, mode, ""))
 }
 
 /// What a node told people since some line, without what replication says.
@@ -152,7 +152,7 @@ fn takeover_asks_nobody_and_bumps_the_epoch_if_it_is_not_the_greatest_15_31() {
 fn a_replica_that_lags_waits_for_the_end_of_the_stream_8_5_6() {
     let mut lab = calm();
     lab.node(1).replication.history.offset += 100;
-    lab.act(4, |node, ctx| node.start_manual_failover(ctx, FailoverMode::Agreed));
+    lab.on_bus(4, |bus, ctx| bus.start_manual_failover(ctx, FailoverMode::Agreed, ""));
     assert_eq!(lab.node(4).bus.manual_failover.master_offset, Some(114));
     lab.run(3_000);
     assert!(!lab.node(4).bus.is_master());
@@ -316,7 +316,7 @@ fn a_master_hears_of_no_failover_from_somebody_elses_replica_5_10() {
     let mut lab = calm();
     let stranger = lab.peer(1, 3);
     let end = lab.outbound(1, stranger, 3);
-    lab.act(1, |node, ctx| node.manual_failover_asked(ctx, end.id, stranger));
+    lab.on_bus(1, |bus, ctx| bus.manual_failover_asked(ctx, end.id, stranger));
     assert!(!lab.node(1).bus.manual_failover.runs());
     assert_eq!(lab.node(1).clients.pause, None);
 }

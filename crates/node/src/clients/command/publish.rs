@@ -109,7 +109,7 @@ pub(super) fn publish(call: &mut CommandCall<'_, '_>) -> CommandOutcome {
     let before = call.ctx.out.effects.len();
     let receivers = call.node.deliver(call.ctx, channel, message);
     if call.node.in_cluster_mode() {
-        call.node.broadcast_publish(call.ctx, channel, message);
+        call.node.with_bus(call.ctx, |bus, ctx| bus.broadcast_publish(ctx, channel, message));
     } else {
         call.node.tell_replicas(call.ctx, call.args.to_vec());
     }

@@ -55,7 +55,7 @@ pub(super) fn spublish(call: &mut CommandCall<'_, '_>) -> CommandOutcome {
     let before = call.ctx.out.effects.len();
     let receivers = call.node.deliver_in_shard(call.ctx, channel, message);
     if call.node.in_cluster_mode() {
-        call.node.publish_in_shard(call.ctx, channel, message);
+        call.node.with_bus(call.ctx, |bus, ctx| bus.publish_in_shard(ctx, channel, message));
     } else {
         call.node.tell_replicas(call.ctx, call.args.to_vec());
     }

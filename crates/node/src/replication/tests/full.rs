@@ -96,7 +96,7 @@ fn a_replica_with_an_append_only_file_rewrites_it_after_a_full_resync_a9() {
     lab.run(2_000);
     let from = lab.lines.len();
     let other = lab.peer(3, 1);
-    lab.act(3, |node, ctx| node.set_my_master(ctx, other));
+    lab.on_bus(3, |bus, ctx| bus.set_my_master(ctx, other));
     lab.run(400);
     let lines = masked(&told(&lab, 3, from));
     let start = lines.iter().position(|line| line.ends_with("Finished with success")).unwrap();

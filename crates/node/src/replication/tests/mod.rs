@@ -132,7 +132,7 @@ fn an_old_master_may_continue_if_it_got_no_further_than_its_successor_15_26() {
     let mut lab = calm();
     write(&mut lab, 0, "SET key 1");
     let from = lab.lines.len();
-    lab.act(3, |node, ctx| node.start_manual_failover(ctx, FailoverMode::Takeover));
+    lab.on_bus(3, |bus, ctx| bus.start_manual_failover(ctx, FailoverMode::Takeover, ""));
     lab.run(3_000);
     assert_eq!(lab.node(0).bus.my_master(), lab.find(0, 3));
     let lines = masked(&told(&lab, 0, from));
@@ -249,7 +249,7 @@ fn a_master_that_has_no_replicas_for_an_hour_begins_a_new_history_a4() {
 fn a_promoted_replica_logs_as_a_master_once_its_address_is_cleared_13_1() {
     let mut lab = calm();
     let from = lab.lines.len();
-    lab.act(3, |node, ctx| node.start_manual_failover(ctx, FailoverMode::Takeover));
+    lab.on_bus(3, |bus, ctx| bus.start_manual_failover(ctx, FailoverMode::Takeover, ""));
     let lines = masked(&told(&lab, 3, from));
     assert_eq!(
         lines[..6],
@@ -270,7 +270,7 @@ fn a_replica_that_changes_masters_drops_the_old_link_as_a_master_13_1() {
     let mut lab = calm();
     let from = lab.lines.len();
     let other = lab.peer(3, 1);
-    lab.act(3, |node, ctx| node.set_my_master(ctx, other));
+    lab.on_bus(3, |bus, ctx| bus.set_my_master(ctx, other));
     let lines = masked(&told(&lab, 3, from));
     assert_eq!(
         lines[..4],
@@ -336,7 +336,7 @@ fn a_replica_that_is_promoted_begins_a_history_of_its_own_a6() {
     let mut lab = calm();
     write(&mut lab, 0, "SET key 1");
     let old = lab.node(3).replication.history.position();
-    lab.act(3, |node, ctx| node.start_manual_failover(ctx, FailoverMode::Takeover));
+    lab.on_bus(3, |bus, ctx| bus.start_manual_failover(ctx, FailoverMode::Takeover, ""));
     let replication = &lab.node(3).replication;
     assert_ne!(replication.history.id, old.id);
     assert_eq!(replication.history.former, Some((old.id, old.offset + 1)));

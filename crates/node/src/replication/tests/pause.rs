@@ -151,7 +151,7 @@ fn who_wants_to_become_a_replica_waits_for_the_end_of_a_pause_of_all_8_5_3() {
 #[test]
 fn the_pause_of_a_manual_failover_holds_back_the_stream_of_the_new_master_8_5_4() {
     let mut lab = calm();
-    lab.act(3, |node, ctx| node.start_manual_failover(ctx, FailoverMode::Agreed));
+    lab.on_bus(3, |bus, ctx| bus.start_manual_failover(ctx, FailoverMode::Agreed, ""));
     lab.run(1_500);
     assert!(lab.node(3).is_master() && lab.node(0).replication.upstream.is_connected());
     let mut acknowledged = Vec::new();
@@ -172,7 +172,7 @@ fn the_pause_of_a_manual_failover_holds_back_the_stream_of_the_new_master_8_5_4(
 fn writes_right_after_a_manual_failover_are_lost_if_the_new_master_dies_8_5_4() {
     let mut lab = calm();
     lab.ask(0, "SET {b}1 old");
-    lab.act(3, |node, ctx| node.start_manual_failover(ctx, FailoverMode::Agreed));
+    lab.on_bus(3, |bus, ctx| bus.start_manual_failover(ctx, FailoverMode::Agreed, ""));
     lab.run(1_500);
     for value in ["new", "newer"] {
         assert_eq!(lab.ask(3, &format!("SET {{b}}1 {value}")), Reply::ok());
@@ -188,7 +188,7 @@ fn writes_right_after_a_manual_failover_are_lost_if_the_new_master_dies_8_5_4() 
 fn an_old_master_still_counts_keys_whose_time_has_come_8_5_4() {
     let mut lab = calm();
     lab.ask(0, "SET {b}1 v PX 900");
-    lab.act(3, |node, ctx| node.start_manual_failover(ctx, FailoverMode::Agreed));
+    lab.on_bus(3, |bus, ctx| bus.start_manual_failover(ctx, FailoverMode::Agreed, ""));
     lab.run(5_000);
     assert_eq!([0, 3].map(|node| lab.node(node).keys.len()), [1, 0], "its DEL is held back");
     lab.ask(0, "READONLY");

@@ -7,7 +7,9 @@
 use std::ops::ControlFlow;
 
 use crate::runner::record::{Ending, Record, Silence, Sink, What};
-use crate::runner::session::{Actor, DoneStep, LiveSession, StepError, StepResult, USUAL_LIMIT};
+use crate::runner::session::{
+    Actor, DoneStep, LiveSession, StepError, StepResult, USUAL_LIMIT, is_context,
+};
 use crate::runner::{Halt, Options, Pacer, RunResult, Suspended, ask};
 use sim_engine::stage::Stage;
 use sim_engine::world::{Setup, World};
@@ -108,14 +110,20 @@ impl LiveSession<'_> {
     /// If it is invalid.
     pub fn start_step(&mut self, line: &str) -> Result<RunningStep, StepError> {
         let mut line = line.to_owned();
-        let (mut plan, mut step) = self.parse_step(&line)?;
-        if matches!(
-            step.step,
-            Step::WaitUntil(_, None) | Step::WaitReply(_, None) | Step::WaitHeard(_, None)
-        ) {
+        let plan = self.plan_of(&line)?;
+        let mut step = plan.steps.last().cloned().ok_or_else(|| StepError::invalid("no step"))?;
+        if step.at.is_some() {
+            return Err(StepError::invalid("a step is done at once here: leave its time out"));
+        }
+        if let Step::WaitUntil(_, limit @ None)
+        | Step::WaitReply(_, limit @ None)
+        | Step::WaitHeard(_, limit @ None) = &mut step.step
+        {
+            *limit = Some(DEFAULT_WAIT);
             // The bound is part of the recorded line, so a replay times out at the same moment.
-            line = format!("{line} within {}", human(DEFAULT_WAIT));
-            (plan, step) = self.parse_step(&line)?;
+            let within = format!(" within {}", human(DEFAULT_WAIT));
+            line.push_str(&within);
+            step.text.push_str(&within);
         }
         self.take_turns(Actor::Step);
         self.plan = plan.clone();
@@ -132,15 +140,6 @@ impl LiveSession<'_> {
             _ => StepWork::InPlace(Box::new(self.run.take().expect("no other step is running"))),
         };
         Ok(RunningStep { line, plan, step, number: self.number, begin, work })
-    }
-
-    fn parse_step(&self, line: &str) -> Result<(Plan, PlannedStep), StepError> {
-        let plan = self.plan_of(line)?;
-        let step = plan.steps.last().cloned().ok_or_else(|| StepError::invalid("no step"))?;
-        match step.at {
-            Some(_) => Err(StepError::invalid("a step is done at once here: leave its time out")),
-            None => Ok((plan, step)),
-        }
     }
 
     /// Returns true while a running step owns the run. Only that step advances virtual time then.
@@ -176,6 +175,9 @@ impl LiveSession<'_> {
         if outcome.is_ok() || is_unmet || self.is_cut_short {
             self.number += u64::from(!step.is_question());
             self.done.push(DoneStep { at: begin, line, is_unmet });
+            if is_context(&step) {
+                self.context = self.plan.clone();
+            }
         }
         outcome.map(|()| StepResult { output, took })
     }
@@ -199,10 +201,6 @@ impl StepError {
             Halt::TimeUp => StepError::invalid("the session has reached its end"),
             Halt::Unheard => StepError::invalid("the step was interrupted"),
         }
-    }
-
-    fn invalid(message: &str) -> StepError {
-        StepError { message: message.to_owned(), is_unmet: false }
     }
 }
 

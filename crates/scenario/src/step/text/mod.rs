@@ -22,7 +22,7 @@ pub use schedule::beside_the_script;
 use crate::diagnostic::Diagnostic;
 use crate::roster::Roster;
 use crate::source::Source;
-use crate::step::{self, Command, Context, Entry, Pattern, RedisCli, Step};
+use crate::step::{self, Command, Context, Entry, Pattern, RedisCli, Step, TimedStep};
 use crate::template;
 use crate::words::Line;
 use sim_engine::network::NodeNo;
@@ -49,7 +49,47 @@ pub enum Unsayable {
     },
 }
 
+impl Unsayable {
+    /// Returns the closest line. Loading it reports the problem.
+    #[must_use]
+    pub fn into_line(self) -> String {
+        match self {
+            Unsayable::Misread { line, .. } => line,
+            other => other.to_string(),
+        }
+    }
+}
+
+impl TimedStep {
+    /// Returns the line of the script, without the input of redis-cli.
+    ///
+    /// # Errors
+    /// If no line loads as this step.
+    pub fn line(&self, roster: &Roster) -> Result<String, Unsayable> {
+        let line = lines(None, self.after, self.lasts, &self.step, roster)?.swap_remove(0);
+        // The writer has escaped the placeholders.
+        let is_command = matches!(self.step, Step::Command(_));
+        Ok(if is_command { template::expand(&line, |_| None).text } else { line })
+    }
+}
+
 impl Step {
+    /// Completes a partition of a single group with the other nodes, as the parser does for `| rest`.
+    pub(crate) fn with_rest(mut self, roster: &Roster) -> Step {
+        let groups = match &mut self {
+            Step::Pattern(Pattern::Flap { groups, .. }) => groups,
+            Step::Disturb(faults) => match faults.as_mut_slice() {
+                [Fault::Partition(groups)] => groups,
+                _ => return self,
+            },
+            _ => return self,
+        };
+        if let [group] = groups.as_slice() {
+            groups.push(roster.all().filter(|node| !group.contains(node)).collect());
+        }
+        self
+    }
+
     /// The lines of the script that stand for this step: one, and those that are typed into it.
     ///
     /// # Errors
@@ -114,7 +154,8 @@ fn lines(
     let line = format!("{}{}{lasting}", times(at, after), words(step, roster)?);
     let is_meant = |read: &Entry| match read {
         Entry::Step { at: at_too, after: after_too, lasts: lasts_too, begin: _, step: read } => {
-            (*at_too, *after_too, *lasts_too) == (at, after, lasts) && *read == untyped(step)
+            (*at_too, *after_too, *lasts_too) == (at, after, lasts)
+                && *read == untyped(step).with_rest(roster)
         }
         Entry::Typed(_) => false,
     };
@@ -248,10 +289,10 @@ fn all_or(nodes: &[NodeNo], roster: &Roster) -> String {
     }
 }
 
-/// Groups of nodes with bars in between.
+/// Groups of nodes with bars in between. A single group is set against all other nodes.
 fn groups(groups: &[Vec<NodeNo>], roster: &Roster) -> String {
     let groups: Vec<String> = groups.iter().map(|group| names(group, roster)).collect();
-    groups.join(" | ")
+    if let [group] = &groups[..] { format!("{group} | rest") } else { groups.join(" | ") }
 }
 
 /// The word for one of some choices, as the parser's own list has it.

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use crate::roster::Roster;
 use crate::step::text::{Unsayable, lines};
 use crate::step::{ProcessAction, Step};
-use sim_engine::network::{NodeNo, Site};
+use sim_engine::network::Site;
 use sim_engine::world::Fault;
 use sim_engine::world::schedule::Schedule;
 use sim_store::time::Time;
@@ -27,7 +27,7 @@ pub fn beside_the_script(
             return Err(Unsayable::TooEarly(fault.clone()));
         }
         let after = (*at > begin).then(|| at.since(begin));
-        let lines = lines(None, after, None, &step(fault, roster), roster)?;
+        let lines = lines(None, after, None, &step(fault).with_rest(roster), roster)?;
         if after.is_some() { &mut later } else { &mut at_once }.extend(lines);
     }
     later.append(&mut at_once);
@@ -35,12 +35,11 @@ pub fn beside_the_script(
 }
 
 /// The step that brings a fault about.
-fn step(fault: &Fault, roster: &Roster) -> Step {
+fn step(fault: &Fault) -> Step {
     if let Some((action, node)) = ProcessAction::of(fault) {
         return Step::Process(action, vec![node]);
     }
     Step::Disturb(vec![match fault {
-        Fault::Partition(groups) => Fault::Partition(with_rest(groups, roster)),
         Fault::Cut(ways) => Fault::Cut(together(ways)),
         Fault::Mend(ways) => Fault::Mend(together(ways)),
         _ => fault.clone(),
@@ -65,14 +64,4 @@ fn together(ways: &[(Site, Site)]) -> Vec<(Site, Site)> {
         from.iter().flat_map(move |&from| to.iter().map(move |&to| (from, to)))
     });
     ways.collect()
-}
-
-/// Nodes that are in no group are one more. A step has to name it if there is only one other.
-fn with_rest(groups: &[Vec<NodeNo>], roster: &Roster) -> Vec<Vec<NodeNo>> {
-    let mut groups = groups.to_vec();
-    if let [group] = groups.as_slice() {
-        let rest = roster.all().filter(|node| !group.contains(node)).collect();
-        groups.push(rest);
-    }
-    groups
 }

@@ -1,7 +1,11 @@
 //! The nodes that a plan is about.
 
+use std::net::SocketAddr;
+
+use sim_engine::network::NodeNo;
 use sim_scenario::file::{ClusterTable, NodeTable, ScenarioFile};
 use sim_scenario::located::Located;
+use sim_scenario::roster::HOME;
 
 /// The port of the first node.
 pub(in crate::fuzz) const FIRST_PORT: u32 = 7000;
@@ -19,6 +23,8 @@ pub(super) struct PlanNodes {
     pub(super) replicas: u32,
     /// The ports of other nodes that the scenario has.
     taken: Vec<u32>,
+    /// The number of nodes of the scenario that are outside the cluster. The added nodes follow them in the roster.
+    outsiders: u32,
     added: Vec<AddedNode>,
     /// Those that were removed from the cluster.
     removed: Vec<u32>,
@@ -37,7 +43,7 @@ struct AddedNode {
 impl PlanNodes {
     pub(super) fn new(masters: u32, replicas: u32) -> PlanNodes {
         let (taken, added, removed) = (Vec::new(), Vec::new(), Vec::new());
-        PlanNodes { first_port: FIRST_PORT, masters, replicas, taken, added, removed }
+        PlanNodes { first_port: FIRST_PORT, masters, replicas, taken, outsiders: 0, added, removed }
     }
 
     /// Those of a scenario with this cluster.
@@ -46,6 +52,7 @@ impl PlanNodes {
         PlanNodes {
             first_port: table.first_port.as_ref().map_or(FIRST_PORT, |port| port.value.into()),
             taken: file.node.iter().map(|node| node.value.port.value.into()).collect(),
+            outsiders: file.node.iter().filter(|node| is_outsider(node)).count() as u32,
             ..PlanNodes::new(table.masters.value, replicas)
         }
     }
@@ -59,9 +66,22 @@ impl PlanNodes {
         self.added(node).map_or(self.first_port + node, |added| added.port)
     }
 
-    pub(super) fn names(&self, nodes: &[u32]) -> String {
-        let names: Vec<String> = nodes.iter().map(|&node| self.port(node).to_string()).collect();
-        names.join(" ")
+    pub(super) fn address(&self, node: u32) -> SocketAddr {
+        SocketAddr::new(HOME, self.port(node) as u16)
+    }
+
+    /// Returns the placeholder for a node's ID, which is only known during the run.
+    pub(super) fn id_of(&self, node: u32) -> String {
+        format!("{{{}.id}}", self.port(node))
+    }
+
+    /// Returns a node's number in the roster.
+    pub(super) fn number(&self, node: u32) -> NodeNo {
+        NodeNo(if node < self.count() { node } else { node + self.outsiders })
+    }
+
+    pub(super) fn numbers(&self, nodes: &[u32]) -> Vec<NodeNo> {
+        nodes.iter().map(|&node| self.number(node)).collect()
     }
 
     /// Every node of a shard, its first master in front.
@@ -132,6 +152,11 @@ impl PlanNodes {
     }
 }
 
+/// Returns true if a `[[node]]` table adds a node, instead of configuring one of `[cluster]`.
+pub(in crate::fuzz) fn is_outsider(node: &Located<NodeTable>) -> bool {
+    !node.value.member.as_ref().is_some_and(|is| is.value)
+}
+
 /// The id of the node that is added at this port: one that is easy to find in what nodes print.
 pub(in crate::fuzz) fn id(port: u32) -> String {
     format!("{port:0<40}")
@@ -151,7 +176,7 @@ mod tests {
         let mut nodes = PlanNodes { taken: vec![7006, 17_007], ..PlanNodes::new(3, 1) };
         let added = [nodes.add(2), nodes.add(0)].map(Option::unwrap);
         assert_eq!(added, [6, 7]);
-        assert_eq!(nodes.names(&added), "7008 7009");
+        assert_eq!(added.map(|node| nodes.port(node)), [7008, 7009]);
         assert_eq!(nodes.shard(2), [2, 5, 6]);
         nodes.remove(5);
         assert_eq!(nodes.shard(2), [2, 6]);

@@ -1,16 +1,30 @@
-//! What is done in a plan, as lines of its script.
+//! Generates the steps of a test case.
+
+use std::num::NonZeroU32;
 
 use crate::fuzz::draw::cast::PlanNodes;
 use crate::fuzz::draw::moves::MoveCommand;
 use crate::fuzz::draw::rivals::Rivals;
 use crate::fuzz::draw::{Upgrade, pick};
 use crate::fuzz::kind::FaultKind;
+use sim_engine::network::NodeNo;
+use sim_engine::network::graph::Delay;
+use sim_engine::world::Fault;
+use sim_engine::world::points::{Armed, DeathKind, Point};
+use sim_engine::world::traps::Trap;
+use sim_node::wire::packet::MessageType::{
+    self, AuthAck, AuthRequest, Fail, MfStart, Ping, Pong, Update,
+};
+use sim_scenario::argv;
+use sim_scenario::roster::HOME;
+use sim_scenario::step::ProcessAction::{self, Kill, Pause, PowerOff, Restart, Segfault, Start};
+use sim_scenario::step::{Manner, Pattern, RedisCli, Step, TimedStep};
 use sim_store::rng::SmallStream;
+use sim_store::rules::majority;
 use sim_store::time::Span;
 
 /// The types of messages that can be lost or held, the more often the more they decide.
-const TYPES: [&str; 8] =
-    ["PING", "PONG", "PONG", "FAIL", "AUTH-REQ", "AUTH-ACK", "UPDATE", "MFSTART"];
+const TYPES: [MessageType; 8] = [Ping, Pong, Pong, Fail, AuthRequest, AuthAck, Update, MfStart];
 
 /// How long after one thing the next one of the same step is done, where that has to come behind.
 pub(super) const SHORTLY: Span = Span::millis(20);
@@ -24,12 +38,12 @@ pub(in crate::fuzz) fn requests_before_a_move(nodes: u32) -> u32 {
     1 + 2 * nodes
 }
 
-/// The lines of a plan, as they come about.
+/// Collects the steps of a test case.
 pub(super) struct PlanWriter<'a> {
     pub(super) cast: PlanNodes,
     pub(super) timeout: Span,
     pub(super) draws: &'a mut SmallStream,
-    lines: Vec<(Span, String)>,
+    steps: Vec<TimedStep>,
     /// When the last step is done.
     now: Span,
     /// When the last effect of any step is over.
@@ -56,8 +70,8 @@ pub(super) struct PlanWriter<'a> {
 
 /// What a plan does.
 pub(super) struct WrittenPlan {
-    /// The lines, in the order of their times.
-    pub(super) lines: Vec<String>,
+    /// The steps, in chronological order.
+    pub(super) steps: Vec<TimedStep>,
     /// When the last effect is over.
     pub(super) end: Span,
     /// The nodes, with those that were added.
@@ -79,7 +93,7 @@ impl PlanWriter<'_> {
             cast,
             timeout,
             draws,
-            lines: Vec::new(),
+            steps: Vec::new(),
             now: Span::ZERO,
             end: Span::ZERO,
             dead: Vec::new(),
@@ -94,19 +108,13 @@ impl PlanWriter<'_> {
     }
 
     pub(super) fn finish(mut self) -> WrittenPlan {
-        self.lines.sort_by_key(|(after, _)| *after);
-        let lines = self.lines.iter().map(|(after, words)| format!("after {after} {words}"));
-        WrittenPlan {
-            lines: lines.collect(),
-            end: self.end,
-            cast: self.cast,
-            upgrade: self.upgrade,
-        }
+        self.steps.sort_by_key(|step| step.after);
+        WrittenPlan { steps: self.steps, end: self.end, cast: self.cast, upgrade: self.upgrade }
     }
 
     /// Does something of one of these kinds.
     pub(super) fn add(&mut self, kinds: &[FaultKind]) {
-        let follows = !self.lines.is_empty() && self.draws.below(2) == 0;
+        let follows = !self.steps.is_empty() && self.draws.below(2) == 0;
         let pause = if follows { Span::secs(1) } else { self.timeout.times(2) };
         self.now = self.now + self.time(Span::millis(1), pause);
         if !follows {
@@ -148,19 +156,14 @@ impl PlanWriter<'_> {
         (than + 1 + self.draws.below(self.cast.count() - 1)) % self.cast.count()
     }
 
+    /// Picks the other end of a path.
+    fn peer(&mut self, node: u32) -> NodeNo {
+        NodeNo(self.other(node))
+    }
+
     /// A master of another shard, as all began.
     pub(super) fn other_master(&mut self) -> u32 {
         (self.shard + 1 + self.draws.below((self.cast.masters - 1).max(1))) % self.cast.masters
-    }
-
-    fn other_port(&mut self, than: u32) -> u32 {
-        let other = self.other(than);
-        self.cast.port(other)
-    }
-
-    pub(super) fn other_masters_port(&mut self) -> u32 {
-        let other = self.other_master();
-        self.cast.port(other)
     }
 
     /// Some nodes, this one among them, but never all.
@@ -172,25 +175,32 @@ impl PlanWriter<'_> {
         if some.len() == count { vec![with] } else { some }
     }
 
-    fn some_names(&mut self, with: u32) -> String {
-        let some = self.some(with);
-        self.cast.names(&some)
+    pub(super) fn emit(&mut self, step: impl Into<TimedStep>) {
+        self.emit_later(Span::ZERO, step);
     }
 
-    pub(super) fn say(&mut self, words: String) {
-        self.say_later(Span::ZERO, words);
-    }
-
-    pub(super) fn say_later(&mut self, later: Span, words: String) {
+    pub(super) fn emit_later(&mut self, later: Span, step: impl Into<TimedStep>) {
         let at = self.now + later;
         self.end = self.end.max(at);
-        self.lines.push((at, words));
+        self.steps.push(TimedStep { after: Some(at), ..step.into() });
     }
 
-    /// Leaves out what was to be done from now on.
-    fn unsay(&mut self, words: &str) {
-        let now = self.now;
-        self.lines.retain(|(at, said)| *at < now || said != words);
+    /// Emits a fault that is undone after some time.
+    pub(super) fn emit_for(&mut self, lasts: Span, fault: impl Into<Step>) {
+        self.emit(fault.into().lasting(lasts));
+    }
+
+    pub(super) fn process(&self, action: ProcessAction, node: u32) -> Step {
+        Step::Process(action, vec![self.cast.number(node)])
+    }
+
+    /// `redis-cli -p PORT COMMAND…`
+    pub(super) fn command(&self, node: u32, command: Vec<String>) -> RedisCli {
+        RedisCli::new([argv!["-p", self.cast.port(node)], command].concat(), Manner::Whole)
+    }
+
+    fn meet(&self, node: u32, other: u32) -> RedisCli {
+        self.command(node, argv!["cluster", "meet", HOME, self.cast.port(other)])
     }
 
     /// So long from now on something may still be under way.
@@ -209,91 +219,92 @@ impl PlanWriter<'_> {
         self.takes(time);
     }
 
-    fn order(&mut self, to: u32, command: &str) {
-        self.say(format!("redis-cli -p {} {command}", self.cast.port(to)));
-    }
-
     fn step(&mut self, kind: FaultKind, lasts: Span) {
         let node = self.member();
-        let name = self.cast.port(node);
+        let number = self.cast.number(node);
         match kind {
             FaultKind::Partition => {
-                let some = self.some_names(node);
-                self.say(format!("partition {some} | rest for {lasts}"));
+                let some = self.some(node);
+                self.emit_for(lasts, Fault::Partition(vec![self.cast.numbers(&some)]));
             }
             FaultKind::Split => self.split(lasts),
-            FaultKind::Isolate => self.say(format!("partition {name} | rest for {lasts}")),
+            FaultKind::Isolate => self.emit_for(lasts, Fault::Partition(vec![vec![number]])),
             FaultKind::OneWay => {
                 let mut others = self.some(node);
                 others.retain(|&other| other != node);
                 if others.is_empty() {
                     others.push(self.other(node));
                 }
-                self.say(format!("cut {name} -> {} for {lasts}", self.cast.names(&others)));
+                let paths = others.iter().map(|&to| (number.into(), self.cast.number(to).into()));
+                self.emit_for(lasts, Fault::Cut(paths.collect()));
             }
             FaultKind::Flap => {
-                let some = self.some_names(node);
+                let some = self.some(node);
                 let every = Span::millis((lasts.as_micros() / 4_000).max(50));
-                self.say(format!("flap {some} | rest every {every} for {lasts}"));
+                let groups = vec![self.cast.numbers(&some)];
+                self.emit(Step::Pattern(Pattern::Flap { groups, every, lasts }));
             }
             FaultKind::Swizzle => self.swizzle(node, lasts),
             FaultKind::LoseMessage => {
                 let (count, kind) = (1 + self.draws.below(3), TYPES[pick(self.draws, TYPES.len())]);
-                let to = self.other_port(node);
-                self.say(format!("drop {count} {kind} {name} -> {to}"));
+                let to = self.peer(node);
+                self.emit(Fault::Trap((number, to, kind.into()), Trap::Lose(count)));
             }
             FaultKind::HoldMessage => {
-                let (kind, to) = (TYPES[pick(self.draws, TYPES.len())], self.other_port(node));
-                self.say(format!("hold {kind} {name} -> {to} for {lasts}"));
+                let (kind, to) = (TYPES[pick(self.draws, TYPES.len())], self.peer(node));
+                self.emit_for(lasts, Fault::Trap((number, to, kind.into()), Trap::Hold));
             }
             FaultKind::SlowPath => {
-                let (to, slow) = (self.other_port(node), Span::millis(20 << self.draws.below(5)));
-                self.say(format!("delay {name} -> {to} {slow} for {lasts}"));
+                let (to, slow) = (self.peer(node), Span::millis(20 << self.draws.below(5)));
+                let delay = Delay { low: slow, high: slow };
+                self.emit_for(lasts, Fault::Delay(number.into(), to.into(), delay));
             }
             FaultKind::LossyPath => {
-                let (to, share) = (self.other_port(node), 10 + self.draws.below(40));
-                self.say(format!("drop {share}% {name} -> {to} for {lasts}"));
+                let (to, percent) = (self.peer(node), 10 + self.draws.below(40) as u16);
+                self.emit_for(lasts, Fault::Loss(number.into(), to.into(), 10 * percent));
             }
-            FaultKind::Kill => self.say(format!("kill {name} for {lasts}")),
+            FaultKind::Kill => self.emit_for(lasts, self.process(Kill, node)),
             FaultKind::KillForGood => self.kill_for_good(node),
-            FaultKind::Segfault => self.say(format!("segfault {name} for {lasts}")),
-            FaultKind::Power => self.say(format!("power-off {name} for {lasts}")),
+            FaultKind::Segfault => self.emit_for(lasts, self.process(Segfault, node)),
+            FaultKind::Power => self.emit_for(lasts, self.process(PowerOff, node)),
             FaultKind::CrashPoint => self.crash_point(node, lasts),
-            FaultKind::Pause => self.say(format!("pause {name} for {lasts}")),
+            FaultKind::Pause => self.emit_for(lasts, self.process(Pause, node)),
             FaultKind::SlowDisk => {
                 let takes = Span::millis(20 << self.draws.below(6));
-                self.say(format!("slow disk {name} {takes} for {lasts}"));
+                self.emit_for(lasts, Fault::SlowDisk(number, takes));
             }
             FaultKind::LoseDisk | FaultKind::LoseConfig => {
-                self.say(format!("kill {name} for {}", lasts + SHORTLY + SHORTLY));
-                let what = if kind == FaultKind::LoseDisk { "disk" } else { "nodes.conf" };
-                self.say_later(SHORTLY, format!("lose {what} {name}"));
+                self.emit_for(lasts + SHORTLY + SHORTLY, self.process(Kill, node));
+                let lose =
+                    if kind == FaultKind::LoseDisk { Fault::LoseDisk } else { Fault::LoseConfig };
+                self.emit_later(SHORTLY, lose(number));
             }
             FaultKind::TearConfig => self.tear_config(node, lasts),
             FaultKind::ReuseAddress => self.reuse_address(node, lasts),
             FaultKind::Clock => {
-                let sign = if self.draws.below(2) == 0 { '+' } else { '-' };
+                let sign = if self.draws.below(2) == 0 { 1 } else { -1 };
                 let by = Span::secs(1 << self.draws.below(10));
-                self.say(format!("clock {name} {sign}{by} for {lasts}"));
+                self.emit_for(lasts, Fault::ClockJump(number, sign * by.0 as i64));
             }
-            FaultKind::Failover => self.election("cluster failover"),
-            FaultKind::Force => self.election("cluster failover force"),
+            FaultKind::Failover => self.election(argv!["cluster", "failover"]),
+            FaultKind::Force => self.election(argv!["cluster", "failover", "force"]),
             FaultKind::Takeover => {
                 let replica = self.replica();
-                self.order(replica, "cluster failover takeover");
+                self.emit(self.command(replica, argv!["cluster", "failover", "takeover"]));
             }
-            FaultKind::BumpEpoch => self.order(node, "cluster bumpepoch"),
+            FaultKind::BumpEpoch => self.emit(self.command(node, argv!["cluster", "bumpepoch"])),
             FaultKind::Reshard => self.reshard(),
             FaultKind::AbortReshard => self.abort_reshard(),
             FaultKind::SetSlot => self.set_slot(),
             FaultKind::Replicate => {
-                let (replica, master) = (self.replica(), self.other_masters_port());
-                self.order(replica, &format!("cluster replicate {{{master}.id}}"));
+                let (replica, master) = (self.replica(), self.other_master());
+                let replicate = argv!["cluster", "replicate", self.cast.id_of(master)];
+                self.emit(self.command(replica, replicate));
             }
             FaultKind::Forget => self.forget(node),
             FaultKind::Meet => {
-                let to = self.other_port(node);
-                self.order(node, &format!("cluster meet 127.0.0.1 {to}"));
+                let other = self.other(node);
+                self.emit(self.meet(node, other));
             }
             FaultKind::Reset => self.reset(),
             FaultKind::AddReplica => self.add_replica(),
@@ -306,17 +317,13 @@ impl PlanWriter<'_> {
     }
 
     fn split(&mut self, lasts: Span) {
-        let mut groups = [Vec::new(), Vec::new(), Vec::new()];
+        let mut groups = vec![Vec::new(); 3];
         for node in self.cast.members() {
-            groups[pick(self.draws, 3)].push(node);
+            groups[pick(self.draws, 3)].push(self.cast.number(node));
         }
-        let groups: Vec<String> = groups
-            .iter()
-            .filter(|group| !group.is_empty())
-            .map(|group| self.cast.names(group))
-            .collect();
+        groups.retain(|group| !group.is_empty());
         if groups.len() > 1 {
-            self.say(format!("partition {} for {lasts}", groups.join(" | ")));
+            self.emit_for(lasts, Fault::Partition(groups));
         }
     }
 
@@ -327,15 +334,16 @@ impl PlanWriter<'_> {
         }
         let every = Span::millis((lasts.as_micros() / 4_000).max(50));
         self.end = self.end.max(self.now + every.times(2 * some.len() as u64));
-        self.say(format!("swizzle {} every {every}", self.cast.names(&some)));
+        self.emit(Step::Pattern(Pattern::Swizzle { nodes: self.cast.numbers(&some), every }));
     }
 
     fn kill_for_good(&mut self, node: u32) {
         if self.may_die(node) {
             self.dead.push((node, self.now));
-            let name = self.cast.port(node);
-            self.say(format!("kill {name}"));
-            self.unsay(&format!("restart {name}"));
+            self.emit(self.process(Kill, node));
+            // A rolling restart must not bring the node back.
+            let (now, restart) = (Some(self.now), self.process(Restart, node));
+            self.steps.retain(|timed| timed.after < now || timed.step != restart);
         }
     }
 
@@ -355,7 +363,8 @@ impl PlanWriter<'_> {
             dead < self.cast.masters && self.now < at + replaced_after
         };
         let missed = self.dead.iter().filter(is_missed).count() as u32;
-        has_heir && (node >= self.cast.masters || 2 * (missed + 1) < self.cast.masters)
+        let voters = self.cast.masters.saturating_sub(missed + 1);
+        has_heir && (node >= self.cast.masters || voters >= majority(self.cast.masters))
     }
 
     pub(super) fn is_dead(&self, node: u32) -> bool {
@@ -366,85 +375,76 @@ impl PlanWriter<'_> {
     /// or never.
     fn crash_point(&mut self, node: u32, lasts: Span) {
         let (node, point) = match self.draws.below(7) {
-            0 => (self.other_master(), "after vote"),
-            1 => (self.other_master(), "before send AUTH-ACK"),
-            2 => (self.other_master(), "before send FAIL"),
-            3 => (self.replica(), "before send AUTH-REQ"),
-            4 => (node, "before save"),
-            5 => (node, "after save"),
-            _ => (node, "before fsync"),
+            0 => (self.other_master(), Point::AfterVote),
+            1 => (self.other_master(), Point::BeforeSend(Some(AuthAck))),
+            2 => (self.other_master(), Point::BeforeSend(Some(Fail))),
+            3 => (self.replica(), Point::BeforeSend(Some(AuthRequest))),
+            4 => (node, Point::BeforeSave),
+            5 => (node, Point::AfterSave),
+            _ => (node, Point::BeforeFsync),
         };
-        let name = self.cast.port(node);
-        let verb = if self.draws.below(2) == 0 { "crash" } else { "power-off" };
-        self.say(format!("{verb} {name} {point} for {lasts}"));
+        let number = self.cast.number(node);
+        let blow = if self.draws.below(2) == 0 { DeathKind::Kill } else { DeathKind::PowerOff };
+        self.emit_for(lasts, Fault::Arm(number, Armed { point, blow }));
         let patience = self.timeout.times(4);
         if node != self.shard {
-            self.say(format!("kill {} for {patience}", self.cast.port(self.shard)));
+            self.emit_for(patience, self.process(Kill, self.shard));
         }
-        self.say_later(patience, format!("disarm {name}"));
+        self.emit_later(patience, Fault::Disarm(number));
         self.end = self.end.max(self.now + patience + lasts);
     }
 
     /// The node does not start with what is left, until the file is removed and the node is introduced to the others
     /// again.
     fn tear_config(&mut self, node: u32, lasts: Span) {
-        let (name, to) = (self.cast.port(node), self.other_port(node));
-        self.say(format!("power-off {name} for {}", lasts + SHORTLY + SHORTLY));
-        self.say_later(SHORTLY, format!("tear nodes.conf {name}"));
+        let (number, other) = (self.cast.number(node), self.other(node));
+        self.emit_for(lasts + SHORTLY + SHORTLY, self.process(PowerOff, node));
+        self.emit_later(SHORTLY, Fault::TearConfig(number));
         let noticed = lasts + self.duration();
-        self.say_later(noticed, format!("lose nodes.conf {name}"));
-        self.say_later(noticed + SHORTLY, format!("start {name}"));
-        let meet = format!("redis-cli -p {name} cluster meet 127.0.0.1 {to}");
-        self.say_later(noticed + Span::secs(1), meet);
+        self.emit_later(noticed, Fault::LoseConfig(number));
+        self.emit_later(noticed + SHORTLY, self.process(Start, node));
+        self.emit_later(noticed + Span::secs(1), self.meet(node, other));
     }
 
     /// The node that has lost its address comes up at that of the other one, or never.
     fn reuse_address(&mut self, node: u32, lasts: Span) {
         let other = self.other(node);
-        let (old, new) = (self.cast.port(node), self.cast.port(other));
         let is_replaced = self.may_die(node) && self.draws.below(2) == 0;
         let lasts = lasts + SHORTLY + SHORTLY;
         if is_replaced {
             self.kill_for_good(node);
         } else {
-            self.say(format!("kill {old} for {lasts}"));
+            self.emit_for(lasts, self.process(Kill, node));
         }
-        self.say(format!("kill {new} for {lasts}"));
-        self.say_later(SHORTLY, format!("move {new} to 127.0.0.1:{old}"));
+        self.emit_for(lasts, self.process(Kill, other));
+        self.emit_later(SHORTLY, Fault::Move(self.cast.number(other), self.cast.address(node)));
         if !is_replaced {
-            self.say_later(SHORTLY, format!("move {old} to 127.0.0.1:{new}"));
+            self.emit_later(SHORTLY, Fault::Move(self.cast.number(node), self.cast.address(other)));
         }
     }
 
-    fn election(&mut self, command: &str) {
+    fn election(&mut self, command: Vec<String>) {
         let replica = self.replica();
-        self.order(replica, command);
-        if let Some(rival) =
-            self.rivals.as_mut().and_then(|rivals| rivals.draw(&self.cast, self.shard))
-        {
-            self.order(rival, command);
+        let rival = self.rivals.as_mut().and_then(|rivals| rivals.draw(&self.cast, self.shard));
+        for node in std::iter::once(replica).chain(rival) {
+            self.emit(self.command(node, command.clone()));
         }
     }
 
     fn reshard(&mut self) {
         let slots = [1, 5, 20, 100][pick(self.draws, 4)];
         let to = self.other_master();
-        let command = self.reshard_to(to, slots);
-        self.say(command);
+        self.emit(self.reshard_from_to(self.shard, to, slots));
         // Each slot is some questions and answers.
         self.end = self.end.max(self.now + Span::secs(2 + u64::from(slots) / 10));
     }
 
-    fn reshard_to(&self, to: u32, slots: u32) -> String {
-        self.reshard_from_to(self.shard, to, slots)
-    }
-
-    pub(super) fn reshard_from_to(&self, from: u32, to: u32, slots: u32) -> String {
-        let (from, to) = (self.cast.port(from), self.cast.port(to));
-        format!(
-            "redis-cli --cluster reshard 127.0.0.1:{to} --cluster-from {{{from}.id}} \
-             --cluster-to {{{to}.id}} --cluster-slots {slots} --cluster-yes"
-        )
+    pub(super) fn reshard_from_to(&self, from: u32, to: u32, slots: u32) -> RedisCli {
+        let mut command = argv!["reshard", self.cast.address(to)];
+        let [from, to] = [from, to].map(|node| self.cast.id_of(node));
+        command.extend(argv!["--cluster-from", from, "--cluster-to", to]);
+        command.extend(argv!["--cluster-slots", slots, "--cluster-yes"]);
+        RedisCli::cluster_manager(command)
     }
 
     /// It dies at any request that changes something, or between two of them. Some administrators repair what
@@ -453,14 +453,13 @@ impl PlanWriter<'_> {
         let (to, slots) = (self.other_master(), 1 + self.draws.below(3));
         // Two for each slot open it, one asks for keys, and each master is told that it has moved.
         let moving = slots * (3 + self.cast.masters);
-        let last =
-            requests_before_a_move(self.cast.members().len() as u32) + 1 + self.draws.below(moving);
-        let command = self.reshard_to(to, slots);
-        self.say(format!("abort after {last}: {command}"));
+        let answered =
+            requests_before_a_move(self.cast.members().len() as u32) + self.draws.below(moving);
+        let manner = Manner::Aborted(NonZeroU32::MIN.saturating_add(answered));
+        self.emit(RedisCli { manner, ..self.reshard_from_to(self.shard, to, slots) });
         if self.draws.below(2) == 0 {
             let later = Span::secs(1) + self.duration();
-            let fix = format!("redis-cli --cluster fix 127.0.0.1:{}", self.cast.port(to));
-            self.say_later(later, fix);
+            self.emit_later(later, RedisCli::cluster_manager(argv!["fix", self.cast.address(to)]));
             self.end = self.end.max(self.now + later + Span::secs(2));
         }
     }
@@ -472,9 +471,8 @@ impl PlanWriter<'_> {
         let slot = range.map_or(0, |range| *range.start());
         let others = (0..self.cast.masters).filter(|&other| other != from && other != to);
         for (place, node) in [to, from].into_iter().chain(others).enumerate() {
-            let command = format!("cluster setslot {slot} node {{{}.id}}", self.cast.port(to));
-            let later = Span(SHORTLY.0 * place as u64);
-            self.say_later(later, format!("redis-cli -p {} {command}", self.cast.port(node)));
+            let assign = argv!["cluster", "setslot", slot, "node", self.cast.id_of(to)];
+            self.emit_later(SHORTLY.times(place as u64), self.command(node, assign));
         }
     }
 
@@ -487,20 +485,15 @@ impl PlanWriter<'_> {
             None => return,
         };
         for other in self.cast.members().into_iter().filter(|&other| other != gone) {
-            let command = format!("cluster forget {{{}.id}}", self.cast.port(gone));
-            self.say_later(SHORTLY, format!("redis-cli -p {} {command}", self.cast.port(other)));
+            let forget = argv!["cluster", "forget", self.cast.id_of(gone)];
+            self.emit_later(SHORTLY, self.command(other, forget));
         }
     }
 
     /// A replica begins anew, and is brought back.
     fn reset(&mut self) {
         let (replica, master) = (self.replica(), self.other_master());
-        self.order(replica, "cluster reset hard");
-        let meet = format!(
-            "redis-cli -p {} cluster meet 127.0.0.1 {}",
-            self.cast.port(replica),
-            self.cast.port(master)
-        );
-        self.say_later(SHORTLY, meet);
+        self.emit(self.command(replica, argv!["cluster", "reset", "hard"]));
+        self.emit_later(SHORTLY, self.meet(replica, master));
     }
 }

@@ -2,6 +2,8 @@
 
 use crate::fuzz::draw::lines::PlanWriter;
 use crate::fuzz::draw::pick;
+use sim_scenario::argv;
+use sim_scenario::step::{ProcessAction, RedisCli};
 use sim_store::time::Span;
 
 /// How long a server takes until it accepts clients, at most.
@@ -14,31 +16,28 @@ const FORGOTTEN: Span = Span::secs(4);
 impl PlanWriter<'_> {
     /// A new node that replicates the first master of the shard.
     pub(super) fn add_replica(&mut self) {
-        let master = self.cast.port(self.shard);
-        let how = format!(" --cluster-slave --cluster-master-id {{{master}.id}}");
-        self.add_node(&how);
+        self.add_node(argv!["--cluster-slave", "--cluster-master-id", self.cast.id_of(self.shard)]);
     }
 
     /// A new master that gets some slots of the shard as soon as all nodes know it.
     pub(super) fn add_master(&mut self) {
-        let Some(node) = self.add_node("") else { return };
+        let Some(node) = self.add_node(Vec::new()) else { return };
         let slots = [1, 5, 20][pick(self.draws, 3)];
         let known = JOINED + self.duration();
         self.cast.give_slots(node, slots);
-        let reshard = self.reshard_from_to(self.shard, node, slots);
-        self.say_later(known, reshard);
+        self.emit_later(known, self.reshard_from_to(self.shard, node, slots));
         self.maintain(known + JOINED);
     }
 
-    fn add_node(&mut self, how: &str) -> Option<u32> {
+    fn add_node(&mut self, options: Vec<String>) -> Option<u32> {
         if self.is_maintained() {
             return None;
         }
         let node = self.cast.add(self.shard)?;
-        let (new, known) = (self.cast.port(node), self.other_masters_port());
-        self.say(format!("start {new}"));
-        let add = format!("redis-cli --cluster add-node 127.0.0.1:{new} 127.0.0.1:{known}{how}");
-        self.say_later(STARTED, add);
+        let known = self.other_master();
+        self.emit(self.process(ProcessAction::Start, node));
+        let add = argv!["add-node", self.cast.address(node), self.cast.address(known)];
+        self.emit_later(STARTED, RedisCli::cluster_manager([add, options].concat()));
         self.maintain(STARTED + JOINED);
         Some(node)
     }
@@ -53,16 +52,15 @@ impl PlanWriter<'_> {
         if node == self.shard || !self.cast.shard(self.shard).iter().any(is_left) {
             return;
         }
-        let (gone, slots) = (self.cast.port(node), self.cast.given_slots(node));
+        let slots = self.cast.given_slots(node);
         let mut later = Span::ZERO;
         if slots > 0 {
-            let back = self.reshard_from_to(node, self.shard, slots);
-            self.say(back);
+            self.emit(self.reshard_from_to(node, self.shard, slots));
             later = JOINED + self.duration();
         }
-        let known = self.other_masters_port();
-        let remove = format!("redis-cli --cluster del-node 127.0.0.1:{known} {{{gone}.id}}");
-        self.say_later(later, remove);
+        let known = self.other_master();
+        let remove = argv!["del-node", self.cast.address(known), self.cast.id_of(node)];
+        self.emit_later(later, RedisCli::cluster_manager(remove));
         self.maintain(later + FORGOTTEN);
         self.cast.remove(node);
     }

@@ -12,7 +12,7 @@ mod restarts;
 mod rivals;
 mod settings;
 
-pub(super) use crate::fuzz::draw::cast::{FIRST_PORT, id as id_of_added};
+pub(super) use crate::fuzz::draw::cast::{FIRST_PORT, id as id_of_added, is_outsider};
 pub(super) use crate::fuzz::draw::lines::requests_before_a_move;
 
 use crate::fuzz::draw::cast::PlanNodes;
@@ -22,11 +22,14 @@ use crate::fuzz::draw::restarts::Upgrade;
 use crate::fuzz::draw::rivals::Rivals;
 use crate::fuzz::kind::FaultKind;
 use crate::fuzz::profile::Profile;
+use sim_engine::invariants::Invariant;
+use sim_scenario::diagnostic::Rejected;
 use sim_scenario::file::{
     ClusterTable, Directive, Directives, NetworkTable, ScenarioFile, ScriptTable, WorkloadTable,
 };
 use sim_scenario::located::Located;
-use sim_scenario::plan::LIMIT;
+use sim_scenario::plan::{LIMIT, Plan, ScriptBuilder};
+use sim_scenario::step::{Step, TimedStep, Unsayable};
 use sim_scenario::units;
 use sim_store::rng::{Purpose, Seed, SmallStream};
 use sim_store::rules::Version;
@@ -147,9 +150,33 @@ impl Ground {
     }
 }
 
-/// Draws a plan, on this ground or on one that is drawn, too. The same seed gives the same one.
-#[must_use]
-pub(super) fn plan(seed: Seed, profile: &Profile, ground: Option<&Ground>) -> ScenarioFile {
+/// A generated test case.
+pub(super) struct TestCase {
+    /// The scenario without its steps.
+    pub(super) settings: ScenarioFile,
+    pub(super) steps: Vec<TimedStep>,
+}
+
+impl TestCase {
+    pub(super) fn plan(&self) -> Result<Plan, Box<Rejected>> {
+        let mut script = ScriptBuilder::new(sim_scenario::load_settings(self.settings.clone())?);
+        self.steps.iter().for_each(|step| script.push(step.clone()));
+        script.finish()
+    }
+
+    /// Returns the scenario to print or save. If the test case is invalid, loading it reports why.
+    pub(super) fn into_file(self) -> ScenarioFile {
+        let TestCase { mut settings, steps } = self;
+        if let Ok(Plan { roster, .. }) = sim_scenario::load_settings(settings.clone()) {
+            let line = |step: &TimedStep| step.line(&roster).unwrap_or_else(Unsayable::into_line);
+            settings.script.value.steps = steps.iter().map(line).collect::<ScriptTable>().steps;
+        }
+        settings
+    }
+}
+
+/// Generates the test case of a seed, for the given cluster or for a generated one.
+pub(super) fn case(seed: Seed, profile: &Profile, ground: Option<&Ground>) -> TestCase {
     let mut draws = seed.small_stream(Purpose::Plan, 0, 0);
     let is_drawn = ground.is_none();
     let ground = ground.cloned().unwrap_or_else(|| Ground::drawn(profile, &mut draws));
@@ -164,7 +191,7 @@ pub(super) fn plan(seed: Seed, profile: &Profile, ground: Option<&Ground>) -> Sc
     for _ in 0..count {
         writer.add(&kinds);
     }
-    let WrittenPlan { lines, end, cast, upgrade } = writer.finish();
+    let WrittenPlan { mut steps, end, cast, upgrade } = writer.finish();
     let rest = profile.rest.max(ground.timeout.times(8));
     let mut file = ground.file;
     // What a run takes beside its script is less than the rest at its end.
@@ -184,11 +211,18 @@ pub(super) fn plan(seed: Seed, profile: &Profile, ground: Option<&Ground>) -> Sc
     for workload in &mut file.workload {
         workload.value.started = Some(Located::new(true));
     }
-    let installed =
-        upgrade.map(|Upgrade { to, .. }| format!("upgrade {} to {to}", cast.names(&cast.all())));
-    let lines = installed.into_iter().chain(lines).collect();
-    file.script = Located::new(script(lines, end, &file.workload, rest));
-    file
+    if let Some(version) = upgrade.and_then(|upgrade| Version::named(upgrade.to)) {
+        steps.insert(0, Step::Upgrade(cast.numbers(&cast.all()), version).into());
+    }
+    // The faults run beside the script. It waits for their end, and then for the cluster to converge.
+    steps.push(Step::wait(end).into());
+    let names = file.workload.iter().map(|workload| workload.value.name.value.clone());
+    steps.extend(names.map(|name| Step::StopWorkload(name).into()));
+    steps.push(Step::wait(rest).into());
+    steps.push(Step::ExpectInvariants(Invariant::ALL.to_vec()).into());
+    file.script =
+        Located::new(ScriptTable { strict: Some(Located::new(false)), steps: Vec::new() });
+    TestCase { settings: file, steps }
 }
 
 /// Raises the limit of a run that would reach it.
@@ -256,25 +290,28 @@ fn clients(clients: u32) -> Vec<Located<WorkloadTable>> {
     if clients > 0 { vec![Located::new(workload)] } else { Vec::new() }
 }
 
-/// What is done beside the script, and the time that it takes until everything has to be well again.
-fn script(
-    mut lines: Vec<String>,
-    end: Span,
-    workloads: &[Located<WorkloadTable>],
-    rest: Span,
-) -> ScriptTable {
-    lines.push(format!("wait {end}"));
-    lines.extend(workloads.iter().map(|one| format!("stop workload {}", one.value.name.value)));
-    lines.push(format!("wait {rest}"));
-    lines.push("expect invariants hold".to_owned());
-    ScriptTable { strict: Some(Located::new(false)), ..lines.into_iter().collect() }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::fuzz::kind::Kinds;
     use crate::fuzz::trial;
+
+    #[test]
+    fn a_test_case_has_the_steps_that_its_file_loads_as() {
+        let text = "[cluster]\nmasters = 3\nreplicas-per-master = 1\nformed = true\nversion = 'valkey-9.1'\n\
+                    [[node]]\nport = 7006\n[[node]]\nport = 7001\nmember = true\n[script]\nsteps = []";
+        let ground = Ground::of(sim_scenario::parse("a", text.as_bytes(), &[]).unwrap()).unwrap();
+        // The value of a step with placeholders is only an example.
+        let steps = |plan: Plan| -> Vec<_> {
+            let steps = plan.steps.into_iter();
+            steps.map(|it| (it.lines(), it.lasts, (!it.has_names).then_some(it.step))).collect()
+        };
+        for (seed, ground) in (0..200).zip([None, Some(&ground)].into_iter().cycle()) {
+            let case = case(Seed(seed), &Profile::default(), ground);
+            let typed = case.plan().unwrap_or_else(|rejected| panic!("{}", rejected.render()));
+            assert_eq!(steps(typed), steps(trial::load(&case.into_file()).unwrap()), "{seed}");
+        }
+    }
 
     #[test]
     fn each_kind_is_known_by_its_lines_and_these_can_be_read() {
@@ -284,7 +321,7 @@ mod tests {
             FaultKind::all().for_each(|other| profile.set_weight(other, u32::from(other == kind)));
             let mut seen = Kinds::default();
             for seed in (0..20).map(Seed) {
-                let file = plan(seed, &profile, None);
+                let file = case(seed, &profile, None).into_file();
                 if let Err(rejected) = trial::load(&file) {
                     panic!("{kind}: {}", rejected.render());
                 }

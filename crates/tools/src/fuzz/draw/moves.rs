@@ -2,8 +2,20 @@
 
 use crate::fuzz::draw::lines::PlanWriter;
 use crate::fuzz::draw::pick;
-use sim_store::rules::{Since, Version};
+use sim_engine::world::Fault;
+use sim_engine::world::points::{Armed, DeathKind, Point};
+use sim_node::Milestone;
+use sim_scenario::argv;
+use sim_store::rules::{ByRelease, Since, Version};
 use sim_store::time::Span;
+
+const MOVE_COMMAND: ByRelease<Option<MoveCommand>> = ByRelease(
+    None,
+    &[
+        (Since::redis(8, 4), Some(MoveCommand::Import)),
+        (Since::valkey(9, 0), Some(MoveCommand::Export)),
+    ],
+);
 
 /// How an atomic migration of slots is ordered.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -20,13 +32,7 @@ type States = [&'static [&'static str]; 2];
 impl MoveCommand {
     /// How nodes of a version are told, if they can be.
     pub(in crate::fuzz) fn of(version: &str) -> Option<MoveCommand> {
-        let release = Version::named(version)?.release();
-        let has = |since: Since| since.is_in(release);
-        match (has(Since::redis(8, 4)), has(Since::valkey(9, 0))) {
-            (_, true) => Some(MoveCommand::Export),
-            (true, false) => Some(MoveCommand::Import),
-            (false, false) => None,
-        }
+        MOVE_COMMAND.get(Version::named(version)?.release())
     }
 
     const fn states(self) -> States {
@@ -56,26 +62,27 @@ impl PlanWriter<'_> {
         };
         let (first, last) = range.into_inner();
         let last = if self.draws.below(2) == 0 { last } else { first + 99 };
-        let [old, new] = [from, to].map(|node| self.cast.port(node));
         if self.draws.below(2) == 0 {
-            self.say(format!("redis-cli -p {old} config set rdb-key-save-delay 20000"));
+            self.emit(self.command(from, argv!["config", "set", "rdb-key-save-delay", 20_000]));
         }
         if self.draws.below(3) == 0 {
             let side = pick(self.draws, 2);
             let states = command.states()[side];
             let state = states[pick(self.draws, states.len())];
-            let name = if side == 0 { &new } else { &old };
-            self.say(format!("crash {name} at {state} for {lasts}"));
-            self.say_later(self.timeout.times(4), format!("disarm {name}"));
+            let state = Milestone::all().into_iter().find(|known| known.name() == state);
+            let point = Point::At(state.expect("`states` lists only milestones"));
+            let node = self.cast.number([to, from][side]);
+            self.emit_for(lasts, Fault::Arm(node, Armed { point, blow: DeathKind::Kill }));
+            self.emit_later(self.timeout.times(4), Fault::Disarm(node));
         }
-        self.say(match command {
-            MoveCommand::Import => {
-                format!("redis-cli -p {new} cluster migration import {first} {last}")
+        let id = self.cast.id_of(to);
+        let (node, command) = match command {
+            MoveCommand::Import => (to, argv!["cluster", "migration", "import", first, last]),
+            MoveCommand::Export => {
+                (from, argv!["cluster", "migrateslots", "slotsrange", first, last, "node", id])
             }
-            MoveCommand::Export => format!(
-                "redis-cli -p {old} cluster migrateslots slotsrange {first} {last} node {{{new}.id}}"
-            ),
-        });
+        };
+        self.emit(self.command(node, command));
         self.takes(self.timeout.times(4) + lasts);
     }
 }

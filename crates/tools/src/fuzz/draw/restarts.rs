@@ -2,6 +2,8 @@
 
 use crate::fuzz::draw::lines::PlanWriter;
 use crate::fuzz::draw::pick;
+use sim_scenario::argv;
+use sim_scenario::step::ProcessAction;
 use sim_store::rules::Version;
 use sim_store::time::Span;
 
@@ -61,7 +63,7 @@ impl PlanWriter<'_> {
                 self.hand_over(node, later);
                 later = later + pause;
             }
-            self.say_later(later, format!("restart {}", self.cast.port(node)));
+            self.emit_later(later, self.process(ProcessAction::Restart, node));
             later = later + pause;
         }
         self.maintain(later);
@@ -74,8 +76,7 @@ impl PlanWriter<'_> {
             .into_iter()
             .find(|&other| other != master && !self.is_dead(other));
         if let Some(heir) = heir {
-            let name = self.cast.port(heir);
-            self.say_later(later, format!("redis-cli -p {name} cluster failover"));
+            self.emit_later(later, self.command(heir, argv!["cluster", "failover"]));
         }
     }
 

@@ -1,11 +1,11 @@
 //! The same plan with fewer nodes beside the cluster, and fewer that are upgraded.
 
-use crate::fuzz::draw::{FIRST_PORT, id_of_added};
+use crate::fuzz::draw::{FIRST_PORT, id_of_added, is_outsider};
 use crate::fuzz::shrink::nodes::ClusterSize;
 use crate::fuzz::shrink::plan::{ReadPlan, ReadStep};
 use crate::fuzz::shrink::renamed;
 use sim_engine::network::NodeNo;
-use sim_scenario::file::{NodeTable, ScenarioFile};
+use sim_scenario::file::ScenarioFile;
 use sim_scenario::located::Located;
 use sim_scenario::step::{Entry, Step};
 
@@ -38,10 +38,8 @@ impl NodesBeside {
         let first = cluster.map_or(0, |cluster| ClusterSize::of(cluster).nodes());
         let first_port = cluster.and_then(|cluster| cluster.first_port.as_ref());
         let first_port = first_port.map_or(FIRST_PORT as u16, |port| port.value);
-        let is_beside =
-            |node: &Located<NodeTable>| !node.value.member.as_ref().is_some_and(|is| is.value);
         let places = above.node.iter().enumerate();
-        let places = places.filter(|(_, node)| is_beside(node)).map(|(place, _)| place).collect();
+        let places = places.filter(|(_, node)| is_outsider(node)).map(|(place, _)| place).collect();
         NodesBeside { first, port: first_port.saturating_add(first as u16), places }
     }
 

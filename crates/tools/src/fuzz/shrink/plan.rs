@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use crate::fuzz::trial;
 use sim_scenario::file::{ScenarioFile, ScriptStep};
 use sim_scenario::located::Located;
 use sim_scenario::plan::Plan;
@@ -110,9 +109,8 @@ impl ReadPlan {
 
 /// What stands above a script, read. None, if it is wrong.
 fn without_steps(above: &ScenarioFile) -> Option<Plan> {
-    let script = Located::new(std::iter::once("wait 1ms".to_owned()).collect());
-    let above = ScenarioFile { workload: Vec::new(), lesson: None, script, ..above.clone() };
-    trial::load(&above).ok()
+    let above = ScenarioFile { workload: Vec::new(), lesson: None, ..above.clone() };
+    sim_scenario::load_settings(above).ok()
 }
 
 #[cfg(test)]

@@ -1,7 +1,6 @@
 //! The same step with simpler times.
 
 use sim_scenario::step::{Entry, Pattern, Step};
-use sim_scenario::units::SpanRange;
 use sim_store::time::Span;
 
 /// A step with simpler times: first when it is done, then how long it lasts, the simplest first.
@@ -39,7 +38,7 @@ fn lasting(entry: &Entry, span: Span) -> Entry {
     match &mut entry {
         Entry::Step { lasts: Some(lasts), .. }
         | Entry::Step { step: Step::Pattern(Pattern::Flap { lasts, .. }), .. } => *lasts = span,
-        Entry::Step { step: Step::Wait(range), .. } => *range = SpanRange { low: span, high: span },
+        Entry::Step { step: step @ Step::Wait(_), .. } => *step = Step::wait(span),
         _ => {}
     }
     entry

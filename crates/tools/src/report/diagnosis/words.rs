@@ -4,6 +4,7 @@ use crate::diagnosis::{Finding, Trouble, Way};
 use crate::report::diagnosis::DiagnosisReport;
 use crate::report::words::{capital, listed};
 use sim_store::id::NodeId;
+use sim_store::rules::majority;
 use sim_store::slot::SlotSet;
 
 /// So many ranges of slots are named.
@@ -248,7 +249,7 @@ impl DiagnosisReport<'_> {
 
     fn are_half_of_the_masters(&self, ids: &[NodeId]) -> bool {
         let votes = |id: &&NodeId| self.diagnosis.node(**id).is_some_and(|it| it.slots().is_some());
-        ids.iter().filter(votes).count() * 2 >= self.masters()
+        self.masters().saturating_sub(ids.iter().filter(votes).count()) < majority(self.masters())
     }
 
     /// Nodes that are down and have no slots: masters can be left without a replica by that.
@@ -274,6 +275,9 @@ impl DiagnosisReport<'_> {
         let (ids, _) = self.concerned(&finding.trouble);
         let is_one = ids.len() == 1;
         let (it, is) = if is_one { ("it", "is") } else { ("them", "are") };
+        if let Some(error) = &finding.error {
+            return format!("No remedy could be tested on simulated nodes ({error}).");
+        }
         let Some(remedy) = &finding.remedy else {
             return match finding.trouble {
                 Trouble::OneHost(_) => String::new(),

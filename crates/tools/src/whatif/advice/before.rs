@@ -4,6 +4,7 @@ use crate::whatif::advice::{Advice, Advisor};
 use crate::whatif::faults;
 use crate::whatif::question::ExtraSteps;
 use sim_engine::network::NodeNo;
+use sim_scenario::step::Step;
 use sim_store::time::Span;
 
 impl Advisor<'_> {
@@ -24,9 +25,8 @@ impl Advisor<'_> {
             return None;
         }
         let steps = replicas.iter().flat_map(|&replica| {
-            let name = self.plan().name(replica);
-            let done = format!("wait until {name} info role = master within 1m");
-            [self.tell(replica, "cluster failover"), done]
+            let promoted = Step::wait_for_info(replica, "role", "master", Span::secs(60));
+            [self.failover(replica, None).into(), promoted.into()]
         });
         let trial =
             self.attempt(&ExtraSteps { first: steps.collect(), ..ExtraSteps::default() })?;

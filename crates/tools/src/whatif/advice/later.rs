@@ -9,12 +9,14 @@ use crate::whatif::question::ExtraSteps;
 use sim_engine::network::NodeNo;
 use sim_scenario::listing::{ListedNode, ListedRole};
 use sim_scenario::plan::Plan;
+use sim_scenario::step::Step;
 use sim_store::id::NodeId;
 use sim_store::rules::majority;
 use sim_store::slot::{SLOTS, Slot};
+use sim_store::time::Span;
 
 /// How long a cluster gets to know a change before the fault.
-const SETTLES: &str = "wait 10s";
+const SETTLES: Step = Step::wait(Span::secs(10));
 
 impl Advisor<'_> {
     /// Gives slots to the masters that have none: only masters with slots vote.
@@ -50,8 +52,8 @@ impl Advisor<'_> {
         if replicas.len() < too_many || replicas.is_empty() {
             return None;
         }
-        let command = |&node: &NodeNo| self.tell(node, "cluster failover");
-        let before = replicas.iter().map(command).chain([SETTLES.to_owned()]).collect();
+        let command = |&node: &NodeNo| self.failover(node, None);
+        let before = replicas.iter().map(command).chain([SETTLES]).collect();
         let trial = self.attempt(&ExtraSteps { before, ..ExtraSteps::default() })?;
         trial.always_recovered().then_some(Advice::MoveMasters(replicas))
     }

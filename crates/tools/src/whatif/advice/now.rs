@@ -3,6 +3,9 @@
 use crate::whatif::advice::{Advice, Advisor};
 use crate::whatif::question::ExtraSteps;
 use sim_engine::network::NodeNo;
+use sim_scenario::argv;
+use sim_scenario::inquiry::{Asked, Inquiry};
+use sim_scenario::step::Step;
 use sim_store::rules::majority;
 
 /// Lets a process that is started again have what it had written before it died.
@@ -19,9 +22,8 @@ impl Advisor<'_> {
         if replicas.len() < missing {
             return None;
         }
-        let command = |&node: &NodeNo| self.tell(node, "cluster failover takeover");
-        let after = replicas.iter().map(command).collect();
-        let trial = self.attempt(&ExtraSteps { after, ..ExtraSteps::default() })?;
+        let command = |&node: &NodeNo| self.failover(node, Some("takeover"));
+        let trial = self.attempt_after(replicas.iter().map(command).collect())?;
         trial.always_recovered().then(|| Advice::TakeOver {
             replicas,
             served_after: trial.cured_after(&self.shards()),
@@ -34,9 +36,8 @@ impl Advisor<'_> {
         let dead = self.plan().masters.iter().filter(|master| masters.contains(&master.node));
         let replicas: Option<Vec<NodeNo>> = dead.map(|master| self.heir_of(master)).collect();
         let replicas = replicas?;
-        let command = |&node: &NodeNo| self.tell(node, "cluster failover force");
-        let after = replicas.iter().map(command).collect();
-        let trial = self.attempt(&ExtraSteps { after, ..ExtraSteps::default() })?;
+        let command = |&node: &NodeNo| self.failover(node, Some("force"));
+        let trial = self.attempt_after(replicas.iter().map(command).collect())?;
         trial.always_recovered().then(|| Advice::Force {
             replicas,
             served_after: trial.cured_after(&self.shards()),
@@ -46,27 +47,26 @@ impl Advisor<'_> {
 
     /// What comes of starting the dead masters while their replicas still follow them.
     pub(super) fn do_not_start(&self) -> Option<Advice> {
-        let after = vec![self.start_all()?];
-        let trial = self.attempt(&ExtraSteps { after: after.clone(), ..ExtraSteps::default() })?;
+        let trial = self.attempt_after(self.start_all()?)?;
         let lost = trial.lost();
         if lost.median() == 0 {
             return None;
         }
-        Some(Advice::DoNotStart { lost, is_fine_with_aof: self.is_fine_with_aof(after) })
+        Some(Advice::DoNotStart { lost, is_fine_with_aof: self.is_fine_with_aof() })
     }
 
     /// Starts the nodes that are down.
     pub(super) fn start(&self) -> Option<Advice> {
-        let after = vec![self.start_all()?];
-        let trial = self.attempt(&ExtraSteps { after: after.clone(), ..ExtraSteps::default() })?;
+        let trial = self.attempt_after(self.start_all()?)?;
         trial.always_recovered().then(|| Advice::Start {
             served_after: trial.cured_after(&self.shards()),
             lost: trial.lost(),
-            is_fine_with_aof: self.is_fine_with_aof(after),
+            is_fine_with_aof: self.is_fine_with_aof(),
         })
     }
 
-    fn is_fine_with_aof(&self, after: Vec<String>) -> bool {
+    fn is_fine_with_aof(&self) -> bool {
+        let after = self.start_all().unwrap_or_default();
         let change = ExtraSteps { after, set: vec![AOF.to_owned()], ..ExtraSteps::default() };
         self.attempt(&change)
             .is_some_and(|trial| trial.always_recovered() && trial.lost().worst() == 0)
@@ -79,10 +79,9 @@ impl Advisor<'_> {
             return None;
         }
         let running = self.plan().roster.members().filter(|&node| !self.is_down(node));
-        let running: Vec<String> = running.map(|node| self.plan().name(node)).collect();
-        let command = "config set cluster-require-full-coverage no";
-        let after = vec![format!("send on {} {command}", running.join(" "))];
-        let trial = self.attempt(&ExtraSteps { after, ..ExtraSteps::default() })?;
+        let command = argv!["config", "set", "cluster-require-full-coverage", "no"];
+        let send = Step::Send(Inquiry::new(Asked::Nodes(running.collect()), command));
+        let trial = self.attempt_after(vec![send])?;
         let served_after = trial.cured_after(others);
         trial.always_serves(others).then_some(Advice::ServeTheRest { served_after })
     }
@@ -99,8 +98,7 @@ impl Advisor<'_> {
         if bare.is_empty() {
             return None;
         }
-        let after = vec![self.start_all()?];
-        let trial = self.attempt(&ExtraSteps { after, ..ExtraSteps::default() })?;
+        let trial = self.attempt_after(self.start_all()?)?;
         let is_harmless = trial.lost().worst() <= self.answer.trial.lost().worst();
         (trial.always_recovered() && is_harmless).then_some(Advice::StartSoon(bare))
     }

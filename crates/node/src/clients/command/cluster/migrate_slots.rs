@@ -25,7 +25,7 @@ pub(super) fn migrate_slots(call: &mut CommandCall<'_, '_>) -> CommandResult {
             return Err(CommandError::SYNTAX);
         }
         let (moved, next) = ranges(call, at + 1)?;
-        if let Some(slot) = call.node.exported_slot(&moved) {
+        if let Some(slot) = call.node.slot_migration.exported_slot(&moved) {
             return refuse(format_args!("I am already migrating slot {slot}."));
         }
         let is_taken = |slot: Slot| moves.iter().any(|(taken, _)| taken.contains(slot));

@@ -28,7 +28,7 @@ pub(super) fn migration(call: &mut CommandCall<'_, '_>) -> CommandResult {
     }
     let id = meant(call)?;
     Ok(match shows {
-        true => call.node.migration_status(call.ctx, id.as_deref()),
+        true => call.node.slot_migration.migration_status(call.ctx, id.as_deref()),
         false => Reply::Int(call.node.cancel_migrations(call.ctx, id.as_deref())),
     })
 }

@@ -24,6 +24,8 @@ use crate::table::PeerIx;
 use sim_store::id::NodeId;
 use sim_store::rules::Since;
 
+const REPLICATE_TAKES_NO_ONE: Since = Since::valkey(9, 0);
+
 /// CLUSTER subcommand …
 pub(super) fn cluster(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let subcommand = text(call.word(1)).to_ascii_lowercase();
@@ -68,7 +70,9 @@ fn carry_out(call: &mut CommandCall<'_, '_>, subcommand: &str) -> CommandResult 
         ("getkeysinslot", 4) => slots::get_keys(call),
         ("forget", 3) => nodes::forget(call),
         ("replicate", 3) => nodes::replicate(call),
-        ("replicate", 4) if Since::valkey(9, 0).is_in(call.release()) => nodes::found_shard(call),
+        ("replicate", 4) if REPLICATE_TAKES_NO_ONE.is_in(call.release()) => {
+            nodes::found_shard(call)
+        }
         ("slaves" | "replicas", 3) => report::replicas(call),
         ("count-failure-reports", 3) => report::failure_reports(call),
         ("failover", 2 | 3) => nodes::failover(call),

@@ -3,8 +3,8 @@
 
 use std::net::IpAddr;
 
+use crate::bus::Bus;
 use crate::bus::manual_failover::FailoverMode;
-use crate::bus::{BusLine, Todo};
 use crate::clients::command::cluster::{find, known};
 use crate::clients::command::error::{CommandResult, text};
 use crate::clients::command::{CommandCall, CommandError};
@@ -13,6 +13,8 @@ use sim_store::id::Endpoint;
 use sim_store::resp3::Reply;
 use sim_store::rules::{Rule, Since};
 use sim_store::text::number;
+
+const FAILOVER_TAKES_REPLICAID: Since = Since::valkey(9, 0);
 
 /// `CLUSTER MEET ip port [bus-port]` (§9.2)
 pub(super) fn meet(call: &mut CommandCall<'_, '_>) -> CommandResult {
@@ -48,7 +50,7 @@ fn endpoint(ip: &str, port: i64, cport: i64) -> Option<Endpoint> {
 
 /// CLUSTER BUMPEPOCH (§9.10)
 pub(super) fn bump_epoch(call: &mut CommandCall<'_, '_>) -> CommandResult {
-    let bumped = call.node.bump_epoch_without_consensus(call.ctx);
+    let bumped = call.node.with_bus(call.ctx, Bus::bump_epoch_without_consensus);
     let bus = &call.node.bus;
     let epoch = bus.table.peer(bus.myself).config_epoch;
     Ok(Reply::Status(format!("{} {epoch}", if bumped { "BUMPED" } else { "STILL" })))
@@ -56,7 +58,7 @@ pub(super) fn bump_epoch(call: &mut CommandCall<'_, '_>) -> CommandResult {
 
 /// CLUSTER SAVECONFIG (§9.11)
 pub(super) fn save_config(call: &mut CommandCall<'_, '_>) -> CommandResult {
-    call.node.save_config(call.ctx, true);
+    call.node.bus.save_config(call.ctx, true);
     Ok(Reply::ok())
 }
 
@@ -82,7 +84,8 @@ pub(super) fn forget(call: &mut CommandCall<'_, '_>) -> CommandResult {
         }
     }
     call.node.cancel_migration_with(call.ctx, call.node.bus.table.node(node));
-    call.node.forget(call.ctx, node);
+    let client = call.node.requester();
+    call.node.with_bus(call.ctx, |bus, ctx| bus.forget(ctx, node, &client));
     Ok(Reply::ok())
 }
 
@@ -102,9 +105,7 @@ pub(super) fn replicate(call: &mut CommandCall<'_, '_>) -> CommandResult {
             "ERR To set a master the node must be empty and without assigned slots.",
         ));
     }
-    call.node.set_my_master(call.ctx, master);
-    call.node.replication.has_synced = false;
-    call.node.bus.todo.add(Todo::UPDATE | Todo::SAVE);
+    call.node.with_bus(call.ctx, |bus, ctx| bus.replicate(ctx, master));
     Ok(Reply::ok())
 }
 
@@ -114,7 +115,8 @@ pub(super) fn found_shard(call: &mut CommandCall<'_, '_>) -> CommandResult {
         return Err(call.wrong_words());
     }
     if !call.node.bus.is_master() {
-        call.node.leave_master(call.ctx);
+        let client = call.node.requester();
+        call.node.with_bus(call.ctx, |bus, ctx| bus.leave_master(ctx, &client));
     }
     Ok(Reply::ok())
 }
@@ -129,20 +131,25 @@ pub(super) fn failover(call: &mut CommandCall<'_, '_>) -> CommandResult {
         3 => FailoverMode::Force,
         _ => FailoverMode::Agreed,
     };
-    Ok(call.node.start_manual_failover(call.ctx, mode))
+    start_failover(call, mode)
+}
+
+fn start_failover(call: &mut CommandCall<'_, '_>, mode: FailoverMode) -> CommandResult {
+    let client = call.node.requester();
+    Ok(call.node.with_bus(call.ctx, |bus, ctx| bus.start_manual_failover(ctx, mode, &client)))
 }
 
 /// CLUSTER FAILOVER FORCE REPLICAID id: my master exits, and this replica is to take over (since Valkey 9.0). It says so in
 /// the stream for all its replicas.
 pub(super) fn failover_as_told(call: &mut CommandCall<'_, '_>) -> CommandResult {
-    if !Since::valkey(9, 0).is_in(call.release()) {
+    if !FAILOVER_TAKES_REPLICAID.is_in(call.release()) {
         return Err(call.wrong_words());
     }
     if call.node.replication.upstream.link() != Some(call.client) || !call.is(3, "replicaid") {
         return Err(CommandError::SYNTAX);
     }
     if call.args.len() == 5 && find(call, 4) == Some(call.node.bus.myself) {
-        return Ok(call.node.start_manual_failover(call.ctx, FailoverMode::ForcedByMaster));
+        return start_failover(call, FailoverMode::ForcedByMaster);
     }
     Ok(Reply::ok())
 }
@@ -154,7 +161,7 @@ pub(super) fn set_config_epoch(call: &mut CommandCall<'_, '_>) -> CommandResult 
         let text = format_args!("Invalid config epoch specified: {number}");
         return Err(CommandError::err(text));
     };
-    let bus = &mut call.node.bus;
+    let bus = &call.node.bus;
     if bus.table.len() > 1 {
         return Err(CommandError::fixed(
             "ERR The user can assign a config epoch only when the node does not know any other \
@@ -164,10 +171,7 @@ pub(super) fn set_config_epoch(call: &mut CommandCall<'_, '_>) -> CommandResult 
     if bus.table.peer(bus.myself).config_epoch != Epoch(0) {
         return Err(CommandError::fixed("ERR Node config epoch is already non-zero"));
     }
-    bus.set_config_epoch(call.ctx, bus.myself, epoch);
-    bus.set_current_epoch(call.ctx, bus.epoch_after(epoch));
-    bus.todo.add(Todo::UPDATE | Todo::SAVE);
-    call.node.log_cluster(call.ctx, BusLine::EpochAssigned { epoch });
+    call.node.with_bus(call.ctx, |bus, ctx| bus.assign_epoch(ctx, epoch));
     Ok(Reply::ok())
 }
 
@@ -183,6 +187,7 @@ pub(super) fn reset(call: &mut CommandCall<'_, '_>) -> CommandResult {
             "ERR CLUSTER RESET can't be called with master nodes containing keys",
         ));
     }
-    call.node.reset_cluster(call.ctx, hard);
+    let client = call.node.requester();
+    call.node.with_bus(call.ctx, |bus, ctx| bus.reset_cluster(ctx, hard, &client));
     Ok(Reply::ok())
 }

@@ -10,6 +10,10 @@ use crate::wire::flags::Flags;
 use sim_store::resp3::Reply;
 use sim_store::rules::Since;
 
+const HIDES_EMPTY_REPLICAS: Since = Since::redis(7, 0);
+const SLOTS_HAVE_METADATA: Since = Since::redis(7, 0);
+const COUNTS_EMPTY_QUEUE: Since = Since::redis(7, 2);
+
 /// CLUSTER NODES (§10.2)
 pub(super) fn nodes(call: &mut CommandCall<'_, '_>) -> CommandResult {
     Ok(Reply::verbatim(call.node.bus.nodes_text(call.ctx.ids)))
@@ -53,7 +57,8 @@ pub(super) fn slots(call: &mut CommandCall<'_, '_>) -> CommandResult {
 /// Whether clients are told of a replica. Since Redis 7.0 they are not if it has no data yet.
 fn is_usable(call: &CommandCall<'_, '_>, replica: PeerIx) -> bool {
     let has_failed = call.node.bus.table.flags(replica).any(Flags::FAIL);
-    !has_failed && (call.release().is_before_7() || shards::offset(call, replica) != 0)
+    !has_failed
+        && (!HIDES_EMPTY_REPLICAS.is_in(call.release()) || shards::offset(call, replica) != 0)
 }
 
 fn address(call: &CommandCall<'_, '_>, node: PeerIx) -> Reply {
@@ -64,7 +69,7 @@ fn address(call: &CommandCall<'_, '_>, node: PeerIx) -> Reply {
         kind => Reply::bulk(kind.name(call.node, call.ctx, node)),
     };
     let mut fields = vec![name, Reply::Int(endpoint.port.into()), Reply::bulk(id(call, node))];
-    if !call.release().is_before_7() {
+    if SLOTS_HAVE_METADATA.is_in(call.release()) {
         let mut others = Vec::new();
         if preferred != EndpointKind::Ip {
             others.push(("ip", Reply::bulk(endpoint.ip_text())));
@@ -84,7 +89,7 @@ fn address(call: &CommandCall<'_, '_>, node: PeerIx) -> Reply {
 pub(super) fn links(call: &mut CommandCall<'_, '_>) -> CommandResult {
     /// What an empty queue takes since Redis 7.2.
     const EMPTY_QUEUE: i64 = 48;
-    let queue = if Since::redis(7, 2).is_in(call.release()) { EMPTY_QUEUE } else { 0 };
+    let queue = if COUNTS_EMPTY_QUEUE.is_in(call.release()) { EMPTY_QUEUE } else { 0 };
     let table = &call.node.bus.table;
     // The links of a cluster that begins formed are as old as its processes.
     let started = call.node.process.started;
@@ -123,5 +128,6 @@ pub(super) fn replicas(call: &mut CommandCall<'_, '_>) -> CommandResult {
 /// CLUSTER COUNT-FAILURE-REPORTS id (§9.20)
 pub(super) fn failure_reports(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let about = known(call, 2)?;
-    Ok(Reply::Int(call.node.failure_report_count(call.ctx, about).into()))
+    let count = call.node.with_bus(call.ctx, |bus, ctx| bus.failure_report_count(ctx, about));
+    Ok(Reply::Int(count.into()))
 }

@@ -3,7 +3,7 @@
 //! With `replicas-know-open-slots` a master sends the command to its replicas, too. With `setslot-waits-for-replicas` it does that first,
 //! and carries the command out when all have acknowledged it.
 
-use crate::bus::{BusLine, PongTo, Todo};
+use crate::bus::SlotAction;
 use crate::clients::client::{Acknowledgements, Block};
 use crate::clients::command::cluster::{find, known, slots};
 use crate::clients::command::error::{CommandResult, text};
@@ -11,10 +11,18 @@ use crate::clients::command::{CommandCall, CommandError, CommandOutcome, wait};
 use crate::effect::end::Bug;
 use crate::table::PeerIx;
 use sim_store::resp::args;
-use sim_store::rules::version::Release;
-use sim_store::rules::{Defect, Rule};
+use sim_store::resp3::Reply;
+use sim_store::rules::{ByRelease, Rule, Since};
 use sim_store::slot::Slot;
 use sim_store::time::Millis;
+
+const TAKES_TIMEOUT: Since = Since::VALKEY;
+
+/// The source line of the assertion that fails if SETSLOT blocks inside MULTI.
+const BLOCKED_IN_EXEC: ByRelease<&str> = ByRelease(
+    "multi.c:278",
+    &[(Since::VALKEY, "multi.c:244"), (Since::valkey(9, 0), "multi.c:278")],
+);
 
 /// How long a master waits for its replicas, unless the command has a TIMEOUT.
 const PATIENCE: Millis = Millis(2_000);
@@ -25,14 +33,6 @@ struct SetSlot {
     action: SlotAction,
     /// Until when the master waits for its replicas. `None` is for ever.
     until: Option<Millis>,
-}
-
-#[derive(Clone, Copy)]
-enum SlotAction {
-    MigrateTo(PeerIx),
-    ImportFrom(PeerIx),
-    Close,
-    AssignTo(PeerIx),
 }
 
 /// Sends a command to the replicas and lets the client wait, if it is SETSLOT and that has to come first. A wrong one is not sent.
@@ -63,10 +63,7 @@ pub(in crate::clients::command) fn ask_replicas(
 
 /// Valkey lets the client wait although it is in a transaction, and EXEC asserts that it does not.
 fn crash_in_transaction(call: &mut CommandCall<'_, '_>) -> CommandOutcome {
-    let place = match call.release() {
-        Release::Valkey(..9, ..) => "multi.c:244",
-        _ => "multi.c:278",
-    };
+    let place = BLOCKED_IN_EXEC.get(call.release());
     call.node.crash(call.ctx, Bug::Assertion("c->flag.blocked == 0", place));
     CommandOutcome::Replies(Vec::new())
 }
@@ -74,24 +71,8 @@ fn crash_in_transaction(call: &mut CommandCall<'_, '_>) -> CommandOutcome {
 /// CLUSTER SETSLOT slot …
 pub(super) fn set(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let SetSlot { slot, action, .. } = check(call)?;
-    let (node, ctx) = (&mut *call.node, &mut *call.ctx);
-    match action {
-        SlotAction::MigrateTo(to) => {
-            node.log_cluster(ctx, BusLine::SlotMigrating { slot, to: node.bus.id_of(ctx.ids, to) });
-            node.bus.slots.migrating.insert(slot, to);
-        }
-        SlotAction::ImportFrom(from) => {
-            let line = BusLine::SlotImporting { slot, from: node.bus.id_of(ctx.ids, from) };
-            node.log_cluster(ctx, line);
-            node.bus.slots.importing.insert(slot, from);
-        }
-        SlotAction::Close => {
-            node.log_cluster(ctx, BusLine::SlotStable { slot });
-            node.bus.slots.importing.remove(&slot);
-            node.bus.slots.migrating.remove(&slot);
-        }
-        SlotAction::AssignTo(to) => assign(call, slot, to),
-    }
+    let has_keys = call.node.keys.count_in_slot(slot) > 0;
+    call.node.with_bus(call.ctx, |bus, ctx| bus.set_slot(ctx, slot, action, has_keys));
     let version = call.node.bus.rules.version;
     if version.has(Rule::ReplicasKnowOpenSlots)
         && !version.has(Rule::SetslotWaitsForReplicas)
@@ -99,7 +80,7 @@ pub(super) fn set(call: &mut CommandCall<'_, '_>) -> CommandResult {
     {
         call.node.tell_replicas(call.ctx, args(call.args));
     }
-    slots::done(call)
+    Ok(Reply::ok())
 }
 
 /// The checks, in the order of the server.
@@ -112,7 +93,7 @@ fn check(call: &CommandCall<'_, '_>) -> Result<SetSlot, CommandError> {
     if let Some(obstacle) = call.node.migration_obstacle(slot).filter(|_| bus.is_master()) {
         return Err(CommandError::err(format_args!("{obstacle}")));
     }
-    let has_options = bus.rules.version.is_valkey();
+    let has_options = TAKES_TIMEOUT.is_in(call.release());
     let has = |words: usize| call.args.len() == words || has_options && call.args.len() > words;
     let is_mine = bus.slots.owner(slot) == Some(bus.myself);
     let (action, words) = if call.is(3, "migrating") && has(5) {
@@ -190,67 +171,4 @@ fn new_owner(call: &CommandCall<'_, '_>, slot: Slot) -> Result<PeerIx, CommandEr
         slots::defend(call, slot)?;
     }
     Ok(to)
-}
-
-/// SETSLOT NODE: a slot gets an owner, whichever it had before.
-fn assign(call: &mut CommandCall<'_, '_>, slot: Slot, to: PeerIx) {
-    let (bus, ids) = (&call.node.bus, &*call.ctx.ids);
-    let (me, version) = (bus.myself, bus.rules.version);
-    let was_mine = bus.slots.owner(slot) == Some(me);
-    let line = BusLine::SlotAssigned { slot, to: bus.id_of(ids, to), shard: bus.shard_id(ids, to) };
-    call.node.log_cluster(call.ctx, line);
-    let bus = &mut call.node.bus;
-    if call.node.keys.count_in_slot(slot) == 0 {
-        bus.slots.migrating.remove(&slot);
-    }
-    bus.del_slot(slot);
-    bus.add_slot(slot, to);
-    if version.has(Rule::MovedSlotsAreSynced) {
-        bus.todo.add(Todo::FSYNC);
-    }
-    if !bus.is_master() && bus.my_master() == Some(to) {
-        bus.slots.importing.remove(&slot);
-    }
-    let is_imported = bus.slots.importing.contains_key(&slot);
-    if was_mine && to != me {
-        follow_if_empty(call, to);
-    }
-    if to == me && !is_imported {
-        call.node.leap(call.ctx, &[Rule::NewOwnersTakeAnEpoch]);
-    }
-    if to == me && (is_imported || version.has(Rule::NewOwnersTakeAnEpoch)) {
-        close_import(call, slot);
-    }
-}
-
-/// A master that has given its last slot away becomes a replica of the new owner, in later versions.
-fn follow_if_empty(call: &mut CommandCall<'_, '_>, to: PeerIx) {
-    let node = &mut *call.node;
-    let is_empty = node.bus.table.peer(node.bus.myself).slot_count == 0;
-    if is_empty
-        && node.config.allow_replica_migration
-        && node.bus.rules.version.has(Rule::LastSlotMakesAReplica)
-    {
-        let (of, shard) = (node.bus.id_of(call.ctx.ids, to), node.bus.shard_id(call.ctx.ids, to));
-        node.log_cluster(call.ctx, BusLine::NowReplica { of, shard });
-        node.set_my_master(call.ctx, to);
-        node.bus.todo.add(Todo::SAVE | Todo::UPDATE | Todo::FSYNC);
-    }
-}
-
-/// A slot that I have imported is mine: a new epoch makes all other nodes believe it.
-fn close_import(call: &mut CommandCall<'_, '_>, slot: Slot) {
-    let stays = call.node.bus.rules.defects.has(Defect::ImportsKeepTheEpoch);
-    if !stays && call.node.bump_epoch_without_consensus(call.ctx) {
-        call.node.log_cluster(call.ctx, BusLine::EpochAfterImport { slot });
-    }
-    if let Some(from) = call.node.bus.slots.importing.remove(&slot) {
-        call.node.defend_import(call.ctx, slot, from);
-    }
-    // A command that has waited for the end of a pause is carried out when nodes.conf was saved already. Valkey saves once more
-    // before it tells the others.
-    match call.node.config.version.is_valkey() {
-        true => call.node.bus.todo.add(Todo::TELL_ALL),
-        false => call.node.broadcast_pong(call.ctx, PongTo::All),
-    }
 }

@@ -9,6 +9,8 @@ use crate::wire::flags::Flags;
 use sim_store::resp3::Reply;
 use sim_store::rules::Since;
 
+const SHOWS_SHARD_ID: Since = Since::valkey(9, 0);
+
 /// CLUSTER SHARDS
 pub(super) fn shards(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let shards = members(call);
@@ -58,7 +60,7 @@ fn shard(call: &CommandCall<'_, '_>, nodes: &[PeerIx]) -> Reply {
     let slots = bounds.map(|slot| Reply::Int(slot.number().into())).collect();
     let nodes = nodes.iter().map(|&node| member(call, node)).collect();
     let mut fields = vec![("slots", Reply::Array(slots)), ("nodes", Reply::Array(nodes))];
-    if Since::valkey(9, 0).is_in(call.release()) {
+    if SHOWS_SHARD_ID.is_in(call.release()) {
         fields.push(("id", Reply::bulk(shard_id(call, master))));
     }
     Reply::map(fields)

@@ -9,6 +9,8 @@ use sim_store::resp3::Reply;
 use sim_store::rules::Since;
 use sim_store::slot::{SLOTS, Slot};
 
+const HAS_MEMORY_STATS: Since = Since::redis(8, 4);
+
 /// `CLUSTER SLOT-STATS SLOTSRANGE first last`, or `CLUSTER SLOT-STATS ORDERBY metric [LIMIT count] [ASC|DESC]`
 pub(super) fn slot_stats(call: &mut CommandCall<'_, '_>) -> CommandResult {
     match call.args.len() {
@@ -92,7 +94,7 @@ fn metrics(call: &CommandCall<'_, '_>) -> Vec<&'static str> {
     let setting = call.node.config.get("cluster-slot-stats-enabled").unwrap_or_default();
     let counts = |kind: &str| setting == "yes" || setting.split(' ').any(|word| word == kind);
     let mut metrics = vec!["key-count"];
-    if counts("mem") && Since::redis(8, 4).is_in(call.release()) {
+    if counts("mem") && HAS_MEMORY_STATS.is_in(call.release()) {
         metrics.push("memory-bytes");
     }
     if counts("cpu") {

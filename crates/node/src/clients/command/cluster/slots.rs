@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 
-use crate::bus::Todo;
 use crate::clients::command::error::CommandResult;
 use crate::clients::command::{CommandCall, CommandError};
 use sim_store::resp3::Reply;
@@ -21,20 +20,13 @@ pub(super) fn parse(argument: &[u8]) -> Result<Slot, CommandError> {
     number.and_then(slot).ok_or(CommandError::fixed("ERR Invalid or out of range slot"))
 }
 
-/// What has changed must be saved and may change the state of the cluster.
-pub(super) fn done(call: &mut CommandCall<'_, '_>) -> CommandResult {
-    call.node.bus.todo.add(Todo::UPDATE | Todo::SAVE);
-    Ok(Reply::ok())
-}
-
 /// CLUSTER FLUSHSLOTS (§9.7)
 pub(super) fn flush(call: &mut CommandCall<'_, '_>) -> CommandResult {
     if !call.node.keys.is_empty() {
         return Err(CommandError::fixed("ERR DB must be empty to perform CLUSTER FLUSHSLOTS."));
     }
-    let me = call.node.bus.myself;
-    call.node.bus.del_node_slots(me);
-    done(call)
+    call.node.bus.flush_slots();
+    Ok(Reply::ok())
 }
 
 /// `CLUSTER FLUSHSLOT slot [ASYNC|SYNC]`: deletes all keys of a slot (since Valkey 9.0).
@@ -119,14 +111,10 @@ fn may_change_slots(call: &CommandCall<'_, '_>) -> Result<(), CommandError> {
 /// CLUSTER ADDSLOTS and ADDSLOTSRANGE (§9.8)
 pub(super) fn add(call: &mut CommandCall<'_, '_>, named: NamedSlots) -> CommandResult {
     may_change_slots(call)?;
-    let me = call.node.bus.myself;
     let slots = named(call, false)?;
     call.node.cancel_migration_of(call.ctx, &slots);
-    for slot in slots {
-        call.node.bus.slots.importing.remove(&slot);
-        call.node.bus.add_slot(slot, me);
-    }
-    done(call)
+    call.node.bus.set_owner(&slots, Some(call.node.bus.myself));
+    Ok(Reply::ok())
 }
 
 /// CLUSTER DELSLOTS and DELSLOTSRANGE: whatever the owners are, in my view only (§9.8).
@@ -135,19 +123,14 @@ pub(super) fn delete(call: &mut CommandCall<'_, '_>, named: NamedSlots) -> Comma
     let slots = named(call, true)?;
     slots.iter().try_for_each(|&slot| defend(call, slot))?;
     call.node.cancel_migration_of(call.ctx, &slots);
-    for slot in slots {
-        call.node.bus.slots.importing.remove(&slot);
-        call.node.bus.del_slot(slot);
-    }
-    done(call)
+    call.node.bus.set_owner(&slots, None);
+    Ok(Reply::ok())
 }
 
 /// An order to give up a slot that I have just imported, and am not giving away, comes from another reshard or repair at the
 /// same time (`imports-are-defended`).
 pub(super) fn defend(call: &CommandCall<'_, '_>, slot: Slot) -> Result<(), CommandError> {
-    let (bus, now) = (&call.node.bus, call.ctx.now.millis());
-    let is_new = bus.imported.get(&slot).is_some_and(|&(_, until)| now < until);
-    if is_new && bus.slots.owner(slot) == Some(bus.myself) {
+    if call.node.bus.defends(slot, call.ctx.now.millis()) {
         return Err(CommandError::err(format_args!("I have just imported hash slot {slot}")));
     }
     Ok(())

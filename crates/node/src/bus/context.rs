@@ -1,0 +1,226 @@
+//! The boundary between the bus and the rest of the node: read-only facts in, [`Decision`]s out.
+//!
+//! The node applies decisions after the bus has returned. Redis applies them in mid-function, and the order shows: once
+//! a node follows a master, its log lines have another role letter and its packets another offset. So whatever comes
+//! after a call that may decide something goes through [`Bus::then`], which postpones it if a decision is pending.
+
+use std::borrow::Borrow;
+use std::ops::{Deref, DerefMut};
+
+use crate::bus::Bus;
+use crate::config::Config;
+use crate::effect::Ctx;
+use crate::effect::end::Bug;
+use sim_store::id::Endpoint;
+use sim_store::slot::SlotSet;
+use sim_store::text::log::Level;
+use sim_store::time::Millis;
+
+/// A change that the bus needs outside its own state.
+#[derive(Debug)]
+pub(crate) enum Decision {
+    /// Replicate the current master at this address.
+    Follow(Endpoint),
+    /// Replicate another master. Without `keeps_history`, the cached replication state is discarded.
+    SwitchMaster { master: Endpoint, keeps_history: bool },
+    /// Stop replicating and start a new replication history.
+    BecomeMaster,
+    /// The dataset belongs to another shard and no longer counts as synced.
+    InvalidateData,
+    /// The dataset of this demoted master counts as synced.
+    KeepData,
+    /// Delete all keys.
+    FlushKeys,
+    /// Another node took these slots. A node that becomes a replica keeps their keys until it resyncs.
+    ReleaseSlots { slots: Box<SlotSet>, keeps_keys: bool },
+    /// Cancel the running atomic slot migration for this reason.
+    CancelMigration(&'static str),
+    /// Clean up the atomic slot migrations that the replaced master left unfinished.
+    AbortInheritedMigrations,
+    /// Pause writes until this time.
+    PauseWrites(Millis),
+    /// Lift the pause if it has expired.
+    ExpirePause,
+    /// Lift the pause now.
+    EndPause,
+    /// Crash as the real server does.
+    Crash(Bug),
+}
+
+/// The state of replication, as far as the bus depends on it.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct ReplicationStatus {
+    /// Whether a master is configured. This can lag behind the role on the bus (§7.5).
+    pub(crate) has_master: bool,
+    pub(crate) is_connected: bool,
+    /// Whether the dataset came from this shard, however long ago.
+    pub(crate) has_synced: bool,
+    /// Seconds since the last contact with the master (§8.2.2).
+    pub(crate) silence: i64,
+    /// The offset of this node's own stream.
+    pub(crate) offset: u64,
+    /// The offset processed of the master's stream.
+    pub(crate) processed_offset: u64,
+    /// The offset that a replica announces and is ranked by (§8.3).
+    pub(crate) rank_offset: u64,
+}
+
+/// The remainder of a bus function that waits for a decision to be applied.
+pub(crate) type Continuation = Box<dyn FnOnce(&mut Bus, &mut BusCtx<'_>)>;
+
+/// Work that the bus returns to the node, to be done in order.
+pub(crate) enum BusStep {
+    Apply(Decision),
+    Resume(Continuation),
+}
+
+/// The context of one call into the bus. It allocates only when something is decided.
+pub(crate) struct BusCtx<'a> {
+    base: Ctx<'a>,
+    pub(super) config: &'a Config,
+    /// `server.mstime` (§0.3.2).
+    pub(super) cached_time: Millis,
+    replication: ReplicationStatus,
+    steps: Vec<BusStep>,
+    /// The number of effects at the first decision.
+    effects_at_decision: usize,
+}
+
+impl<'a> BusCtx<'a> {
+    #[inline]
+    pub(crate) fn new(
+        ctx: &'a mut Ctx<'_>,
+        config: &'a Config,
+        cached_time: Millis,
+        replication: ReplicationStatus,
+    ) -> BusCtx<'a> {
+        let base = Ctx { now: ctx.now, ids: ctx.ids, out: ctx.out };
+        BusCtx { base, config, cached_time, replication, steps: Vec::new(), effects_at_decision: 0 }
+    }
+
+    /// Ends the call and returns the work that is left for the node.
+    #[inline]
+    pub(crate) fn finish(self) -> Vec<BusStep> {
+        debug_assert!(
+            !self.is_waiting() || self.out.effects.len() == self.effects_at_decision,
+            "an effect overtook a decision: use `Bus::then`"
+        );
+        self.steps
+    }
+
+    #[inline]
+    pub(super) fn replication(&self) -> &ReplicationStatus {
+        debug_assert!(!self.is_waiting(), "a pending decision may change this: use `Bus::then`");
+        &self.replication
+    }
+
+    /// Returns true if a line of this level passes `loglevel` and has a reader.
+    #[inline]
+    pub(super) fn logs(&self, level: Level) -> bool {
+        level >= self.config.loglevel && self.out.logs(level)
+    }
+
+    #[cold]
+    pub(super) fn decide(&mut self, decision: Decision) {
+        if !self.is_waiting() {
+            self.effects_at_decision = self.out.effects.len();
+        }
+        self.steps.push(BusStep::Apply(decision));
+    }
+
+    /// Returns true if a decision is pending.
+    #[inline(always)]
+    pub(super) fn is_waiting(&self) -> bool {
+        !self.steps.is_empty()
+    }
+}
+
+impl<'a> Deref for BusCtx<'a> {
+    type Target = Ctx<'a>;
+
+    #[inline(always)]
+    fn deref(&self) -> &Ctx<'a> {
+        &self.base
+    }
+}
+
+impl DerefMut for BusCtx<'_> {
+    #[inline(always)]
+    fn deref_mut(&mut self) -> &mut Self::Target {
+        &mut self.base
+    }
+}
+
+impl Bus {
+    /// Runs `rest` after the node has applied all pending decisions. Usually there are none, and this is a plain call.
+    #[inline(always)]
+    pub(super) fn then(
+        &mut self,
+        ctx: &mut BusCtx<'_>,
+        rest: impl FnOnce(&mut Bus, &mut BusCtx<'_>) + 'static,
+    ) {
+        if ctx.is_waiting() {
+            ctx.steps.push(BusStep::Resume(Box::new(rest)))
+        } else {
+            rest(self, ctx)
+        }
+    }
+
+    /// Like [`then`](Bus::then), with borrowed `input` that is copied only if `rest` has to wait.
+    #[inline(always)]
+    pub(super) fn then_with<T: ToOwned<Owned: 'static> + ?Sized + 'static>(
+        &mut self,
+        ctx: &mut BusCtx<'_>,
+        input: &T,
+        rest: impl FnOnce(&mut Bus, &mut BusCtx<'_>, &T) + 'static,
+    ) {
+        if !ctx.is_waiting() {
+            return rest(self, ctx, input);
+        }
+        let input = input.to_owned();
+        self.then(ctx, move |bus, ctx| rest(bus, ctx, input.borrow()));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::bus::BusLine;
+    use crate::lab::{Lab, endpoint};
+
+    #[test]
+    fn work_after_a_decision_sees_its_result_and_keeps_its_order() {
+        let mut lab = Lab::formed(3, 0, 3_000);
+        lab.forget_records();
+        lab.on_bus(0, |bus, ctx| {
+            ctx.decide(Decision::Follow(endpoint(1)));
+            bus.then(ctx, |bus, ctx| {
+                assert!(ctx.replication().has_master);
+                bus.log(ctx, BusLine::ClusterDown);
+                ctx.decide(Decision::BecomeMaster);
+            });
+            bus.then(ctx, |bus, ctx| {
+                assert!(!ctx.replication().has_master);
+                bus.log(ctx, BusLine::ClusterUp);
+            });
+        });
+        let order = [
+            "Connecting to MASTER",
+            "Cluster state changed: fail",
+            "Setting secondary replication ID",
+            "Cluster state changed: ok",
+        ]
+        .map(|start| lab.lines.iter().position(|line| line.text.starts_with(start)).unwrap());
+        assert!(order.is_sorted(), "{order:?}");
+    }
+
+    #[test]
+    #[cfg(debug_assertions)]
+    #[should_panic(expected = "an effect overtook a decision")]
+    fn an_effect_may_not_overtake_a_decision() {
+        Lab::formed(3, 0, 3_000).on_bus(0, |bus, ctx| {
+            ctx.decide(Decision::BecomeMaster);
+            bus.save_config(ctx, false);
+        });
+    }
+}

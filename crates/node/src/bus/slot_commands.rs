@@ -1,0 +1,130 @@
+//! Slot changes that an operator or an atomic migration requests, after the command's checks (§9.7-§9.9).
+
+use std::collections::BTreeSet;
+
+use crate::bus::{Bus, BusCtx, BusLine, PongTo, Todo};
+use crate::table::PeerIx;
+use sim_store::rules::{Defect, Rule, Since};
+use sim_store::slot::Slot;
+use sim_store::time::Millis;
+
+/// A command that waited for a pause to end runs after nodes.conf was saved. Valkey saves again before it broadcasts.
+const SAVES_BEFORE_ANNOUNCING_IMPORT: Since = Since::VALKEY;
+
+/// The actions of CLUSTER SETSLOT.
+#[derive(Clone, Copy)]
+pub(crate) enum SlotAction {
+    MigrateTo(PeerIx),
+    ImportFrom(PeerIx),
+    Close,
+    AssignTo(PeerIx),
+}
+
+impl Bus {
+    /// CLUSTER FLUSHSLOTS (§9.7)
+    pub(crate) fn flush_slots(&mut self) {
+        self.del_node_slots(self.myself);
+        self.todo.add(Todo::UPDATE | Todo::SAVE);
+    }
+
+    /// CLUSTER ADDSLOTS with an owner, DELSLOTS without (§9.8).
+    pub(crate) fn set_owner(&mut self, slots: &BTreeSet<Slot>, owner: Option<PeerIx>) {
+        for &slot in slots {
+            self.slots.importing.remove(&slot);
+            match owner {
+                Some(owner) => self.add_slot(slot, owner),
+                None => self.del_slot(slot),
+            };
+        }
+        self.todo.add(Todo::UPDATE | Todo::SAVE);
+    }
+
+    /// CLUSTER SETSLOT (§9.9). `has_keys` is true if this node holds keys of the slot.
+    pub(crate) fn set_slot(
+        &mut self,
+        ctx: &mut BusCtx<'_>,
+        slot: Slot,
+        action: SlotAction,
+        has_keys: bool,
+    ) {
+        match action {
+            SlotAction::MigrateTo(to) => {
+                self.log(ctx, BusLine::SlotMigrating { slot, to: self.id_of(ctx.ids, to) });
+                self.slots.migrating.insert(slot, to);
+            }
+            SlotAction::ImportFrom(from) => {
+                self.log(ctx, BusLine::SlotImporting { slot, from: self.id_of(ctx.ids, from) });
+                self.slots.importing.insert(slot, from);
+            }
+            SlotAction::Close => {
+                self.log(ctx, BusLine::SlotStable { slot });
+                self.slots.importing.remove(&slot);
+                self.slots.migrating.remove(&slot);
+            }
+            SlotAction::AssignTo(to) => self.assign_slot(ctx, slot, to, has_keys),
+        }
+        self.todo.add(Todo::UPDATE | Todo::SAVE);
+    }
+
+    fn assign_slot(&mut self, ctx: &mut BusCtx<'_>, slot: Slot, to: PeerIx, has_keys: bool) {
+        let (me, version) = (self.myself, self.rules.version);
+        let was_mine = self.slots.owner(slot) == Some(me);
+        let (id, shard) = self.id_and_shard(ctx.ids, to);
+        self.log(ctx, BusLine::SlotAssigned { slot, to: id, shard });
+        if !has_keys {
+            self.slots.migrating.remove(&slot);
+        }
+        self.del_slot(slot);
+        self.add_slot(slot, to);
+        if version.has(Rule::MovedSlotsAreSynced) {
+            self.todo.add(Todo::FSYNC);
+        }
+        if !self.is_master() && self.my_master() == Some(to) {
+            self.slots.importing.remove(&slot);
+        }
+        if to != me {
+            let was_last = was_mine && self.table.peer(me).slot_count == 0;
+            if was_last
+                && ctx.config.allow_replica_migration
+                && version.has(Rule::LastSlotMakesAReplica)
+            {
+                self.follow_new_owner(ctx, to);
+            }
+        } else if self.slots.importing.contains_key(&slot) {
+            self.close_import(ctx, slot);
+        } else if version.has(Rule::NewOwnersTakeAnEpoch) {
+            self.leap(ctx, &[Rule::NewOwnersTakeAnEpoch]);
+            self.close_import(ctx, slot);
+        }
+    }
+
+    /// Takes a new epoch, so that the other nodes accept this node as the owner of an imported slot.
+    fn close_import(&mut self, ctx: &mut BusCtx<'_>, slot: Slot) {
+        let keeps_epoch = self.rules.defects.has(Defect::ImportsKeepTheEpoch);
+        if !keeps_epoch && self.bump_epoch_without_consensus(ctx) {
+            self.log(ctx, BusLine::EpochAfterImport { slot });
+        }
+        if let Some(from) = self.slots.importing.remove(&slot)
+            && self.rules.version.has(Rule::ImportsAreDefended)
+        {
+            // Packets that the former owner has already sent may still claim the slot.
+            self.imported.insert(slot, (from, ctx.now.millis() + ctx.config.node_timeout));
+        }
+        match SAVES_BEFORE_ANNOUNCING_IMPORT.is_in(ctx.config.version.release()) {
+            true => self.todo.add(Todo::TELL_ALL),
+            false => self.broadcast_pong(ctx, PongTo::All),
+        }
+    }
+
+    /// Returns true if this node owns the slot and imported it within the last node timeout (`imports-are-defended`).
+    pub(crate) fn defends(&self, slot: Slot, now: Millis) -> bool {
+        self.imported.get(&slot).is_some_and(|&(_, until)| now < until)
+            && self.slots.owner(slot) == Some(self.myself)
+    }
+
+    /// Logs that the keys of a slot are deleted after an atomic migration.
+    pub(crate) fn log_dirty_slot(&self, ctx: &mut BusCtx<'_>, slot: Slot) {
+        let (me, shard) = self.id_and_shard(ctx.ids, self.myself);
+        self.log(ctx, BusLine::DirtySlot { slot, me, shard });
+    }
+}

@@ -1,0 +1,99 @@
+//! Calls into the cluster bus and applies its decisions to replication, clients, keys and slot migrations.
+
+use crate::Node;
+use crate::bus::{Bus, BusCtx, BusStep, Decision, Publication};
+use crate::effect::{Ctx, Effect, LinkEnd};
+use crate::wire::packet::Packet;
+use sim_store::rules::Rule;
+
+impl Node {
+    /// Runs `action` on the bus, then applies everything that it decided.
+    #[inline]
+    pub(crate) fn with_bus<T>(
+        &mut self,
+        ctx: &mut Ctx<'_>,
+        action: impl FnOnce(&mut Bus, &mut BusCtx<'_>) -> T,
+    ) -> T {
+        let replication = self.replication.status(self.unix_now());
+        let mut bus_ctx = BusCtx::new(ctx, &self.config, self.process.cached_time, replication);
+        let result = action(&mut self.bus, &mut bus_ctx);
+        let steps = bus_ctx.finish();
+        if !steps.is_empty() {
+            self.run_bus_steps(ctx, steps);
+        }
+        result
+    }
+
+    /// Handles a bus packet.
+    #[inline]
+    pub(crate) fn receive(&mut self, ctx: &mut Ctx<'_>, end: &LinkEnd, packet: &Packet) {
+        match self.with_bus(ctx, |bus, ctx| bus.receive(ctx, end, packet)) {
+            Some(Publication::Global { channel, message }) => self.deliver(ctx, channel, message),
+            Some(Publication::Sharded { channel, message }) => {
+                self.deliver_in_shard(ctx, channel, message)
+            }
+            None => return,
+        };
+    }
+
+    /// Runs the deferred work of the bus (§0.4). Queued messages wake the event loop for another pass, which runs
+    /// whatever this one deferred. Without them, that work waits for the next input.
+    #[inline]
+    pub(crate) fn before_sleep(&mut self, ctx: &mut Ctx<'_>) {
+        loop {
+            if self.bus.has_deferred_work() {
+                self.with_bus(ctx, Bus::run_deferred_work);
+            }
+            if !self.bus.take_queued() || !self.bus.has_deferred_work() {
+                return;
+            }
+            ctx.out.effects.push(Effect::PassEnds);
+        }
+    }
+
+    #[cold]
+    fn run_bus_steps(&mut self, ctx: &mut Ctx<'_>, steps: Vec<BusStep>) {
+        for step in steps {
+            match step {
+                BusStep::Apply(decision) => self.apply_decision(ctx, decision),
+                BusStep::Resume(rest) => self.with_bus(ctx, rest),
+            }
+        }
+    }
+
+    fn apply_decision(&mut self, ctx: &mut Ctx<'_>, decision: Decision) {
+        let version = self.bus.rules.version;
+        match decision {
+            Decision::Follow(master) => self.follow(ctx, master),
+            Decision::SwitchMaster { master, keeps_history } => {
+                self.follow_with(ctx, master, keeps_history);
+                self.replication.set_offset_stale(version.has(Rule::OldOffsetsDoNotCount));
+            }
+            Decision::BecomeMaster => self.unfollow(ctx),
+            Decision::InvalidateData => self.replication.set_synced(false),
+            Decision::KeepData => {
+                self.replication.set_synced(true);
+                if version.has(Rule::OldMastersHaveFreshData) {
+                    self.replication.down_since = self.unix_now();
+                }
+            }
+            Decision::FlushKeys => _ = self.empty_keys(),
+            Decision::ReleaseSlots { slots, keeps_keys } => {
+                let is_migrated = self.slots_lost(ctx, &slots);
+                for slot in slots.iter().filter(|_| !keeps_keys) {
+                    match self.keys.count_in_slot(slot) {
+                        0 => {}
+                        _ if is_migrated => self.drop_migrated_keys(ctx, slot),
+                        _ => _ = self.keys.delete_slot(slot),
+                    }
+                }
+            }
+            Decision::CancelMigration(why) => self.cancel_migration(ctx, why),
+            Decision::AbortInheritedMigrations => self.end_master_task(ctx),
+            Decision::PauseWrites(until) => self.pause_writes(until),
+            Decision::ExpirePause => _ = self.clients_paused(),
+            Decision::EndPause => self.clients.end_pause(),
+            Decision::Crash(bug) => self.crash(ctx, bug),
+        }
+    }
+}

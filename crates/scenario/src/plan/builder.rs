@@ -1,0 +1,126 @@
+//! Appends steps to a loaded plan, with the same validation as loading.
+
+use crate::diagnostic::{Diagnostic, Rejected};
+use crate::file::{ScriptStep, ScriptTable};
+use crate::located::Located;
+use crate::plan::{Plan, PlannedStep, ValueReader, later, script, validate};
+use crate::roster::Roster;
+use crate::source::Bytes;
+use crate::step::{self, TimedStep};
+use crate::template::{self, TemplatePiece};
+
+/// The location that messages give for a generated step.
+const GENERATED: &str = "the script";
+
+/// A step that the user has written outside of a scenario file.
+#[derive(Debug, Clone, Copy)]
+pub struct Added<'a> {
+    /// The location that messages give for it.
+    pub place: &'a str,
+    /// The line.
+    pub text: &'a str,
+}
+
+/// A plan whose script is being extended. Errors are collected, and [`finish`](ScriptBuilder::finish) returns them.
+#[derive(Debug, Clone)]
+pub struct ScriptBuilder {
+    /// The plan so far. It must not be run before it is validated.
+    pub plan: Plan,
+    /// The nodes, and the addresses that the steps so far move them to.
+    roster: Roster,
+    mistakes: Vec<Diagnostic>,
+    /// The indices of the steps that follow an invalid one.
+    gaps: Vec<usize>,
+}
+
+impl ScriptBuilder {
+    /// Continues the script of a plan.
+    #[must_use]
+    pub fn new(mut plan: Plan) -> ScriptBuilder {
+        let (roster, steps) = (plan.roster.clone(), std::mem::take(&mut plan.steps));
+        let mut builder = ScriptBuilder { plan, roster, mistakes: Vec::new(), gaps: Vec::new() };
+        steps.into_iter().for_each(|step| builder.add(step));
+        builder
+    }
+
+    /// Appends a generated step. It is an error if no scenario file could contain it, so every plan can be saved.
+    pub fn push(&mut self, step: impl Into<TimedStep>) {
+        self.push_timed(step.into());
+    }
+
+    fn push_timed(&mut self, timed: TimedStep) {
+        let line = match timed.line(&self.roster) {
+            Ok(line) => line,
+            Err(error) => {
+                let why = error.to_string();
+                let span = self.locate(GENERATED, &error.into_line());
+                self.mistakes.push(Diagnostic::new("invalid step", span, why));
+                return self.gaps.push(self.plan.steps.len());
+            }
+        };
+        let span = self.locate(GENERATED, &line);
+        let TimedStep { after, lasts, step } = timed;
+        let is_name = |name| template::meaning(name, &self.roster, |_| None).is_some();
+        let mut pieces = template::pieces(&line).into_iter();
+        let has_names =
+            pieces.any(|it| matches!(it, TemplatePiece::Pair(_, name) if is_name(name)));
+        self.add(PlannedStep {
+            text: line[step::times(None, after).len()..].to_owned(),
+            span: self.plan.source.inside_quotes(&span),
+            at: None,
+            after,
+            lasts: lasts.or_else(|| script::usually_lasts(&step)),
+            round: None,
+            has_names,
+            step: step.with_rest(&self.roster),
+        });
+    }
+
+    /// Parses and appends lines that the user has written.
+    pub fn parse(&mut self, lines: &[Added<'_>]) {
+        let steps = lines.iter().map(|&Added { place, text }| Located {
+            span: self.locate(place, text),
+            value: ScriptStep::Line(text.to_owned()),
+        });
+        let table = Located::new(ScriptTable { strict: None, steps: steps.collect() });
+        let Plan { source, header, steps: earlier, notes, .. } = &mut self.plan;
+        let mut reader = ValueReader { source, mistakes: Vec::new(), notes: std::mem::take(notes) };
+        let script = script::read(&table, earlier, &self.roster, header.start, &mut reader);
+        *notes = reader.notes;
+        self.mistakes.extend(reader.mistakes);
+        self.gaps.extend(script.gaps.iter().map(|gap| earlier.len() + gap));
+        script.steps.into_iter().for_each(|step| self.add(step));
+    }
+
+    /// Validates the whole script.
+    ///
+    /// # Errors
+    /// Returns the errors that loading a file with this script would report.
+    pub fn finish(self) -> Result<Plan, Box<Rejected>> {
+        let ScriptBuilder { mut plan, mut mistakes, gaps, .. } = self;
+        let Plan { source, header, roster, nodes, steps, .. } = &plan;
+        let (formation, strict, start) = (plan.formation, plan.strict, header.start);
+        let ground = validate::ScriptStart { roster, nodes, formation, strict, start, gaps: &gaps };
+        mistakes.extend(validate::check(steps, ground, header.limit, Some(&plan.workloads)));
+        let (mut notes, unmodelled) = later::commands(steps, roster, nodes, source);
+        mistakes.extend(unmodelled);
+        notes.retain(|note| !plan.notes.contains(note));
+        plan.notes.extend(notes);
+        if mistakes.is_empty() { Ok(plan) } else { crate::reject(plan.source, mistakes) }
+    }
+
+    fn add(&mut self, step: PlannedStep) {
+        step.step.moves().for_each(|(_, to)| self.roster.add_later(to));
+        self.plan.steps.push(step);
+    }
+
+    /// Adds a line to the source, so that messages can point into it. Words are only located in TOML strings.
+    fn locate(&mut self, place: &str, line: &str) -> Bytes {
+        let quoted = toml::Value::String(line.to_owned()).to_string();
+        let start = self.plan.source.add(place, quoted.as_str());
+        start..start + quoted.len()
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,106 @@
+use super::*;
+use crate::argv;
+use crate::condition::{Condition, State};
+use crate::step::{ProcessAction, RedisCli, Step};
+use sim_engine::network::NodeNo;
+use sim_engine::world::Fault;
+use sim_store::time::Span;
+
+fn load(steps: &[String]) -> Result<Plan, Box<Rejected>> {
+    let text = format!(
+        "[cluster]\nmasters = 3\nformed = true\n[script]\nsteps = {}",
+        toml::Value::from(steps.to_vec())
+    );
+    crate::load("a.toml", text.as_bytes(), &[])
+}
+
+fn builder(first: &str) -> ScriptBuilder {
+    ScriptBuilder::new(load(&argv![first]).unwrap())
+}
+
+fn kill(node: u32) -> Step {
+    Step::Process(ProcessAction::Kill, vec![NodeNo(node)])
+}
+
+fn messages(result: Result<Plan, Box<Rejected>>) -> Vec<String> {
+    result.unwrap_err().diagnostics.into_iter().map(|mistake| mistake.message).collect()
+}
+
+#[test]
+fn generated_steps_equal_the_steps_that_their_lines_load_as() {
+    let (second, moved) = (Span::secs(1), "10.0.0.9:7002".parse().unwrap());
+    let mut script = builder("wait 1s");
+    script.push(TimedStep { after: Some(second), ..kill(0).lasting(second) });
+    script.push(Step::Process(ProcessAction::Reboot, vec![NodeNo(1)]));
+    script.push(Fault::Partition(vec![vec![NodeNo(0), NodeNo(1)]]));
+    script.push(Step::RestartAt(NodeNo(2), moved));
+    script.push(RedisCli::cluster_manager(argv!["check", moved]));
+    script.push(RedisCli::to(moved, argv!["set", "a key", "a value"]));
+    script.push(Step::wait_until(Condition::Cluster(State::Ok), second));
+    script.push(Step::wait_for_info(NodeNo(2), "role", "master", second));
+    let built = script.finish().unwrap();
+    let lines: Vec<String> = built.steps.iter().flat_map(PlannedStep::lines).collect();
+    assert_eq!(lines[1], "after 1s kill 7000 for 1s");
+    assert_eq!(lines[3], "partition 7000 7001 | rest");
+    let values = |plan: Plan| -> Vec<_> {
+        let steps = plan.steps.into_iter();
+        steps.map(|it| (it.text, it.after, it.lasts, it.has_names, it.step)).collect()
+    };
+    assert_eq!(values(built), values(load(&lines).unwrap()));
+}
+
+#[test]
+fn a_node_id_in_braces_is_a_placeholder() {
+    let mut script = builder("wait 1s");
+    let address = script.plan.roster.address(NodeNo(0));
+    script.push(RedisCli::to(address, argv!["cluster", "forget", "{7001.id}"]));
+    let step = script.finish().unwrap().steps.pop().unwrap();
+    assert!(step.has_names && step.text.ends_with("forget {7001.id}"), "{step:?}");
+}
+
+#[test]
+fn an_invalid_sequence_is_rejected_as_in_a_file() {
+    let mut script = builder("kill 7000");
+    script.push(kill(0));
+    script.push(Step::wait(Span::secs(7_200)));
+    let expected = messages(load(&argv!["kill 7000", "kill 7000", "wait 2h"]));
+    assert_eq!(expected.len(), 2);
+    assert_eq!(messages(script.finish()), expected);
+}
+
+#[test]
+fn a_step_that_no_file_could_contain_is_rejected() {
+    for step in [
+        kill(3).into(),
+        Step::Process(ProcessAction::Kill, Vec::new()).into(),
+        Step::wait(Span::secs(1)).lasting(Span::secs(1)),
+        RedisCli::to("127.0.0.1:9".parse().unwrap(), argv!["ping"]).into(),
+    ] {
+        let mut script = builder("wait 1s");
+        script.push(step);
+        assert_eq!(messages(script.finish()), ["invalid step"]);
+    }
+}
+
+#[test]
+fn parsed_lines_see_earlier_names_and_errors_point_into_them() {
+    let mut script = builder("let victim = any master");
+    script.parse(&[Added { place: "the fault", text: "kill {victim}" }]);
+    assert!(script.clone().finish().unwrap().steps[1].has_names);
+    script.parse(&[Added { place: "the fault", text: "pause 7009" }]);
+    let Rejected { source, diagnostics } = *script.finish().unwrap_err();
+    let [mistake] = &diagnostics[..] else { panic!("{diagnostics:?}") };
+    assert_eq!(source.piece(mistake.span.start).name, "the fault");
+    assert_eq!(source.text(&mistake.span), "7009");
+}
+
+#[test]
+fn only_a_generated_scenario_may_have_no_steps() {
+    for script in ["script.steps = []", "script = { steps = [] }", "[script]\nsteps = []"] {
+        let text = format!("{script}\n[cluster]\nmasters = 3\nformed = true");
+        let loaded = crate::load("a.toml", text.as_bytes(), &[]);
+        assert_eq!(messages(loaded), ["the script has no steps"], "{script}");
+        let file = crate::parse("a.toml", text.as_bytes(), &[]).unwrap();
+        assert!(crate::load_settings(file).is_ok());
+    }
+}

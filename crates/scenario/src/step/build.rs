@@ -1,0 +1,91 @@
+//! Constructors for the steps that tools generate.
+
+use std::net::SocketAddr;
+
+use crate::condition::Condition;
+use crate::inquiry::{Asked, Inquiry, Test};
+use crate::step::{Command, Manner, RedisCli, Step};
+use crate::units::SpanRange;
+use crate::words::Counted;
+use sim_engine::network::NodeNo;
+use sim_engine::world::Fault;
+use sim_store::time::Span;
+
+/// Builds the arguments of a command from any `Display` values: `argv!["cluster", "forget", id]`.
+#[macro_export]
+macro_rules! argv {
+    ($($word:expr),* $(,)?) => { vec![$($word.to_string()),*] };
+}
+
+/// A step with its timing.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct TimedStep {
+    /// The delay before the step executes. The script does not wait for it.
+    pub after: Option<Span>,
+    /// The time after which the step is undone.
+    pub lasts: Option<Span>,
+    /// The step. As in a file, `{7000.id}` in the arguments of redis-cli is a placeholder, and a partition with a
+    /// single group separates it from all other nodes.
+    pub step: Step,
+}
+
+impl<T: Into<Step>> From<T> for TimedStep {
+    fn from(step: T) -> TimedStep {
+        TimedStep { after: None, lasts: None, step: step.into() }
+    }
+}
+
+impl From<Fault> for Step {
+    fn from(fault: Fault) -> Step {
+        Step::Disturb(vec![fault])
+    }
+}
+
+impl From<RedisCli> for Step {
+    fn from(cli: RedisCli) -> Step {
+        Step::Command(Command::RedisCli(cli))
+    }
+}
+
+impl Step {
+    /// `STEP for 5s`
+    #[must_use]
+    pub fn lasting(self, span: Span) -> TimedStep {
+        TimedStep { lasts: Some(span), ..self.into() }
+    }
+
+    /// `wait 5s`
+    #[must_use]
+    pub const fn wait(span: Span) -> Step {
+        Step::Wait(SpanRange { low: span, high: span })
+    }
+
+    /// `wait until CONDITION within 1m`
+    #[must_use]
+    pub const fn wait_until(condition: Condition, within: Span) -> Step {
+        Step::WaitUntil(condition, Some(within))
+    }
+
+    /// `wait until NODE info FIELD = VALUE within 1m`
+    #[must_use]
+    pub fn wait_for_info(node: NodeNo, field: &str, value: &str, within: Span) -> Step {
+        let (field, test) = (Some(field.to_owned()), Test::Equal(Counted::plain(value.to_owned())));
+        let info = Inquiry::new(Asked::Nodes(vec![node]), argv!["info", "everything"]);
+        Step::WaitReply(Inquiry { field, test, ..info }, Some(within))
+    }
+}
+
+impl RedisCli {
+    /// `redis-cli -h IP -p PORT COMMAND…`
+    #[must_use]
+    pub fn to(address: SocketAddr, command: Vec<String>) -> RedisCli {
+        let options = argv!["-h", address.ip(), "-p", address.port()];
+        RedisCli::new([options, command].concat(), Manner::Whole)
+    }
+
+    /// `redis-cli --cluster COMMAND…`
+    #[must_use]
+    pub fn cluster_manager(command: Vec<String>) -> RedisCli {
+        RedisCli::new([argv!["--cluster"], command].concat(), Manner::Whole)
+    }
+}
