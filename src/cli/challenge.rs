@@ -5,7 +5,7 @@ use std::path::Path;
 
 use crate::challenge::{AttemptResult, Challenge, NoChallenge, steps};
 use crate::cli::args::ChallengeArgs;
-use crate::cli::error::{CliError, ExitStatus};
+use crate::cli::error::{CliError, CliResult, ExitStatus};
 use crate::cli::load::{name, text};
 use crate::cli::new::write_new;
 use crate::cli::terminal::width;
@@ -19,7 +19,7 @@ impl From<NoChallenge> for CliError {
     }
 }
 
-pub(super) fn run(args: &ChallengeArgs, out: &mut dyn io::Write) -> Result<ExitStatus, CliError> {
+pub(super) fn run(args: &ChallengeArgs, out: &mut dyn io::Write) -> CliResult {
     let mut sheet = Sheet { out, width: width() };
     let Some(asked) = &args.challenge else { return list(&mut sheet) };
     let challenge = Challenge::named(asked)?;
@@ -46,7 +46,7 @@ pub(super) fn run(args: &ChallengeArgs, out: &mut dyn io::Write) -> Result<ExitS
     }
 }
 
-fn list(sheet: &mut Sheet<'_>) -> Result<ExitStatus, CliError> {
+fn list(sheet: &mut Sheet<'_>) -> CliResult {
     for its in Challenge::all()? {
         writeln!(sheet.out, "{:>2}  {:<15} {}", its.number, its.name, its.line())?;
     }
@@ -54,7 +54,7 @@ fn list(sheet: &mut Sheet<'_>) -> Result<ExitStatus, CliError> {
     Ok(ExitStatus::Fine)
 }
 
-fn describe(its: &Challenge, sheet: &mut Sheet<'_>) -> Result<ExitStatus, CliError> {
+fn describe(its: &Challenge, sheet: &mut Sheet<'_>) -> CliResult {
     sheet.heading(&its.title)?;
     sheet.paragraph(&its.task)?;
     sheet.heading("What you can do")?;
@@ -74,11 +74,7 @@ fn describe(its: &Challenge, sheet: &mut Sheet<'_>) -> Result<ExitStatus, CliErr
     Ok(ExitStatus::Fine)
 }
 
-fn write_ground(
-    its: &Challenge,
-    file: &Path,
-    out: &mut dyn io::Write,
-) -> Result<ExitStatus, CliError> {
+fn write_ground(its: &Challenge, file: &Path, out: &mut dyn io::Write) -> CliResult {
     if let Some(name) = write_new(file, &its.ground, out)? {
         writeln!(
             out,

@@ -3,16 +3,12 @@
 use std::io;
 
 use crate::cli::args::CheckArgs;
-use crate::cli::error::{CliError, ExitStatus};
+use crate::cli::error::{CliResult, ExitStatus};
 use crate::cli::load::{load, name};
 use sim_scenario::units::several;
 use sim_scenario::visible::Visible;
 
-pub(super) fn run(
-    args: &CheckArgs,
-    out: &mut dyn io::Write,
-    err: &mut dyn io::Write,
-) -> Result<ExitStatus, CliError> {
+pub(super) fn run(args: &CheckArgs, out: &mut dyn io::Write, err: &mut dyn io::Write) -> CliResult {
     let mut outcome = ExitStatus::Fine;
     for path in &args.files {
         match load(path, &[]) {

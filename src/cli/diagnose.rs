@@ -3,13 +3,13 @@
 use std::io;
 
 use crate::cli::args::{DiagnoseArgs, DiagnoseFormat};
-use crate::cli::error::{CliError, ExitStatus};
+use crate::cli::error::{CliError, CliResult, ExitStatus};
 use crate::cli::load::{listing, name, tell};
 use sim_scenario::draft;
 use sim_tools::diagnosis::Diagnosis;
 use sim_tools::report::diagnosis::DiagnosisReport;
 
-pub(super) fn run(args: &DiagnoseArgs, out: &mut dyn io::Write) -> Result<ExitStatus, CliError> {
+pub(super) fn run(args: &DiagnoseArgs, out: &mut dyn io::Write) -> CliResult {
     let mut files = Vec::new();
     for path in &args.files {
         files.push((name(path), listing(path)?));

@@ -47,6 +47,9 @@ pub(super) enum CliError {
     Write(io::Error),
 }
 
+/// The result of a command, or of a part of one.
+pub(super) type CliResult<T = ExitStatus> = Result<T, CliError>;
+
 impl From<ExitStatus> for ExitCode {
     fn from(outcome: ExitStatus) -> ExitCode {
         ExitCode::from(outcome as u8)
@@ -60,6 +63,11 @@ impl From<io::Error> for CliError {
 }
 
 impl CliError {
+    /// Returns a [`CliError::Usage`] with a fixed hint.
+    pub(super) fn usage(message: impl Into<String>, hint: &str) -> CliError {
+        CliError::Usage(message.into(), hint.to_owned())
+    }
+
     /// Says it, and how the program ends.
     pub(super) fn report(&self, err: &mut dyn io::Write) -> ExitCode {
         // Where stderr is gone, too, only the exit code is left to tell.
@@ -136,11 +144,7 @@ impl From<Ending> for ExitStatus {
 }
 
 /// A point in time that an option gives.
-pub(super) fn time(
-    option: &str,
-    text: Option<&String>,
-    plan: &Plan,
-) -> Result<Option<Time>, CliError> {
+pub(super) fn time(option: &str, text: Option<&String>, plan: &Plan) -> CliResult<Option<Time>> {
     let Some(text) = text else { return Ok(None) };
     units::instant(text, plan.header.start).map(Some).map_err(|error| {
         let message = format!("`{option} {text}`: {}", error.problem);

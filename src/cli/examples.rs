@@ -4,11 +4,11 @@ use std::io;
 use std::path::Path;
 
 use crate::cli::args::ExamplesArgs;
-use crate::cli::error::{CliError, ExitStatus};
+use crate::cli::error::{CliError, CliResult, ExitStatus};
 use crate::shipped::Shipped;
 use sim_scenario::suggest;
 
-pub(super) fn run(args: &ExamplesArgs, out: &mut dyn io::Write) -> Result<ExitStatus, CliError> {
+pub(super) fn run(args: &ExamplesArgs, out: &mut dyn io::Write) -> CliResult {
     match &args.name {
         Some(name) => out.write_all(text(name.strip_prefix('@').unwrap_or(name))?)?,
         None => list(out)?,
@@ -27,12 +27,12 @@ fn list(out: &mut dyn io::Write) -> io::Result<()> {
 }
 
 /// The text of the scenario that a path stands for, if it begins with `@` and is no file.
-pub(super) fn at(path: &Path) -> Option<Result<&'static [u8], CliError>> {
+pub(super) fn at(path: &Path) -> Option<CliResult<&'static [u8]>> {
     let name = path.to_str()?.strip_prefix('@')?;
     (!path.exists()).then(|| text(name))
 }
 
-fn text(name: &str) -> Result<&'static [u8], CliError> {
+fn text(name: &str) -> CliResult<&'static [u8]> {
     Shipped::named(name).map(|shipped| shipped.text()).ok_or_else(|| {
         let known: Vec<String> = Shipped::all().map(|shipped| shipped.name()).collect();
         let hint = suggest::hint(name, known.iter().map(String::as_str).collect::<Vec<_>>());

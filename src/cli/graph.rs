@@ -3,7 +3,7 @@
 use std::io;
 
 use crate::cli::args::GraphArgs;
-use crate::cli::error::{CliError, ExitStatus, show, time};
+use crate::cli::error::{CliResult, show, time};
 use crate::cli::load::load_to_run;
 use sim_engine::network::Site;
 use sim_engine::world::{ProcessStatus, World};
@@ -11,11 +11,7 @@ use sim_runner::runner::record::Silence;
 use sim_runner::runner::{self, Options};
 use sim_scenario::plan::Plan;
 
-pub(super) fn run(
-    args: &GraphArgs,
-    out: &mut dyn io::Write,
-    err: &mut dyn io::Write,
-) -> Result<ExitStatus, CliError> {
+pub(super) fn run(args: &GraphArgs, out: &mut dyn io::Write, err: &mut dyn io::Write) -> CliResult {
     let plan = load_to_run(&args.scenario)?;
     let until = time("--at", args.at.as_ref(), &plan)?;
     let options = Options { until, ..Options::default() };

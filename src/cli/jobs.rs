@@ -3,7 +3,7 @@
 use std::num::NonZeroUsize;
 
 use crate::cli::args::JobsArgs;
-use crate::cli::error::CliError;
+use crate::cli::error::{CliError, CliResult};
 
 /// Returns the number of threads to use.
 pub(super) fn count(args: &JobsArgs) -> NonZeroUsize {
@@ -11,11 +11,11 @@ pub(super) fn count(args: &JobsArgs) -> NonZeroUsize {
     requested.or_else(|| std::thread::available_parallelism().ok()).unwrap_or(NonZeroUsize::MIN)
 }
 
-pub(super) fn pool(args: &JobsArgs) -> Result<rayon::ThreadPool, CliError> {
+pub(super) fn pool(args: &JobsArgs) -> CliResult<rayon::ThreadPool> {
     rayon::ThreadPoolBuilder::new().num_threads(count(args).get()).build().map_err(no_threads)
 }
 
 /// Returns the error for threads that cannot be started.
 pub(super) fn no_threads(error: impl ToString) -> CliError {
-    CliError::Usage(error.to_string(), "try `--jobs 1`".to_owned())
+    CliError::usage(error.to_string(), "try `--jobs 1`")
 }

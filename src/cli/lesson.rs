@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::thread::available_parallelism;
 
 use crate::cli::args::{LessonArgs, version_key};
-use crate::cli::error::{CliError, ExitStatus};
+use crate::cli::error::{CliError, CliResult, ExitStatus};
 use crate::cli::load::{load_text, name, text};
 use crate::cli::new::write_new;
 use crate::cli::progress::Progress;
@@ -34,7 +34,7 @@ struct OpenLesson {
     lesson: Lesson,
 }
 
-pub(super) fn run(args: &LessonArgs, out: &mut dyn io::Write) -> Result<ExitStatus, CliError> {
+pub(super) fn run(args: &LessonArgs, out: &mut dyn io::Write) -> CliResult {
     let mut sheet = Sheet { out, width: width() };
     let Some(asked) = &args.lesson else { return list(sheet.out) };
     if asked == "words" {
@@ -48,7 +48,7 @@ pub(super) fn run(args: &LessonArgs, out: &mut dyn io::Write) -> Result<ExitStat
     }
 }
 
-fn list(out: &mut dyn io::Write) -> Result<ExitStatus, CliError> {
+fn list(out: &mut dyn io::Write) -> CliResult {
     for (shipped, number) in Shipped::lessons().zip(1..) {
         writeln!(out, "{number:>2}  {}", shipped.title())?;
     }
@@ -56,7 +56,7 @@ fn list(out: &mut dyn io::Write) -> Result<ExitStatus, CliError> {
     Ok(ExitStatus::Fine)
 }
 
-fn words(sheet: &mut Sheet<'_>) -> Result<ExitStatus, CliError> {
+fn words(sheet: &mut Sheet<'_>) -> CliResult {
     let words: toml::Table = GLOSSARY.parse().unwrap_or_default();
     for (word, meaning) in &words {
         sheet.point(&format!("{word}: {}", meaning.as_str().unwrap_or_default()))?;
@@ -65,7 +65,7 @@ fn words(sheet: &mut Sheet<'_>) -> Result<ExitStatus, CliError> {
 }
 
 /// One that comes along, by its number, or a file. Its nodes are of this version, if one is given.
-fn find(asked: &str, version: Option<&str>) -> Result<OpenLesson, CliError> {
+fn find(asked: &str, version: Option<&str>) -> CliResult<OpenLesson> {
     let count = Shipped::lessons().count();
     let path = match asked.parse::<usize>() {
         Ok(number) => {
@@ -94,15 +94,12 @@ fn find(asked: &str, version: Option<&str>) -> Result<OpenLesson, CliError> {
     let plan = load_text(&path, &bytes, &[])?;
     let lesson = plan.lesson.clone().ok_or_else(|| {
         let message = format!("`{}` is no lesson", Visible(asked));
-        CliError::Usage(
-            message,
-            "a lesson is a scenario with a `[lesson]` (`sim help lessons`)".to_owned(),
-        )
+        CliError::usage(message, "a lesson is a scenario with a `[lesson]` (`sim help lessons`)")
     })?;
     Ok(OpenLesson { asked: asked.to_owned(), path, bytes, plan, lesson })
 }
 
-fn teach(found: &OpenLesson, runs: u32, sheet: &mut Sheet<'_>) -> Result<ExitStatus, CliError> {
+fn teach(found: &OpenLesson, runs: u32, sheet: &mut Sheet<'_>) -> CliResult {
     let OpenLesson { lesson, plan, .. } = found;
     sheet.heading(&plan.header.title)?;
     sheet.paragraph(&lesson.begin)?;
@@ -141,7 +138,7 @@ fn teach(found: &OpenLesson, runs: u32, sheet: &mut Sheet<'_>) -> Result<ExitSta
 }
 
 /// Asks until there is an answer, and says whether it is right. Where the input ends, the right answer is said.
-fn ask(asked: &QuizQuestion, sheet: &mut Sheet<'_>) -> Result<(), CliError> {
+fn ask(asked: &QuizQuestion, sheet: &mut Sheet<'_>) -> CliResult<()> {
     let prompt = match asked.choices.len() {
         0 => "your answer".to_owned(),
         count => format!("1 to {count}"),
@@ -169,7 +166,7 @@ fn ask(asked: &QuizQuestion, sheet: &mut Sheet<'_>) -> Result<(), CliError> {
 }
 
 /// What comes out of many runs. Each sentence is written as soon as it is known.
-fn figures(found: &OpenLesson, runs: u32, sheet: &mut Sheet<'_>) -> Result<(), CliError> {
+fn figures(found: &OpenLesson, runs: u32, sheet: &mut Sheet<'_>) -> CliResult<()> {
     let OpenLesson { lesson, bytes, path, .. } = found;
     let Some(last) = runs.checked_sub(1).filter(|_| !lesson.figures.is_empty()) else {
         return Ok(());
@@ -196,11 +193,7 @@ fn figures(found: &OpenLesson, runs: u32, sheet: &mut Sheet<'_>) -> Result<(), C
     Ok(())
 }
 
-fn write_ground(
-    found: &OpenLesson,
-    file: &Path,
-    out: &mut dyn io::Write,
-) -> Result<ExitStatus, CliError> {
+fn write_ground(found: &OpenLesson, file: &Path, out: &mut dyn io::Write) -> CliResult {
     let ground = ground(&name(&found.path), &found.bytes).map_err(CliError::Rejected)?;
     let ground = format!("{}\n{ground}", task(found, file));
     if let Some(name) = write_new(file, &ground, out)? {
@@ -235,10 +228,10 @@ fn task(found: &OpenLesson, file: &Path) -> String {
     lines.map(|line| format!("# {line}\n")).collect()
 }
 
-fn check(found: &OpenLesson, file: &Path, sheet: &mut Sheet<'_>) -> Result<ExitStatus, CliError> {
+fn check(found: &OpenLesson, file: &Path, sheet: &mut Sheet<'_>) -> CliResult {
     let Some(Check::Goal(goal)) = &found.lesson.check else {
         let message = format!("lesson {} has no goal to reach", Visible(&found.asked));
-        return Err(CliError::Usage(message, "it ends with a question".to_owned()));
+        return Err(CliError::usage(message, "it ends with a question"));
     };
     match judge(goal, &name(file), &text(file)?).map_err(CliError::Rejected)? {
         GoalResult::Reached => {

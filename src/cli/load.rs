@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use crate::cli::args::ScenarioArgs;
-use crate::cli::error::CliError;
+use crate::cli::error::{CliError, CliResult};
 use crate::cli::examples;
 use crate::cli::input::{ScenarioFiles, is_stdin, note, read};
 use sim_scenario::file::ScenarioFile;
@@ -12,20 +12,20 @@ use sim_scenario::plan::Plan;
 use sim_store::rules::Version;
 
 /// Reads the scenario that is to be run.
-pub(super) fn load_to_run(args: &ScenarioArgs) -> Result<Plan, CliError> {
+pub(super) fn load_to_run(args: &ScenarioArgs) -> CliResult<Plan> {
     load(&args.file, &args.overrides())
 }
 
 /// Reads a scenario from a file, or from standard input.
-pub(super) fn load(path: &Path, overrides: &[String]) -> Result<Plan, CliError> {
+pub(super) fn load(path: &Path, overrides: &[String]) -> CliResult<Plan> {
     load_text(path, &text(path)?, overrides)
 }
 
 /// Loads the text of the scenario at `path`, and prints its notes.
-pub(super) fn load_text(path: &Path, text: &[u8], overrides: &[String]) -> Result<Plan, CliError> {
+pub(super) fn load_text(path: &Path, text: &[u8], overrides: &[String]) -> CliResult<Plan> {
     let plan = sim_scenario::load_from(&name(path), text, overrides, &ScenarioFiles::of(path));
     let plan = plan.map_err(CliError::Rejected)?;
-    tell_notes(&plan);
+    tell(&plan.notes);
     Ok(plan)
 }
 
@@ -45,18 +45,13 @@ pub(super) fn version_of(nodes: &Path, listing: &[u8], conf: Option<&Path>) -> &
     version
 }
 
-/// Says what in a scenario's files has no effect.
-pub(super) fn tell_notes(plan: &Plan) {
-    tell(&plan.notes);
-}
-
 /// Prints notes on stderr.
 pub(super) fn tell(notes: &[String]) {
     notes.iter().for_each(|text| note(text));
 }
 
 /// Reads the tables of a scenario, to change them.
-pub(super) fn parse(path: &Path) -> Result<ScenarioFile, CliError> {
+pub(super) fn parse(path: &Path) -> CliResult<ScenarioFile> {
     sim_scenario::parse(&name(path), &text(path)?, &[]).map_err(CliError::Rejected)
 }
 
@@ -66,7 +61,7 @@ pub(super) fn name(path: &Path) -> String {
 }
 
 /// Reads a scenario as it is, and once more with something changed.
-pub(super) fn load_changed(args: &ScenarioArgs, change: &str) -> Result<[Plan; 2], CliError> {
+pub(super) fn load_changed(args: &ScenarioArgs, change: &str) -> CliResult<[Plan; 2]> {
     let text = text(&args.file)?;
     let load = |overrides: &[String]| load_text(&args.file, &text, overrides);
     let overrides = args.overrides();
@@ -75,7 +70,7 @@ pub(super) fn load_changed(args: &ScenarioArgs, change: &str) -> Result<[Plan; 2
 }
 
 /// The text of a scenario: a file, standard input, or one that comes inside the program.
-pub(super) fn text(path: &Path) -> Result<Vec<u8>, CliError> {
+pub(super) fn text(path: &Path) -> CliResult<Vec<u8>> {
     match examples::at(path) {
         Some(example) => example.map(<[u8]>::to_vec),
         None => read(path).map_err(|error| {
@@ -88,7 +83,7 @@ pub(super) fn text(path: &Path) -> Result<Vec<u8>, CliError> {
 }
 
 /// What CLUSTER NODES has printed: a file, or standard input.
-pub(super) fn listing(path: &Path) -> Result<Vec<u8>, CliError> {
+pub(super) fn listing(path: &Path) -> CliResult<Vec<u8>> {
     read(path).map_err(|error| {
         let hint = "it is to hold what `redis-cli cluster nodes` prints; `-` is standard input";
         CliError::Read(name(path), error, hint.to_owned())

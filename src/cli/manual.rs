@@ -8,7 +8,7 @@ use clap_complete::Shell;
 use clap_mangen::Man;
 
 use crate::cli::args::{ManArgs, command};
-use crate::cli::error::{CliError, ExitStatus};
+use crate::cli::error::{CliError, CliResult, ExitStatus};
 use crate::cli::markdown::{PageBlock, blocks};
 use crate::cli::output::{OutputFile, OutputKind};
 use crate::cli::terminal::width;
@@ -52,7 +52,7 @@ const FAULTS: [&str; 4] =
     ["Processes", "Network and clocks", "Faults at the right moment", "Crash points"];
 
 /// Writes the completions for a shell.
-pub(super) fn completions(shell: Shell, out: &mut dyn io::Write) -> Result<ExitStatus, CliError> {
+pub(super) fn completions(shell: Shell, out: &mut dyn io::Write) -> CliResult {
     let mut text = Vec::new();
     clap_complete::generate(shell, &mut command(), "sim", &mut text);
     out.write_all(&text)?;
@@ -72,7 +72,7 @@ pub(super) fn with_pages(mut args: Vec<OsString>) -> Vec<OsString> {
 }
 
 /// Prints a page of the manual, or writes those of all commands into a folder.
-pub(super) fn man(args: &ManArgs, out: &mut dyn io::Write) -> Result<ExitStatus, CliError> {
+pub(super) fn man(args: &ManArgs, out: &mut dyn io::Write) -> CliResult {
     if let Some(folder) = &args.out {
         return write_all(folder);
     }
@@ -105,7 +105,7 @@ pub(super) fn man(args: &ManArgs, out: &mut dyn io::Write) -> Result<ExitStatus,
     Ok(ExitStatus::Fine)
 }
 
-fn write_all(folder: &Path) -> Result<ExitStatus, CliError> {
+fn write_all(folder: &Path) -> CliResult {
     const MAN_PAGES: OutputKind =
         OutputKind { name: "a man page of sim", matches: |text| text.contains("\n.TH sim") };
     let mut root = command().disable_help_subcommand(true);

@@ -49,7 +49,7 @@ use clap::FromArgMatches as _;
 use clap::error::ErrorKind;
 
 use crate::cli::args::{CliArgs, CliCommand};
-use crate::cli::error::{CliError, ExitStatus};
+use crate::cli::error::{CliError, CliResult, ExitStatus};
 use sim_scenario::visible::cited;
 
 /// Runs the program with the arguments of the process.
@@ -99,11 +99,7 @@ fn complaint() -> clap::Error {
     }
 }
 
-fn run(
-    args: &CliArgs,
-    out: &mut dyn io::Write,
-    err: &mut dyn io::Write,
-) -> Result<ExitStatus, CliError> {
+fn run(args: &CliArgs, out: &mut dyn io::Write, err: &mut dyn io::Write) -> CliResult {
     let color = args.color;
     if args.deny_outside_files {
         input::deny_outside_files();

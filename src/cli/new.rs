@@ -4,7 +4,7 @@ use std::io;
 use std::path::Path;
 
 use crate::cli::args::NewArgs;
-use crate::cli::error::{CliError, ExitStatus};
+use crate::cli::error::{CliError, CliResult, ExitStatus};
 use crate::cli::load::{listing, name, tell, version_of};
 use crate::cli::output;
 use sim_scenario::draft;
@@ -13,7 +13,7 @@ use sim_scenario::visible::Visible;
 /// What it writes.
 const FIRST: &str = include_str!("new.toml");
 
-pub(super) fn run(args: &NewArgs, out: &mut dyn io::Write) -> Result<ExitStatus, CliError> {
+pub(super) fn run(args: &NewArgs, out: &mut dyn io::Write) -> CliResult {
     let text = match &args.from {
         Some(nodes) => {
             let listed = listing(nodes)?;
@@ -41,7 +41,7 @@ pub(super) fn write_new(
     file: &Path,
     text: &str,
     out: &mut dyn io::Write,
-) -> Result<Option<String>, CliError> {
+) -> CliResult<Option<String>> {
     if file.as_os_str() == "-" {
         out.write_all(text.as_bytes())?;
         return Ok(None);

@@ -2,13 +2,13 @@
 
 use std::collections::BTreeSet;
 
-use crate::cli::error::CliError;
+use crate::cli::error::{CliError, CliResult};
 use sim_engine::network::NodeNo;
 use sim_scenario::plan::Plan;
 use sim_scenario::suggest;
 
 /// The nodes of these names.
-pub(super) fn named(option: &str, names: &[String], plan: &Plan) -> Result<Vec<NodeNo>, CliError> {
+pub(super) fn named(option: &str, names: &[String], plan: &Plan) -> CliResult<Vec<NodeNo>> {
     let find = |name: &String| {
         plan.roster.find(name).map_err(|_| {
             let known = plan.roster.names();
@@ -21,6 +21,6 @@ pub(super) fn named(option: &str, names: &[String], plan: &Plan) -> Result<Vec<N
             )
         })
     };
-    let nodes: Result<BTreeSet<NodeNo>, CliError> = names.iter().map(find).collect();
+    let nodes: CliResult<BTreeSet<NodeNo>> = names.iter().map(find).collect();
     nodes.map(|nodes| nodes.into_iter().collect())
 }

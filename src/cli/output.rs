@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 
 use tempfile::NamedTempFile;
 
-use crate::cli::error::CliError;
+use crate::cli::error::{CliError, CliResult};
 use crate::cli::input;
 
 /// How much of each end of an existing file is read to recognise it.
@@ -37,7 +37,7 @@ pub(super) struct OutputFile {
 
 impl OutputFile {
     /// Checks that a result can be written to `path`. Call it after the inputs are read and before the work starts.
-    pub(super) fn at(path: &Path, kind: OutputKind) -> Result<OutputFile, CliError> {
+    pub(super) fn at(path: &Path, kind: OutputKind) -> CliResult<OutputFile> {
         let name = path.display().to_string();
         let failed = |error| CliError::Create(name.clone(), error);
         let new = |is_stream| OutputFile {
@@ -85,7 +85,7 @@ impl OutputFile {
     pub(super) fn write(
         &self,
         write: impl FnOnce(&mut dyn Write) -> io::Result<()>,
-    ) -> Result<(), CliError> {
+    ) -> CliResult<()> {
         let written = match self.is_stream {
             true => File::create(&self.path).and_then(|file| fill(&file, write)),
             false => replace(&self.path, write),
@@ -125,7 +125,7 @@ pub(super) fn replace(
 
 /// Checks that a directory for results is empty or does not exist.
 #[cfg(unix)]
-pub(super) fn check_unused(directory: &Path) -> Result<(), CliError> {
+pub(super) fn check_unused(directory: &Path) -> CliResult<()> {
     let name = directory.display().to_string();
     match fs::read_dir(directory).map(|mut entries| entries.next().is_some()) {
         Ok(true) => {
@@ -138,7 +138,7 @@ pub(super) fn check_unused(directory: &Path) -> Result<(), CliError> {
 }
 
 /// Creates a file atomically. Fails if the path exists.
-pub(super) fn create(path: &Path, text: &str) -> Result<(), CliError> {
+pub(super) fn create(path: &Path, text: &str) -> CliResult<()> {
     let created = temporary(path).and_then(|new| {
         fill(new.as_file(), |file| file.write_all(text.as_bytes()))?;
         new.persist_noclobber(path).map(drop).map_err(|failure| failure.error)

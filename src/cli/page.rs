@@ -4,7 +4,7 @@ use std::io;
 use std::path::Path;
 
 use crate::cli::args::PageArgs;
-use crate::cli::error::{CliError, ExitStatus, show};
+use crate::cli::error::{CliError, CliResult, ExitStatus, show};
 use crate::cli::load::{load, load_changed, load_to_run, name};
 use crate::cli::nodes::named;
 use crate::cli::output::{OutputFile, OutputKind};
@@ -26,7 +26,7 @@ struct PageRun {
     only: Vec<NodeNo>,
 }
 
-pub(super) fn run(args: &PageArgs, err: &mut dyn io::Write) -> Result<ExitStatus, CliError> {
+pub(super) fn run(args: &PageArgs, err: &mut dyn io::Write) -> CliResult {
     let cues = cues(args)?;
     let output = OutputFile::at(&args.output, PAGES)?;
     let played: Vec<Played<'_>> = cues.iter().map(play).collect();
@@ -45,7 +45,7 @@ pub(super) fn run(args: &PageArgs, err: &mut dyn io::Write) -> Result<ExitStatus
 }
 
 /// Which runs the page is to show.
-fn cues(args: &PageArgs) -> Result<Vec<PageRun>, CliError> {
+fn cues(args: &PageArgs) -> CliResult<Vec<PageRun>> {
     // The page does not tell where the file lies on this machine.
     let called = |path: &Path| name(path.file_name().unwrap_or_default().as_ref());
     let first = called(&args.scenario.file);
@@ -62,14 +62,14 @@ fn cues(args: &PageArgs) -> Result<Vec<PageRun>, CliError> {
             vec![(first, load_to_run(&args.scenario)?), (called(other), second)]
         }
     };
-    let cue = |(name, plan): (String, Plan)| -> Result<PageRun, CliError> {
+    let cue = |(name, plan): (String, Plan)| -> CliResult<PageRun> {
         Ok(PageRun { name, only: only(&args.nodes, &plan)?, plan })
     };
     plans.into_iter().map(cue).collect()
 }
 
 /// The nodes whose shards the user wants to see.
-fn only(names: &[String], plan: &Plan) -> Result<Vec<NodeNo>, CliError> {
+fn only(names: &[String], plan: &Plan) -> CliResult<Vec<NodeNo>> {
     let nodes = named("--nodes", names, plan)?;
     if nodes.len() <= NODES_MAX {
         return Ok(nodes);

@@ -3,7 +3,7 @@
 use std::io;
 
 use crate::cli::args::PlaygroundArgs;
-use crate::cli::error::{CliError, ExitStatus};
+use crate::cli::error::{CliError, CliResult, ExitStatus};
 use crate::cli::output::{OutputFile, OutputKind};
 
 /// The page as `web/build` has made it.
@@ -21,15 +21,15 @@ const PAGES: OutputKind = OutputKind {
     matches: |head| head.contains("<title>A Redis Cluster to play with"),
 };
 
-pub(super) fn run(args: &PlaygroundArgs) -> Result<ExitStatus, CliError> {
+pub(super) fn run(args: &PlaygroundArgs) -> CliResult {
     write(PAGE, args)
 }
 
-fn write(page: Option<&[u8]>, args: &PlaygroundArgs) -> Result<ExitStatus, CliError> {
+fn write(page: Option<&[u8]>, args: &PlaygroundArgs) -> CliResult {
     let Some(page) = page else {
-        return Err(CliError::Usage(
-            "this program was built without the playground".to_owned(),
-            "`web/build` in the sources makes the page, and `sim man playground` says how a program gets it".to_owned(),
+        return Err(CliError::usage(
+            "this program was built without the playground",
+            "`web/build` in the sources makes the page, and `sim man playground` says how a program gets it",
         ));
     };
     let output = OutputFile::at(&args.output, PAGES)?;

@@ -3,7 +3,7 @@
 use std::io;
 
 use crate::cli::args::{RunArgs, RunFormat};
-use crate::cli::error::{CliError, ExitStatus, show, time};
+use crate::cli::error::{CliResult, ExitStatus, show, time};
 use crate::cli::load::load_to_run;
 use crate::cli::nodes::named;
 use crate::cli::progress::{Progress, Stopwatch, Watched};
@@ -16,11 +16,7 @@ use sim_runner::runner::record::Silence;
 use sim_runner::runner::{self, Finished, LiveLogs, Options};
 use sim_scenario::plan::Plan;
 
-pub(super) fn run(
-    args: &RunArgs,
-    out: &mut dyn io::Write,
-    err: &mut dyn io::Write,
-) -> Result<ExitStatus, CliError> {
+pub(super) fn run(args: &RunArgs, out: &mut dyn io::Write, err: &mut dyn io::Write) -> CliResult {
     let plan = load_to_run(&args.scenario)?;
     let options = Options {
         until: time("--until", args.until.as_ref(), &plan)?,
@@ -79,7 +75,7 @@ fn carry_out(
     }
 }
 
-fn live_logs(names: &[String], plan: &Plan) -> Result<LiveLogs, CliError> {
+fn live_logs(names: &[String], plan: &Plan) -> CliResult<LiveLogs> {
     if names.is_empty() {
         return Ok(LiveLogs::None);
     }

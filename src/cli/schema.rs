@@ -2,10 +2,10 @@
 
 use std::io;
 
-use crate::cli::error::{CliError, ExitStatus};
+use crate::cli::error::{CliResult, ExitStatus};
 use sim_scenario::schema::schema;
 
-pub(super) fn run(out: &mut dyn io::Write) -> Result<ExitStatus, CliError> {
+pub(super) fn run(out: &mut dyn io::Write) -> CliResult {
     writeln!(out, "{:#}", schema())?;
     Ok(ExitStatus::Fine)
 }

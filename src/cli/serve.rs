@@ -11,7 +11,7 @@ use std::process::Command;
 use rustix::process::{Resource, getrlimit, setrlimit};
 
 use crate::cli::args::{ServeArgs, ServeSpeed};
-use crate::cli::error::{CliError, ExitStatus};
+use crate::cli::error::{CliError, CliResult, ExitStatus};
 use crate::cli::input::ScenarioFiles;
 use crate::cli::load;
 use crate::cli::output::{OutputFile, OutputKind};
@@ -43,7 +43,7 @@ impl<E: Into<CliError>> From<E> for Unserved {
     }
 }
 
-pub(super) fn run(args: &ServeArgs, err: &mut dyn io::Write) -> Result<ExitStatus, CliError> {
+pub(super) fn run(args: &ServeArgs, err: &mut dyn io::Write) -> CliResult {
     let origin = ScenarioOrigin::read(args)?;
     let mut tries = 0;
     loop {
@@ -72,13 +72,13 @@ fn serve(
     imported.close();
     if args.speed != ServeSpeed::Real && session.plan().nodes.iter().any(|node| node.real) {
         let message = "the clock of a real server cannot be made faster or slower".to_owned();
-        return Err(CliError::Usage(message, "leave `--speed` out".to_owned()).into());
+        return Err(CliError::usage(message, "leave `--speed` out").into());
     }
     let virtual_nodes = session.plan().nodes.iter().filter(|node| !node.real);
     let nodes: Vec<SocketAddr> = virtual_nodes.map(|node| node.address).collect();
     if nodes.is_empty() {
         let message = "there are only real servers, and no virtual node".to_owned();
-        return Err(CliError::Usage(message, "add `[cluster]`, or a `[[node]]`".to_owned()).into());
+        return Err(CliError::usage(message, "add `[cluster]`, or a `[[node]]`").into());
     }
     let local = IpAddr::from([127, 0, 0, 1]);
     let control = SocketAddr::new(args.bind.unwrap_or(local), control_port(args, &nodes)?);
@@ -124,7 +124,7 @@ fn scenario(
     args: &ServeArgs,
     origin: &ScenarioOrigin,
     read: &dyn Fn(&str) -> Result<Plan, Box<Rejected>>,
-) -> Result<ScenarioFile, CliError> {
+) -> CliResult<ScenarioFile> {
     let check = |file: &ScenarioFile| LiveSession::check(file, read);
     let without_port = || check(&origin.file).map_err(|rejected| origin.error(&rejected));
     let file = match args.port {
@@ -149,13 +149,10 @@ fn scenario(
 }
 
 fn cannot_start(error: RealError) -> CliError {
-    CliError::Usage(
-        error.to_string(),
-        "the words after `--` are a command and its arguments".to_owned(),
-    )
+    CliError::usage(error.to_string(), "the words after `--` are a command and its arguments")
 }
 
-fn control_port(args: &ServeArgs, nodes: &[SocketAddr]) -> Result<u16, CliError> {
+fn control_port(args: &ServeArgs, nodes: &[SocketAddr]) -> CliResult<u16> {
     let first = nodes.iter().map(SocketAddr::port).min().unwrap_or(7_000);
     match args.control {
         Some(0) => free_port(1).map_err(|error| refused(error.into())),
@@ -180,7 +177,7 @@ fn refused(error: ServerError) -> CliError {
         ServerError::Shared(_) => "with `--bind` each node needs a port of its own",
         ServerError::NotAllowed(_) | ServerError::System(_) => "",
     };
-    CliError::Usage(error.to_string(), hint.to_owned())
+    CliError::usage(error.to_string(), hint)
 }
 
 /// The last step of every recorded session is this comment.
@@ -189,13 +186,10 @@ const RECORDINGS: OutputKind = OutputKind {
     matches: |text| text.contains("# the end of the session"),
 };
 
-fn save(file: &OutputFile, session: &LiveSession<'_>) -> Result<(), CliError> {
+fn save(file: &OutputFile, session: &LiveSession<'_>) -> CliResult<()> {
     let Some(text) = session.scenario(true) else {
         let message = "the session was not saved: clients sent more commands than can be recorded";
-        return Err(CliError::Usage(
-            message.to_owned(),
-            "`SIM RESET` starts a new recording".to_owned(),
-        ));
+        return Err(CliError::usage(message, "`SIM RESET` starts a new recording"));
     };
     file.write(|out| out.write_all(text.as_bytes()))
 }

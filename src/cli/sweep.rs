@@ -4,7 +4,7 @@ use std::io;
 use std::num::NonZeroUsize;
 
 use crate::cli::args::{SweepArgs, SweepFormat, version_key};
-use crate::cli::error::{CliError, ExitStatus, say, show};
+use crate::cli::error::{CliError, CliResult, ExitStatus, say, show};
 use crate::cli::jobs;
 use crate::cli::load::load;
 use crate::cli::output::{OutputFile, OutputKind};
@@ -22,11 +22,7 @@ use sim_scenario::step::Step;
 /// What `--output` may replace: what a sweep has written, in whatever form.
 const SWEEPS: OutputKind = OutputKind { name: "the result of a sweep", matches: is_result };
 
-pub(super) fn run(
-    args: &SweepArgs,
-    out: &mut dyn io::Write,
-    err: &mut dyn io::Write,
-) -> Result<ExitStatus, CliError> {
+pub(super) fn run(args: &SweepArgs, out: &mut dyn io::Write, err: &mut dyn io::Write) -> CliResult {
     seeds_are_said_once(args)?;
     let comparison = comparison(args)?;
     let settings = || comparison.cases.iter().map(|(_, set)| set);
@@ -38,7 +34,7 @@ pub(super) fn run(
         }
         Ok((plan, measures))
     });
-    let cases: Vec<(Plan, Vec<Measure>)> = cases.collect::<Result<_, CliError>>()?;
+    let cases: Vec<(Plan, Vec<Measure>)> = cases.collect::<CliResult<_>>()?;
     let output = args.output.as_ref().map(|path| OutputFile::at(path, SWEEPS));
     let output = output.transpose()?;
     let signals = Signals::watch();
@@ -105,7 +101,7 @@ struct Comparison {
 }
 
 /// The settings of each sweep: one for each value of `--vary`, or for each rule that is left out.
-fn comparison(args: &SweepArgs) -> Result<Comparison, CliError> {
+fn comparison(args: &SweepArgs) -> CliResult<Comparison> {
     let version = args.version.as_deref().map(version_key);
     let set: Vec<String> = args.set.iter().cloned().chain(version).collect();
     let with = |pair: String| set.iter().cloned().chain([pair]).collect::<Vec<String>>();
@@ -124,7 +120,7 @@ fn comparison(args: &SweepArgs) -> Result<Comparison, CliError> {
 }
 
 /// The seed of a scenario counts for nothing here, so `--set seed` would mislead.
-fn seeds_are_said_once(args: &SweepArgs) -> Result<(), CliError> {
+fn seeds_are_said_once(args: &SweepArgs) -> CliResult<()> {
     for pair in args.set.iter().chain(&args.vary) {
         let (key, value) = pair.split_once('=').unwrap_or((pair, ""));
         if key.trim().trim_matches(['"', '\'']) == "seed" {
@@ -138,7 +134,7 @@ fn seeds_are_said_once(args: &SweepArgs) -> Result<(), CliError> {
 
 /// What is to be measured: whatever can be, if nothing is asked for. A scenario that only expects invariants to hold has
 /// no measure, and can be compared by them.
-fn measures(args: &SweepArgs, plan: &Plan) -> Result<Vec<Measure>, CliError> {
+fn measures(args: &SweepArgs, plan: &Plan) -> CliResult<Vec<Measure>> {
     let asked: Result<Vec<Vec<Measure>>, BadMeasure> =
         args.measure.iter().map(|text| Measure::parse_all(text, plan)).collect();
     let asked = asked.map_err(|BadMeasure { message, hint }| CliError::Usage(message, hint))?;
@@ -146,7 +142,7 @@ fn measures(args: &SweepArgs, plan: &Plan) -> Result<Vec<Measure>, CliError> {
     for (at, measure) in asked.iter().enumerate() {
         if asked[..at].contains(measure) {
             let message = format!("`{}` is asked for twice", measure.name);
-            return Err(CliError::Usage(message, "each measure has one line".to_owned()));
+            return Err(CliError::usage(message, "each measure has one line"));
         }
     }
     if !args.measure.is_empty() {
@@ -163,11 +159,7 @@ fn measures(args: &SweepArgs, plan: &Plan) -> Result<Vec<Measure>, CliError> {
     Ok(all)
 }
 
-fn carry_out(
-    sweep: &Sweep<'_>,
-    threads: NonZeroUsize,
-    signals: &Signals,
-) -> Result<Results, CliError> {
+fn carry_out(sweep: &Sweep<'_>, threads: NonZeroUsize, signals: &Signals) -> CliResult<Results> {
     let all = sweep.seeds.count();
     let progress = Progress::start(move |done| format!("{done} of {all} runs"));
     let goes_on = || signals.caught().is_none();

@@ -3,7 +3,7 @@
 use std::io;
 
 use crate::cli::args::{TimelineArgs, TimelineFormat};
-use crate::cli::error::{CliError, ExitStatus, show, time};
+use crate::cli::error::{CliError, CliResult, show, time};
 use crate::cli::load::load_to_run;
 use crate::cli::progress::{Progress, Watched};
 use crate::cli::terminal::width;
@@ -18,7 +18,7 @@ pub(super) fn run(
     args: &TimelineArgs,
     out: &mut dyn io::Write,
     err: &mut dyn io::Write,
-) -> Result<ExitStatus, CliError> {
+) -> CliResult {
     let plan = load_to_run(&args.scenario)?;
     // A mistake in a time is said before anything runs.
     time("--since", args.since.as_ref(), &plan)?;
@@ -27,7 +27,7 @@ pub(super) fn run(
     let story = match args.format {
         TimelineFormat::Svg if plan.nodes.len() > SVG_NODES_MAX => {
             let message = format!("`--format svg` draws at most {SVG_NODES_MAX} nodes");
-            return Err(CliError::Usage(message, "`sim page` shows larger clusters".to_owned()));
+            return Err(CliError::usage(message, "`sim page` shows larger clusters"));
         }
         TimelineFormat::Svg => with_deliveries(&plan),
         _ => listen(&plan, &options, &Attention::default()),
@@ -70,7 +70,7 @@ pub(super) fn moment(
     text: Option<&String>,
     story: &Story<'_>,
     zero: Time,
-) -> Result<Option<Time>, CliError> {
+) -> CliResult<Option<Time>> {
     let Some(at) = time(option, text, story.plan)? else { return Ok(None) };
     let is_offset = text.is_some_and(|text| text.trim_start().starts_with('+'));
     let at = if is_offset { zero + Span(at.0) } else { at };

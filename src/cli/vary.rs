@@ -1,22 +1,22 @@
 //! `--vary` and `--without-each`: the same with several values of a key, or without each of several rules.
 
-use crate::cli::error::CliError;
+use crate::cli::error::{CliError, CliResult};
 use sim_store::rules::{Rule, Version};
 
 /// The key and the values of `KEY=A,B,C`.
-pub(super) fn varied(vary: &str) -> Result<(&str, Vec<&str>), CliError> {
+pub(super) fn varied(vary: &str) -> CliResult<(&str, Vec<&str>)> {
     let (key, values) = vary.split_once('=').unwrap_or((vary, ""));
     let values: Vec<&str> = values.split(',').map(str::trim).collect();
     if key.trim().is_empty() || values.contains(&"") {
         let message = format!("`--vary {vary}` needs a key and its values");
         let hint = "for example `--vary config.cluster-node-timeout=1000,5000,15000`";
-        return Err(CliError::Usage(message, hint.to_owned()));
+        return Err(CliError::usage(message, hint));
     }
     Ok((key.trim(), values))
 }
 
 /// Each rule of a version behind a `-`, and the key that leaves it out beside those that are left out already.
-pub(super) fn without_each(version: Version) -> Result<Vec<(String, String)>, CliError> {
+pub(super) fn without_each(version: Version) -> CliResult<Vec<(String, String)>> {
     let changes = version
         .changes()
         .map(|(rule, has)| format!("\"{}{}\"", if has { '+' } else { '-' }, rule.name()));
@@ -31,7 +31,7 @@ pub(super) fn without_each(version: Version) -> Result<Vec<(String, String)>, Cl
     let keys: Vec<(String, String)> = rules.map(key).collect();
     if keys.is_empty() {
         let message = format!("{} has no rules that could be left out", version.title());
-        return Err(CliError::Usage(message, "`--as` chooses another version".to_owned()));
+        return Err(CliError::usage(message, "`--as` chooses another version"));
     }
     Ok(keys)
 }

@@ -3,13 +3,11 @@
 use std::io;
 
 use crate::cli::args::{VerifyArgs, VerifyFormat};
-use crate::cli::error::{CliError, ExitStatus};
+use crate::cli::error::{CliError, CliResult, ExitStatus};
 use crate::cli::load::{load_to_run, tell};
 use crate::cli::output;
 use crate::cli::progress::Progress;
-use sim_engine::network::NodeNo;
 use sim_scenario::diagnostic::Rejected;
-use sim_scenario::plan::Plan;
 use sim_scenario::roster::HOME;
 use sim_scenario::step::Step;
 use sim_tools::real::RealError;
@@ -25,18 +23,19 @@ impl From<RealError> for CliError {
             }
             _ => "",
         };
-        CliError::Usage(error.to_string(), hint.to_owned())
+        CliError::usage(error.to_string(), hint)
     }
 }
 
-pub(super) fn run(args: &VerifyArgs, out: &mut dyn io::Write) -> Result<ExitStatus, CliError> {
+pub(super) fn run(args: &VerifyArgs, out: &mut dyn io::Write) -> CliResult {
     let mut plan = load_to_run(&args.scenario)?;
+    let source = plan.source.clone();
+    let reject = |diagnostics| CliError::Rejected(Box::new(Rejected { source, diagnostics }));
     // Only an observer that sees into all nodes can judge them.
     plan.steps.retain(|planned| !matches!(planned.step, Step::ExpectInvariants(_)));
     let mistakes = impossible(&plan);
     if !mistakes.is_empty() {
-        let rejected = Rejected { source: plan.source, diagnostics: mistakes };
-        return Err(CliError::Rejected(Box::new(rejected)));
+        return Err(reject(mistakes));
     }
     if let Some(keep) = &args.keep {
         // A server would also load the nodes.conf and the data of the earlier run.
@@ -46,9 +45,13 @@ pub(super) fn run(args: &VerifyArgs, out: &mut dyn io::Write) -> Result<ExitStat
     let program = ServerProgram::ask(&args.server)?;
     let client = args.cli.clone().or_else(|| program.client()).ok_or_else(|| {
         let message = format!("there is no redis-cli beside {}", program.path.display());
-        CliError::Usage(message, "`--cli` names one".to_owned())
+        CliError::usage(message, "`--cli` names one")
     })?;
-    tell(&notes(&plan));
+    if let Some(address) = plan.nodes.iter().map(|node| node.address).find(|it| it.ip() != HOME) {
+        tell(&[format!(
+            "the real servers are all on this machine: {address} stands for a port of 127.0.0.1"
+        )]);
+    }
     let runs = usize::from(args.runs);
     let progress = Progress::start(move |done| format!("{done} of {runs} runs on real servers"));
     let verification = Verification {
@@ -64,11 +67,7 @@ pub(super) fn run(args: &VerifyArgs, out: &mut dyn io::Write) -> Result<ExitStat
     drop(progress);
     let comparison = match comparison {
         Err(RealError::StepNotAllowed { span, refusal, .. }) => {
-            let diagnostics = vec![refusal_at(refusal, span)];
-            return Err(CliError::Rejected(Box::new(Rejected {
-                source: plan.source,
-                diagnostics,
-            })));
+            return Err(reject(vec![refusal_at(refusal, span)]));
         }
         other => other?,
     };
@@ -80,16 +79,4 @@ pub(super) fn run(args: &VerifyArgs, out: &mut dyn io::Write) -> Result<ExitStat
         VerifyFormat::Json => report.json(out)?,
     }
     Ok(if comparison.is_same() { ExitStatus::Fine } else { ExitStatus::Unexpected })
-}
-
-/// What is otherwise on real servers than the scenario has it.
-fn notes(plan: &Plan) -> Vec<String> {
-    let elsewhere = |node: &NodeNo| plan.roster.address(*node).ip() != HOME;
-    let moved = plan.roster.all().find(elsewhere).map(|node| {
-        let address = plan.roster.address(node);
-        format!(
-            "the real servers are all on this machine: {address} stands for a port of 127.0.0.1"
-        )
-    });
-    moved.into_iter().collect()
 }

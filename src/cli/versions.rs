@@ -1,23 +1,22 @@
 //! `sim versions`: the versions that nodes can be, and the rules in which they differ.
 
 use std::io;
-use std::ops::ControlFlow;
 
 use rayon::prelude::*;
 
 use crate::cli::args::{VersionsArgs, version_key};
-use crate::cli::error::{CliError, ExitStatus};
+use crate::cli::error::{CliError, CliResult, ExitStatus};
 use crate::cli::load::tell;
 use crate::cli::terminal::width;
 use crate::shipped::Shipped;
-use sim_runner::runner::record::{Ending, Record, Sink};
+use sim_runner::runner::record::{Ending, Silence};
 use sim_runner::runner::{self, Options};
 use sim_scenario::plan::Plan;
 use sim_scenario::step::Step;
 use sim_store::rng::Seed;
 use sim_store::rules::{Rule, Version};
 
-pub(super) fn run(args: &VersionsArgs, out: &mut dyn io::Write) -> Result<ExitStatus, CliError> {
+pub(super) fn run(args: &VersionsArgs, out: &mut dyn io::Write) -> CliResult {
     if args.weaknesses {
         return weaknesses(out);
     }
@@ -50,7 +49,7 @@ pub(super) fn run(args: &VersionsArgs, out: &mut dyn io::Write) -> Result<ExitSt
 }
 
 /// Which weaknesses each version has: a table with a line for each.
-fn weaknesses(out: &mut dyn io::Write) -> Result<ExitStatus, CliError> {
+fn weaknesses(out: &mut dyn io::Write) -> CliResult {
     const WIDTH: usize = 36;
     let names = Version::ALL.map(|(name, _)| name);
     let heads = names.iter().map(|name| format!("  {name:<10}"));
@@ -68,7 +67,7 @@ fn weaknesses(out: &mut dyn io::Write) -> Result<ExitStatus, CliError> {
 }
 
 /// Whether a weakness shows on a version with any of a few seeds. Only the invariant that it breaks is asked for.
-fn shows(shipped: &Shipped, version: &str) -> Result<bool, CliError> {
+fn shows(shipped: &Shipped, version: &str) -> CliResult<bool> {
     const SEEDS: u64 = 5;
     let overrides = [version_key(version)];
     let plan = sim_scenario::load(&shipped.name(), shipped.text(), &overrides);
@@ -94,17 +93,8 @@ pub(super) fn judge_by_invariants(plan: &mut Plan) {
     });
 }
 
-/// Nothing of a run is shown.
-struct Silence;
-
-impl Sink for Silence {
-    fn record(&mut self, _: &Record) -> ControlFlow<()> {
-        ControlFlow::Continue(())
-    }
-}
-
 /// Resolves a version from the command line, and prints a note if it is not a canonical name.
-pub(super) fn named(text: &str) -> Result<(&'static str, Version), CliError> {
+pub(super) fn named(text: &str) -> CliResult<(&'static str, Version)> {
     let resolved =
         Version::resolve(text).map_err(|error| CliError::Usage(error.to_string(), error.hint()))?;
     tell(resolved.note.as_slice());

@@ -4,10 +4,10 @@ use std::io;
 use std::path::Path;
 
 use crate::cli::args::{WhatifArgs, WhatifFormat, version_key};
-use crate::cli::error::{CliError, ExitStatus, show};
+use crate::cli::error::{CliError, CliResult, ExitStatus, show};
 use crate::cli::input::ScenarioFiles;
 use crate::cli::jobs;
-use crate::cli::load::{listing, name, tell, tell_notes, version_of};
+use crate::cli::load::{listing, name, tell, version_of};
 use crate::cli::progress::Progress;
 use crate::cli::terminal::width;
 use crate::cli::vary::{varied, without_each};
@@ -29,7 +29,7 @@ pub(super) fn run(
     args: &WhatifArgs,
     out: &mut dyn io::Write,
     err: &mut dyn io::Write,
-) -> Result<ExitStatus, CliError> {
+) -> CliResult {
     seeds_are_not_set(args)?;
     let files = [(name(&args.nodes), listing(&args.nodes)?)];
     let version = match says_version(args) {
@@ -71,7 +71,7 @@ pub(super) fn run(
         question.runs = RUNS_OF_EACH;
     }
     match question.settings(&files) {
-        Ok(plan) => tell_notes(&plan),
+        Ok(plan) => tell(&plan.notes),
         // Only this error is safe to print: those of later loads would quote the file.
         Err(rejected) if files.has_read_outside() => return Err(CliError::Rejected(rejected)),
         // The settings may still be valid with the values of `--vary`.
@@ -81,7 +81,7 @@ pub(super) fn run(
     match (question.each(), &args.vary) {
         (Some(_), Some(vary)) => {
             let message = format!("`--vary {vary}` has no place beside `each`");
-            Err(CliError::Usage(message, "ask about one of them".to_owned()))
+            Err(CliError::usage(message, "ask about one of them"))
         }
         (Some(each), None) => asked.each(each, out, err),
         (None, Some(vary)) => {
@@ -107,26 +107,23 @@ fn says_version(args: &WhatifArgs) -> bool {
 }
 
 /// Each run has another seed, so `--set seed` would mislead.
-fn seeds_are_not_set(args: &WhatifArgs) -> Result<(), CliError> {
+fn seeds_are_not_set(args: &WhatifArgs) -> CliResult<()> {
     let is_seed = |pair: &&String| pair.split('=').next().is_some_and(|key| key.trim() == "seed");
     match args.set.iter().chain(&args.vary).find(is_seed) {
         Some(pair) => {
             let message = format!("`{pair}` has no effect: each run has a seed of its own");
-            Err(CliError::Usage(message, "`--runs` says how many there are".to_owned()))
+            Err(CliError::usage(message, "`--runs` says how many there are"))
         }
         None => Ok(()),
     }
 }
 
 /// `a=10.0.0.1,10.0.0.2`
-fn read_zone(text: &str) -> Result<(String, Vec<String>), CliError> {
+fn read_zone(text: &str) -> CliResult<(String, Vec<String>)> {
     let (zone, hosts) = text.split_once('=').unwrap_or_default();
     if zone.is_empty() || hosts.is_empty() {
         let message = format!("`--zone {text}` names no zone and its hosts");
-        return Err(CliError::Usage(
-            message,
-            "for example `--zone a=10.0.0.1,10.0.1.*`".to_owned(),
-        ));
+        return Err(CliError::usage(message, "for example `--zone a=10.0.0.1,10.0.1.*`"));
     }
     Ok((zone.to_owned(), hosts.split(',').map(str::to_owned).collect()))
 }
@@ -147,11 +144,7 @@ impl WhatifRun<'_> {
         answer(&Bench { pool: self.pool, done: &|| progress.one_more() })
     }
 
-    fn one(
-        &self,
-        out: &mut dyn io::Write,
-        err: &mut dyn io::Write,
-    ) -> Result<ExitStatus, CliError> {
+    fn one(&self, out: &mut dyn io::Write, err: &mut dyn io::Write) -> CliResult {
         let runs = self.question.runs as usize;
         let answer = self.on_bench(Some(runs), |bench| self.question.answer_in_short(bench));
         let mut answer = answer.map_err(CliError::Rejected)?;
@@ -171,7 +164,7 @@ impl WhatifRun<'_> {
         self.records(&[Tried { name: self.question.faults.join("; "), answer }], out)
     }
 
-    fn records(&self, tried: &[Tried], out: &mut dyn io::Write) -> Result<ExitStatus, CliError> {
+    fn records(&self, tried: &[Tried], out: &mut dyn io::Write) -> CliResult {
         match self.args.format {
             WhatifFormat::Csv => csv(tried, out)?,
             _ => json(tried, out)?,
@@ -179,12 +172,14 @@ impl WhatifRun<'_> {
         Ok(ExitStatus::Fine)
     }
 
-    /// Tries each question, after all of them were found to mean something.
+    /// Validates all questions, tries each, and prints the answers. `table` prints them as text.
     fn try_all(
         &self,
         questions: Vec<(String, WhatifQuestion<'_>)>,
+        out: &mut dyn io::Write,
         err: &mut dyn io::Write,
-    ) -> Result<Result<Vec<Tried>, ExitStatus>, CliError> {
+        table: impl FnOnce(&[Tried], &mut dyn io::Write) -> io::Result<()>,
+    ) -> CliResult {
         for (_, question) in &questions {
             question.plan().map_err(CliError::Rejected)?;
         }
@@ -197,25 +192,19 @@ impl WhatifRun<'_> {
         });
         let tried = tried.map_err(CliError::Rejected)?;
         let outcomes = tried.iter().map(|tried| tell_failure(&tried.answer, err));
-        Ok(match outcomes.max() {
-            None | Some(ExitStatus::Fine) => Ok(tried),
-            Some(worse) => Err(worse),
-        })
+        match outcomes.max().unwrap_or(ExitStatus::Fine) {
+            ExitStatus::Fine if self.args.format == WhatifFormat::Text => table(&tried, out)?,
+            ExitStatus::Fine => return self.records(&tried, out),
+            worse => return Ok(worse),
+        }
+        Ok(ExitStatus::Fine)
     }
 
-    fn each(
-        &self,
-        each: Each,
-        out: &mut dyn io::Write,
-        err: &mut dyn io::Write,
-    ) -> Result<ExitStatus, CliError> {
+    fn each(&self, each: Each, out: &mut dyn io::Write, err: &mut dyn io::Write) -> CliResult {
         let cases = self.question.cases(each);
         if cases.is_empty() {
             let message = format!("there is no {} to try", each.word());
-            return Err(CliError::Usage(
-                message,
-                "`--zone a=10.0.0.1,10.0.1.*` names one".to_owned(),
-            ));
+            return Err(CliError::usage(message, "`--zone a=10.0.0.1,10.0.1.*` names one"));
         }
         let (kind, nodes) = (each.word(), name(&self.args.nodes));
         let ask = |faults: &[String]| format!("sim whatif {nodes} \"{}\"", faults.join("\" \""));
@@ -223,21 +212,15 @@ impl WhatifRun<'_> {
         let questions = cases.into_iter().map(|case| {
             (case.name, WhatifQuestion { faults: case.faults, ..self.question.clone() })
         });
-        let tried = match self.try_all(questions.collect(), err)? {
-            Ok(tried) => tried,
-            Err(outcome) => return Ok(outcome),
-        };
-        if self.args.format != WhatifFormat::Text {
-            return self.records(&tried, out);
-        }
-        let first = |is_it: fn(&Answer) -> bool| tried.iter().position(|it| is_it(&it.answer));
-        let worst = first(|it| !it.is_survived()).or_else(|| first(Answer::needs_a_return));
-        let example = match is_down_already(&tried) {
-            true => format!("sim diagnose {nodes}"),
-            false => examples[worst.unwrap_or(0)].clone(),
-        };
-        Cases { kind, tried: &tried, example }.table_within(width(), out)?;
-        Ok(ExitStatus::Fine)
+        self.try_all(questions.collect(), out, err, |tried, out| {
+            let first = |is_it: fn(&Answer) -> bool| tried.iter().position(|it| is_it(&it.answer));
+            let worst = first(|it| !it.is_survived()).or_else(|| first(Answer::needs_a_return));
+            let example = match is_down_already(tried) {
+                true => format!("sim diagnose {nodes}"),
+                false => examples[worst.unwrap_or(0)].clone(),
+            };
+            Cases { kind, tried, example }.table_within(width(), out)
+        })
     }
 
     /// Asks once with each of these settings.
@@ -247,20 +230,13 @@ impl WhatifRun<'_> {
         cases: Vec<(String, Option<String>)>,
         out: &mut dyn io::Write,
         err: &mut dyn io::Write,
-    ) -> Result<ExitStatus, CliError> {
+    ) -> CliResult {
         let questions = cases.into_iter().map(|(name, set)| {
             let mut question = self.question.clone();
             question.set.extend(set);
             (name, question)
         });
         let questions: Vec<_> = questions.collect();
-        let tried = match self.try_all(questions.clone(), err)? {
-            Ok(tried) => tried,
-            Err(outcome) => return Ok(outcome),
-        };
-        if self.args.format != WhatifFormat::Text {
-            return self.records(&tried, out);
-        }
         let price = |bench: &Bench<'_>| {
             let each = questions.iter().map(|(_, question)| match key {
                 NODE_TIMEOUT => question.hasty(bench),
@@ -268,9 +244,9 @@ impl WhatifRun<'_> {
             });
             each.collect::<Vec<_>>()
         };
-        let hasty = self.on_bench(None, price);
-        Varied { key, tried: &tried, hasty: &hasty }.table_within(width(), out)?;
-        Ok(ExitStatus::Fine)
+        self.try_all(questions.clone(), out, err, |tried, out| {
+            Varied { key, tried, hasty: &self.on_bench(None, price) }.table_within(width(), out)
+        })
     }
 }
 

@@ -3,7 +3,7 @@
 use std::io;
 
 use crate::cli::args::{WhyArgs, WhyFormat};
-use crate::cli::error::{CliError, ExitStatus, time};
+use crate::cli::error::{CliError, CliResult, ExitStatus, time};
 use crate::cli::load::load_to_run;
 use crate::cli::terminal::width;
 use crate::cli::timeline::{listen, moment};
@@ -13,7 +13,7 @@ use sim_runner::story::Attention;
 use sim_runner::story::why::{Answer, NoAnswer, Question, answer, prompts, zero};
 use sim_scenario::plan::Plan;
 
-pub(super) fn run(args: &WhyArgs, out: &mut dyn io::Write) -> Result<ExitStatus, CliError> {
+pub(super) fn run(args: &WhyArgs, out: &mut dyn io::Write) -> CliResult {
     let plan = load_to_run(&args.scenario)?;
     let Some(asked) = &args.question else { return offer(args, &plan, out) };
     let question = Question::parse(asked, &plan).map_err(CliError::Rejected)?;
@@ -34,11 +34,7 @@ pub(super) fn run(args: &WhyArgs, out: &mut dyn io::Write) -> Result<ExitStatus,
 }
 
 /// Runs the scenario and looks for the answer there.
-fn find(
-    args: &WhyArgs,
-    plan: &Plan,
-    question: &Question,
-) -> Result<Result<Answer, NoAnswer>, CliError> {
+fn find(args: &WhyArgs, plan: &Plan, question: &Question) -> CliResult<Result<Answer, NoAnswer>> {
     let judged = matches!(question, Question::Broken(_));
     let options = Options { without_logs: true, judged, ..Options::default() };
     let story = listen(plan, &options, &question.attention());
@@ -47,7 +43,7 @@ fn find(
 }
 
 /// Lists what there is to ask.
-fn offer(args: &WhyArgs, plan: &Plan, out: &mut dyn io::Write) -> Result<ExitStatus, CliError> {
+fn offer(args: &WhyArgs, plan: &Plan, out: &mut dyn io::Write) -> CliResult {
     let needs_question = match (&args.at, args.format) {
         (Some(_), _) => Some("`--at`"),
         (None, WhyFormat::Dot) => Some("`--format dot`"),

@@ -11,9 +11,10 @@ use crate::page::silences;
 use crate::page::surplus::Surplus;
 use sim_engine::network::{NodeNo, Site};
 use sim_engine::world::Fault;
+use sim_node::effect::Notice;
 use sim_node::effect::notice::{Coverage, Denial, FailEvidence, Mandate, Suspicion};
-use sim_node::effect::{Exit, Notice};
 use sim_node::wire::packet::MessageType;
+use sim_runner::story::playback::how_ended;
 use sim_runner::story::timeline::{Plot, was_never_linked};
 use sim_runner::story::{Act, Story, Timeline, Turn};
 use sim_store::id::{GroupIx, NodeIx};
@@ -70,13 +71,7 @@ impl StoryReader<'_> {
             Act::Started(node, _) => Some(PageEventKind::Up { node: node.0, how: "started" }),
             Act::Crashed(node) => Some(PageEventKind::Down { node: node.0, how: "crashed" }),
             Act::Ended(node, exit) => {
-                let how = match exit {
-                    None => "killed",
-                    Some(Exit::Shutdown) => "shut down",
-                    Some(Exit::Fatal) => "ended by an error",
-                    Some(Exit::Crash) => "crashed",
-                };
-                Some(PageEventKind::Down { node: node.0, how })
+                Some(PageEventKind::Down { node: node.0, how: how_ended(exit) })
             }
             Act::Refused(..) => None,
             Act::Astray { .. } => {

@@ -6,7 +6,7 @@ use sim_scenario::diagnostic::{Diagnostic, Rejected};
 use sim_scenario::source::Source;
 
 /// One mistake.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
 pub(super) struct PageMistake {
     message: String,
     #[serde(skip_serializing_if = "String::is_empty")]
@@ -24,14 +24,7 @@ pub(super) struct PageMistake {
 impl PageMistake {
     /// One that has no place.
     pub(super) fn plain(message: impl Into<String>) -> PageMistake {
-        PageMistake {
-            message: message.into(),
-            label: String::new(),
-            hint: None,
-            line: None,
-            from: 0,
-            to: 0,
-        }
+        PageMistake { message: message.into(), ..PageMistake::default() }
     }
 
     /// The same, with what would do.

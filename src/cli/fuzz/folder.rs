@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 
-use crate::cli::error::CliError;
+use crate::cli::error::{CliError, CliResult};
 use crate::cli::fuzz::part::SeedShare;
 use crate::cli::fuzz::seeds::{self, Gap, TriedSeeds};
 use crate::cli::output;
@@ -92,10 +92,10 @@ struct CampaignFile {
     tally: Tally,
     cut: Vec<WrittenCut>,
     #[serde(default)]
-    likely: Vec<WrittenGuess>,
+    likely: Vec<WrittenEnd<Option<RuleChange>>>,
     /// Older programs have not written it.
     #[serde(default)]
-    explained: Option<Vec<WrittenLook>>,
+    explained: Option<Vec<WrittenEnd<bool>>>,
     #[serde(default)]
     found: Vec<WrittenFinding>,
 }
@@ -128,19 +128,18 @@ impl WrittenCut {
     }
 }
 
+/// What ends a breach: a change of a rule, or whether the remedies of earlier findings do.
 #[derive(Serialize, Deserialize)]
-struct WrittenGuess {
+struct WrittenEnd<T> {
     seed: u64,
     breaks: Signature,
-    ends: Option<RuleChange>,
+    ends: T,
 }
 
-/// Whether what a plan breaks ends with the remedies of what was found before.
-#[derive(Serialize, Deserialize)]
-struct WrittenLook {
-    seed: u64,
-    breaks: Signature,
-    ends: bool,
+impl<T: Copy> WrittenEnd<T> {
+    fn list(ends: &BTreeMap<Hit, T>) -> Vec<Self> {
+        ends.iter().map(|(hit, &ends)| Self { seed: hit.1, breaks: hit.0.clone(), ends }).collect()
+    }
 }
 
 /// A finding, by the plan that was cut down to it.
@@ -165,16 +164,6 @@ impl From<&CampaignState> for CampaignFile {
                 .map(|it| (*it).to_owned())
                 .collect(),
         });
-        let likely = state.cut.likely.iter().map(|((breaks, seed), ends)| WrittenGuess {
-            seed: *seed,
-            breaks: breaks.clone(),
-            ends: *ends,
-        });
-        let explained = state.cut.explained.iter().map(|((breaks, seed), ends)| WrittenLook {
-            seed: *seed,
-            breaks: breaks.clone(),
-            ends: *ends,
-        });
         let found = state.cut.found.iter().map(|((breaks, seed), also)| WrittenFinding {
             seed: *seed,
             breaks: breaks.clone(),
@@ -186,8 +175,8 @@ impl From<&CampaignState> for CampaignFile {
             tried: state.tried.clone(),
             tally: state.tally.clone(),
             cut: cut.collect(),
-            likely: likely.collect(),
-            explained: Some(explained.collect()),
+            likely: WrittenEnd::list(&state.cut.likely),
+            explained: Some(WrittenEnd::list(&state.cut.explained)),
             found: found.collect(),
         }
     }
@@ -230,7 +219,7 @@ impl Folder {
         path: &Path,
         campaign: &Campaign,
         new: CampaignState,
-    ) -> Result<(Option<Folder>, CampaignState), CliError> {
+    ) -> CliResult<(Option<Folder>, CampaignState)> {
         if !path.join(STATE).exists() {
             let folder = Folder::create(path, campaign)?;
             folder.save(&new)?;
@@ -239,7 +228,7 @@ impl Folder {
         let (before, mut state) = read(path)?;
         let differs = |what: &str| {
             let message = format!("{} is of a campaign with another {what}", path.display());
-            CliError::Usage(message, "give this one a folder of its own".to_owned())
+            CliError::usage(message, "give this one a folder of its own")
         };
         if before.profile != campaign.profile {
             let message = format!("{} is of a campaign with another profile", path.display());
@@ -267,12 +256,12 @@ impl Folder {
     }
 
     /// A new folder for a campaign. What is there already is not touched.
-    pub(super) fn create(path: &Path, campaign: &Campaign) -> Result<Folder, CliError> {
+    pub(super) fn create(path: &Path, campaign: &Campaign) -> CliResult<Folder> {
         let named = |error| CliError::Create(path.display().to_string(), error);
         fs::create_dir_all(path).map_err(named)?;
         if fs::read_dir(path).map_err(named)?.next().is_some() {
             let message = format!("{} is not empty, and no campaign", path.display());
-            return Err(CliError::Usage(message, "name a folder that does not exist".to_owned()));
+            return Err(CliError::usage(message, "name a folder that does not exist"));
         }
         let folder = Folder(path.to_owned());
         folder.write(PROFILE, &campaign.profile.to_toml())?;
@@ -288,7 +277,7 @@ impl Folder {
     }
 
     /// Writes a file so that it is there as a whole or not at all.
-    fn write(&self, name: &str, text: &str) -> Result<(), CliError> {
+    fn write(&self, name: &str, text: &str) -> CliResult<()> {
         let path = self.0.join(name);
         let named = |error: io::Error| CliError::Create(path.display().to_string(), error);
         if let Some(parent) = path.parent() {
@@ -299,7 +288,7 @@ impl Folder {
 
     /// Adds a line to what stands above the scenario of a finding.
     #[cfg(unix)]
-    pub(super) fn remark(&self, finding: &str, line: &str) -> Result<(), CliError> {
+    pub(super) fn remark(&self, finding: &str, line: &str) -> CliResult<()> {
         let name = format!("{FINDINGS}/{finding}/scenario.toml");
         let path = self.0.join(&name);
         let named = |error| CliError::Create(path.display().to_string(), error);
@@ -310,7 +299,7 @@ impl Folder {
     }
 
     /// Writes how far the campaign has got.
-    pub(super) fn save(&self, state: &CampaignState) -> Result<(), CliError> {
+    pub(super) fn save(&self, state: &CampaignState) -> CliResult<()> {
         let text = serde_json::to_string(&CampaignFile::from(state)).map_err(io::Error::from)?;
         self.write(STATE, &text)
     }
@@ -323,7 +312,7 @@ impl Folder {
         state: &CampaignState,
         findings: &[Finding],
         is_end: bool,
-    ) -> Result<(), CliError> {
+    ) -> CliResult<()> {
         let names: Vec<String> = findings.iter().map(folder_name).collect();
         for old in fs::read_dir(self.findings()).into_iter().flatten().flatten() {
             let is_ours = old.path().join("scenario.toml").exists();
@@ -355,11 +344,9 @@ pub(super) fn profile(path: &Path) -> Option<Profile> {
 }
 
 /// The campaign in a folder, and how far it has got.
-fn read(path: &Path) -> Result<(Campaign, CampaignState), CliError> {
-    let file = path.join(STATE);
-    let text = fs::read_to_string(&file)
-        .map_err(|error| CliError::Folder(path.display().to_string(), error.to_string()))?;
+fn read(path: &Path) -> CliResult<(Campaign, CampaignState)> {
     let foreign = |what: String| CliError::Folder(path.display().to_string(), what);
+    let text = fs::read_to_string(path.join(STATE)).map_err(|error| foreign(error.to_string()))?;
     /// What tells whether the rest can be read.
     #[derive(Deserialize)]
     struct FormatHead {
@@ -388,7 +375,7 @@ fn read(path: &Path) -> Result<(Campaign, CampaignState), CliError> {
 }
 
 /// Several campaigns as one.
-pub(super) fn merged(folders: &[PathBuf]) -> Result<(Campaign, CampaignState), CliError> {
+pub(super) fn merged(folders: &[PathBuf]) -> CliResult<(Campaign, CampaignState)> {
     let mut all: Option<(Campaign, CampaignState)> = None;
     for path in folders {
         let (campaign, state) = read(path)?;
@@ -398,7 +385,7 @@ pub(super) fn merged(folders: &[PathBuf]) -> Result<(Campaign, CampaignState), C
         };
         let wrong = |what: &str, hint: &str| {
             let message = format!("{} {what}", path.display());
-            Err(CliError::Usage(message, hint.to_owned()))
+            Err(CliError::usage(message, hint))
         };
         if (&campaign.profile, &campaign.ground) != (&first.profile, &first.ground) {
             return wrong(
@@ -416,9 +403,8 @@ pub(super) fn merged(folders: &[PathBuf]) -> Result<(Campaign, CampaignState), C
         joint.cut.likely.extend(state.cut.likely);
         joint.cut.begin_anew();
     }
-    let mut all = all.ok_or_else(|| {
-        CliError::Usage("there is nothing to merge".to_owned(), "name some folders".to_owned())
-    })?;
+    let mut all =
+        all.ok_or_else(|| CliError::usage("there is nothing to merge", "name some folders"))?;
     all.1.tried.sort_by_key(|tried| (tried.first, tried.part.number));
     Ok(all)
 }

@@ -13,7 +13,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use crate::cli::args::{FuzzAction, FuzzArgs, MergeArgs, ReportArgs, SearchArgs, ShrinkArgs};
-use crate::cli::error::{CliError, ExitStatus};
+use crate::cli::error::{CliError, CliResult, ExitStatus};
 use crate::cli::fuzz::folder::{CampaignState, Folder};
 use crate::cli::fuzz::part::SeedShare;
 use crate::cli::fuzz::search::{CampaignRun, Limits};
@@ -46,11 +46,7 @@ const REPORTS: OutputKind = OutputKind {
     matches: |text| text.contains("<title>What sim fuzz has found"),
 };
 
-pub(super) fn run(
-    args: &FuzzArgs,
-    out: &mut dyn io::Write,
-    err: &mut dyn io::Write,
-) -> Result<ExitStatus, CliError> {
+pub(super) fn run(args: &FuzzArgs, out: &mut dyn io::Write, err: &mut dyn io::Write) -> CliResult {
     match &args.action {
         Some(FuzzAction::Merge(args)) => merge(args, out),
         Some(FuzzAction::Shrink(args)) => shrink_file(args, out),
@@ -59,11 +55,7 @@ pub(super) fn run(
     }
 }
 
-fn search(
-    args: &SearchArgs,
-    out: &mut dyn io::Write,
-    err: &mut dyn io::Write,
-) -> Result<ExitStatus, CliError> {
+fn search(args: &SearchArgs, out: &mut dyn io::Write, err: &mut dyn io::Write) -> CliResult {
     let campaign = campaign(args)?;
     if let Some(seed) = args.show {
         out.write_all(replay::text(&campaign.plan(Seed(seed))).as_bytes())?;
@@ -115,11 +107,7 @@ fn search(
 }
 
 /// `--with-each`: what each rule would do to all that is found.
-fn with_each(
-    campaign: &Campaign,
-    args: &SearchArgs,
-    out: &mut dyn io::Write,
-) -> Result<ExitStatus, CliError> {
+fn with_each(campaign: &Campaign, args: &SearchArgs, out: &mut dyn io::Write) -> CliResult {
     let (first, last) = args.seeds.map_or((0, WITH_EACH - 1), |it| (it.first().0, it.last().0));
     let seeds: Vec<Seed> = (first..=last).map(Seed).collect();
     let effects =
@@ -143,7 +131,7 @@ fn is_older(folder: &Path) -> bool {
 }
 
 /// What plans are drawn from.
-fn campaign(args: &SearchArgs) -> Result<Campaign, CliError> {
+fn campaign(args: &SearchArgs) -> CliResult<Campaign> {
     let mut profile = match Profile::named(&args.profile) {
         Some(_) if args.profile == "default" && args.out.as_deref().is_some_and(is_older) => {
             Profile::first_default()
@@ -178,7 +166,7 @@ fn campaign(args: &SearchArgs) -> Result<Campaign, CliError> {
 
 /// Lets the nodes follow all rules that end known weaknesses, but for those that they were told about otherwise, and keep
 /// their data.
-fn end_known_weaknesses(campaign: &mut Campaign) -> Result<(), CliError> {
+fn end_known_weaknesses(campaign: &mut Campaign) -> CliResult<()> {
     // Upgraded nodes would lose these rules.
     campaign.profile.set_weight(FaultKind::Upgrade, 0);
     // Which rules they have depends on the version, the profile and the scenario: a plan has it all.
@@ -200,19 +188,16 @@ fn report(
     findings: &[Finding],
     folder: Option<&Folder>,
     out: &mut dyn io::Write,
-) -> Result<ExitStatus, CliError> {
+) -> CliResult {
     let report = FuzzReport { tally: &state.tally, findings };
     report.write(folder.map(Folder::findings).as_deref(), out)?;
     Ok(report.worst_new().map_or(ExitStatus::Fine, ExitStatus::from))
 }
 
 /// `sim fuzz merge`
-fn merge(args: &MergeArgs, out: &mut dyn io::Write) -> Result<ExitStatus, CliError> {
+fn merge(args: &MergeArgs, out: &mut dyn io::Write) -> CliResult {
     let (campaign, state) = folder::merged(&args.from)?;
-    let (folder, state) = match &args.out {
-        Some(path) => (Some(Folder::create(path, &campaign)?), state),
-        None => (None, state),
-    };
+    let folder = args.out.as_ref().map(|path| Folder::create(path, &campaign)).transpose()?;
     let jobs = jobs::pool(&args.jobs)?;
     let mut search = CampaignRun { campaign, state, folder, jobs, signals: Signals::watch() };
     let (findings, cuts) = search.cut_down(None)?;
@@ -226,7 +211,7 @@ fn merge(args: &MergeArgs, out: &mut dyn io::Write) -> Result<ExitStatus, CliErr
 }
 
 /// `sim fuzz report`
-fn write_report(args: &ReportArgs, out: &mut dyn io::Write) -> Result<ExitStatus, CliError> {
+fn write_report(args: &ReportArgs, out: &mut dyn io::Write) -> CliResult {
     let (campaign, mut state) = folder::merged(std::slice::from_ref(&args.from))?;
     let path = args.output.clone().unwrap_or_else(|| args.from.join("report.html"));
     let output = OutputFile::at(&path, REPORTS)?;
@@ -260,7 +245,7 @@ fn incomplete(gaps: &[Gap]) -> CliError {
 }
 
 /// `sim fuzz shrink`
-fn shrink_file(args: &ShrinkArgs, out: &mut dyn io::Write) -> Result<ExitStatus, CliError> {
+fn shrink_file(args: &ShrinkArgs, out: &mut dyn io::Write) -> CliResult {
     let name = load::name(&args.file);
     let file = load::parse(&args.file)?;
     let plan = trial::load(&file).map_err(CliError::Rejected)?;
@@ -269,7 +254,7 @@ fn shrink_file(args: &ShrinkArgs, out: &mut dyn io::Write) -> Result<ExitStatus,
     let is_expected = |broken: &&Signature| expected.contains(&broken.invariant);
     let Some(target) = verdict.broken.iter().find(is_expected) else {
         let hint = "only what breaks an invariant that its last step expects can be cut down";
-        return Err(CliError::Usage(format!("{name} breaks no invariant"), hint.to_owned()));
+        return Err(CliError::usage(format!("{name} breaks no invariant"), hint));
     };
     // What needs no defect is cut down without it.
     let shrunk = jobs::pool(&args.jobs)?.install(|| {

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::cli::error::CliError;
+use crate::cli::error::{CliError, CliResult};
 
 /// Where job schedulers say which of many equal jobs this is, counted from 0 or as one tells them to.
 const NUMBERS: [&str; 3] = ["HQ_TASK_ID", "SLURM_ARRAY_TASK_ID", "JOB_COMPLETION_INDEX"];
@@ -21,10 +21,10 @@ impl SeedShare {
     pub(super) fn of(
         shard: Option<&str>,
         variable: impl Fn(&str) -> Option<String>,
-    ) -> Result<SeedShare, CliError> {
+    ) -> CliResult<SeedShare> {
         let Some(text) = shard else { return Ok(SeedShare { number: 0, of: 1 }) };
         let wrong = |problem: &str, hint: &str| {
-            Err(CliError::Usage(format!("`--shard {text}`: {problem}"), hint.to_owned()))
+            Err(CliError::usage(format!("`--shard {text}`: {problem}"), hint))
         };
         let hint = "`0/4`, `1/4`, `2/4` and `3/4` are the parts of a campaign of four";
         let Some((number, of)) = text.split_once('/') else {

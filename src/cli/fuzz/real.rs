@@ -4,7 +4,7 @@ use std::io;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use crate::cli::args::SearchArgs;
-use crate::cli::error::CliError;
+use crate::cli::error::{CliError, CliResult};
 use crate::cli::fuzz::folder::Folder;
 use crate::cli::progress::Progress;
 use sim_scenario::step::Step;
@@ -23,7 +23,7 @@ const SEEDS: u64 = 400;
 const RUNS: usize = 3;
 
 /// The servers on which findings are tried.
-pub(super) fn servers(args: &SearchArgs) -> Result<Vec<ServerProgram>, CliError> {
+pub(super) fn servers(args: &SearchArgs) -> CliResult<Vec<ServerProgram>> {
     let ask = |path| ServerProgram::ask(path).map_err(CliError::from);
     args.server.iter().map(|path| ask(path)).collect()
 }
@@ -34,7 +34,7 @@ pub(super) fn try_all(
     findings: &[Finding],
     folder: &Folder,
     out: &mut dyn io::Write,
-) -> Result<(), CliError> {
+) -> CliResult<()> {
     let of = several(findings.len(), "finding");
     let progress = Progress::start(move |done| format!("{done} of {of} tried on real servers"));
     let next = AtomicUsize::new(0);
@@ -44,7 +44,7 @@ pub(super) fn try_all(
             let number = next.fetch_add(1, Ordering::Relaxed);
             let Some(finding) = findings.get(number) else { return Ok(said) };
             let seen = servers.iter().map(|server| seen(finding, server));
-            said.push((number, seen.collect::<Result<Vec<String>, CliError>>()?));
+            said.push((number, seen.collect::<CliResult<Vec<String>>>()?));
             progress.one_more();
         }
     };
@@ -53,7 +53,7 @@ pub(super) fn try_all(
         // A panic is our own bug, and is shown by the thread.
         let said =
             threads.into_iter().map(|thread| thread.join().unwrap_or_else(|_| Ok(Vec::new())));
-        said.collect::<Result<Vec<_>, CliError>>()
+        said.collect::<CliResult<Vec<_>>>()
     })?
     .concat();
     drop(progress);
@@ -68,7 +68,7 @@ pub(super) fn try_all(
 }
 
 /// Whether a server does what the simulated ones do that break the invariant.
-fn seen(finding: &Finding, server: &ServerProgram) -> Result<String, CliError> {
+fn seen(finding: &Finding, server: &ServerProgram) -> CliResult<String> {
     let mut plan = trial::load(&finding.shrunk.file).map_err(CliError::Rejected)?;
     plan.steps.retain(|planned| !matches!(planned.step, Step::ExpectInvariants(_)));
     if let Some(why) = impossible(&plan).first() {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
-use crate::cli::error::{CliError, ExitStatus};
+use crate::cli::error::{CliError, CliResult, ExitStatus};
 use crate::cli::fuzz::INCOMPLETE;
 use crate::cli::fuzz::folder::{CampaignState, Folder};
 use crate::cli::progress::{Progress, Stopwatch};
@@ -45,7 +45,7 @@ impl CampaignRun {
         &mut self,
         limits: &Limits,
         err: &mut dyn io::Write,
-    ) -> Result<(Vec<Finding>, Option<Interruption>), CliError> {
+    ) -> CliResult<(Vec<Finding>, Option<Interruption>)> {
         let watch = Stopwatch::start();
         let left = || limits.time.map(|time| time.saturating_sub(watch.elapsed()));
         let mut turn = limits.time.map(|time| time / 32);
@@ -78,7 +78,7 @@ impl CampaignRun {
         &mut self,
         limits: &Limits,
         err: &mut dyn io::Write,
-    ) -> Result<Option<Interruption>, CliError> {
+    ) -> CliResult<Option<Interruption>> {
         let watch = Stopwatch::start();
         let before = self.state.tally.plans;
         let (progress, kinds) = self.plans_progress(limits, watch);
@@ -158,7 +158,7 @@ impl CampaignRun {
     pub(super) fn cut_down(
         &mut self,
         time: Option<Duration>,
-    ) -> Result<(Vec<Finding>, Option<Interruption>), CliError> {
+    ) -> CliResult<(Vec<Finding>, Option<Interruption>)> {
         let whole = Stopwatch::start();
         let is_late = || time.is_some_and(|time| whole.elapsed() >= time);
         let of = Arc::new(AtomicU64::new(0));
@@ -205,7 +205,7 @@ impl CampaignRun {
         Ok((findings, (!is_whole.into_inner()).then_some(Interruption { by, left })))
     }
 
-    fn save(&self) -> Result<(), CliError> {
+    fn save(&self) -> CliResult<()> {
         self.folder.as_ref().map_or(Ok(()), |folder| folder.save(&self.state))
     }
 }

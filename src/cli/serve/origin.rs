@@ -6,7 +6,7 @@
 use jiff::Timestamp;
 
 use crate::cli::args::{ServeArgs, version_key};
-use crate::cli::error::CliError;
+use crate::cli::error::{CliError, CliResult};
 use crate::cli::load;
 use sim_scenario::diagnostic::Rejected;
 use sim_scenario::file::{HostTable, NetworkTable, NodeTable, ScenarioFile};
@@ -46,7 +46,7 @@ pub(super) struct ScenarioOrigin {
 }
 
 impl ScenarioOrigin {
-    pub(super) fn read(args: &ServeArgs) -> Result<ScenarioOrigin, CliError> {
+    pub(super) fn read(args: &ServeArgs) -> CliResult<ScenarioOrigin> {
         let (name, bytes) = match &args.file {
             Some(path) => (load::name(path), load::text(path)?),
             None => (USUAL_NAME.to_owned(), USUAL.as_bytes().to_vec()),
@@ -80,7 +80,7 @@ impl ScenarioOrigin {
     }
 
     /// Returns the scenario with the first node of `[cluster]` on this port.
-    pub(super) fn at_port(&self, port: u16) -> Result<ScenarioFile, CliError> {
+    pub(super) fn at_port(&self, port: u16) -> CliResult<ScenarioFile> {
         let mut file = self.file.clone();
         let cluster = file.cluster.as_mut().map(|cluster| &mut cluster.value);
         // A value that was read from the file has a location, even if it is 0.
@@ -89,7 +89,7 @@ impl ScenarioOrigin {
                 "`--port` cannot be combined with {}, which names the ports of its nodes",
                 self.name
             );
-            return Err(CliError::Usage(message, PORT_HINT.to_owned()));
+            return Err(CliError::usage(message, PORT_HINT));
         };
         cluster.first_port = Some(Located::new(port));
         Ok(file)

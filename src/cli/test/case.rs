@@ -5,7 +5,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use crate::cli::args::version_key;
-use crate::cli::error::{CliError, ExitStatus};
+use crate::cli::error::{CliError, CliResult, ExitStatus};
 use crate::cli::load::load;
 use crate::cli::output::OutputFile;
 use crate::cli::progress::Stopwatch;
@@ -101,7 +101,7 @@ impl CaseResult {
 
 impl TestCase {
     /// Loads every scenario and checks every output path before any scenario runs.
-    pub(super) fn load_all(paths: &[&Path], mode: TestMode) -> Result<Vec<TestCase>, CliError> {
+    pub(super) fn load_all(paths: &[&Path], mode: TestMode) -> CliResult<Vec<TestCase>> {
         let mut owners = BTreeMap::new();
         let mut cases = Vec::new();
         for path in paths {
@@ -129,7 +129,7 @@ impl TestCase {
         }
     }
 
-    fn check(&self, ready: &ReadyCase) -> Result<CaseOutcome, CliError> {
+    fn check(&self, ready: &ReadyCase) -> CliResult<CaseOutcome> {
         let ReadyCase { plan, stored, output } = ready;
         let SnapshotRun { text, summary, unused_phrases } = snapshot::run(plan);
         snap_file::discard_pending(&self.snapshot.file);
@@ -198,5 +198,5 @@ fn is_owner(scenario: &Path, snapshot: &SnapshotPath, mode: TestMode) -> bool {
 
 fn shared_snapshot(one: &str, other: &str, snapshot: &SnapshotPath) -> CliError {
     let message = format!("{one} and {other} would share the snapshot {}", snapshot.file.display());
-    CliError::Usage(message, "rename one of them".to_owned())
+    CliError::usage(message, "rename one of them")
 }

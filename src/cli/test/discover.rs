@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use walkdir::{DirEntry, WalkDir};
 
-use crate::cli::error::CliError;
+use crate::cli::error::{CliError, CliResult};
 use crate::cli::input;
 use crate::cli::test::layout::{SCENARIOS, SNAPSHOTS};
 
@@ -19,7 +19,7 @@ pub(super) struct Discovered {
     pub(super) directories: Vec<PathBuf>,
 }
 
-pub(super) fn scenarios(paths: &[PathBuf]) -> Result<Discovered, CliError> {
+pub(super) fn scenarios(paths: &[PathBuf]) -> CliResult<Discovered> {
     const HINT: &str =
         "name scenario files or directories; `sim new first.toml` creates a scenario";
     let default = [PathBuf::from(SCENARIOS)];
@@ -31,10 +31,7 @@ pub(super) fn scenarios(paths: &[PathBuf]) -> Result<Discovered, CliError> {
                 let before = found.files.len();
                 search(path, &mut found)?;
                 if found.files.len() == before {
-                    return Err(CliError::Usage(
-                        format!("no scenarios in {name}"),
-                        HINT.to_owned(),
-                    ));
+                    return Err(CliError::usage(format!("no scenarios in {name}"), HINT));
                 }
             }
             Ok(metadata) if metadata.is_file() => found.files.push(path.clone()),
@@ -44,7 +41,7 @@ pub(super) fn scenarios(paths: &[PathBuf]) -> Result<Discovered, CliError> {
             _ => {
                 let message = format!("`{name}` is not a file, so it has no snapshot");
                 let hint = "save it first, for example `sim examples @node_down > node_down.toml`";
-                return Err(CliError::Usage(message, hint.to_owned()));
+                return Err(CliError::usage(message, hint));
             }
         }
     }
@@ -53,7 +50,7 @@ pub(super) fn scenarios(paths: &[PathBuf]) -> Result<Discovered, CliError> {
     Ok(found)
 }
 
-fn search(directory: &Path, found: &mut Discovered) -> Result<(), CliError> {
+fn search(directory: &Path, found: &mut Discovered) -> CliResult<()> {
     let is_wanted = |entry: &DirEntry| {
         let name = entry.file_name().to_string_lossy();
         let is_generated = entry.file_type().is_dir()
@@ -101,17 +98,14 @@ pub(super) fn display_name(path: &Path) -> String {
 }
 
 /// Returns the scenarios whose name contains one of the filters, or all if there is no filter.
-pub(super) fn filter<'f>(
-    found: &'f Discovered,
-    filters: &[String],
-) -> Result<Vec<&'f Path>, CliError> {
+pub(super) fn filter<'f>(found: &'f Discovered, filters: &[String]) -> CliResult<Vec<&'f Path>> {
     let matches = |path: &Path, filter: &String| display_name(path).contains(filter.as_str());
     let all = found.files.iter().map(PathBuf::as_path);
     if let Some(filter) =
         filters.iter().find(|filter| !all.clone().any(|path| matches(path, filter)))
     {
         let message = format!("`--filter {filter}` matches no scenario");
-        return Err(CliError::Usage(message, "a filter is a part of the file's path".to_owned()));
+        return Err(CliError::usage(message, "a filter is a part of the file's path"));
     }
     let is_selected = |path: &&Path| filters.iter().any(|filter| matches(path, filter));
     Ok(all.filter(|path| filters.is_empty() || is_selected(path)).collect())

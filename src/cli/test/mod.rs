@@ -16,7 +16,7 @@ use std::sync::mpsc;
 use rayon::iter::{ParallelBridge as _, ParallelIterator as _};
 
 use crate::cli::args::TestArgs;
-use crate::cli::error::{CliError, ExitStatus};
+use crate::cli::error::{CliError, CliResult, ExitStatus};
 use crate::cli::jobs;
 use crate::cli::output::OutputFile;
 use crate::cli::progress::Stopwatch;
@@ -24,7 +24,7 @@ use crate::cli::test::case::{CaseResult, TestCase, TestMode};
 use crate::cli::test::print::TestPrinter;
 use crate::cli::versions;
 
-pub(super) fn run(args: &TestArgs, out: &mut dyn io::Write) -> Result<ExitStatus, CliError> {
+pub(super) fn run(args: &TestArgs, out: &mut dyn io::Write) -> CliResult {
     let stopwatch = Stopwatch::start();
     let version = args.version.as_deref().map(versions::named).transpose()?.map(|(name, _)| name);
     let mode = TestMode {
@@ -40,7 +40,7 @@ pub(super) fn run(args: &TestArgs, out: &mut dyn io::Write) -> Result<ExitStatus
         |path: &&Path| path.to_string_lossy().trim_end_matches(".new").ends_with(".snap");
     if let Some(path) = args.junit.as_deref().filter(is_snapshot) {
         let message = format!("`--junit {}` could overwrite a snapshot", path.display());
-        return Err(CliError::Usage(message, "choose a name such as report.xml".to_owned()));
+        return Err(CliError::usage(message, "choose a name such as report.xml"));
     }
     let junit =
         args.junit.as_deref().map(|path| OutputFile::at(path, junit::REPORTS)).transpose()?;

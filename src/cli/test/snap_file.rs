@@ -4,7 +4,7 @@ use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use crate::cli::error::{CliError, plain};
+use crate::cli::error::{CliError, CliResult, plain};
 use crate::cli::output::{OutputFile, OutputKind};
 
 const SNAPSHOT_FILES: OutputKind = OutputKind {
@@ -32,7 +32,7 @@ pub(super) fn normalise(text: &str) -> String {
 }
 
 /// Returns `None` if the file does not exist.
-pub(super) fn read(path: &Path) -> Result<Option<StoredSnapshot>, CliError> {
+pub(super) fn read(path: &Path) -> CliResult<Option<StoredSnapshot>> {
     let invalid = |why: String| {
         let hint = "restore it, or delete it and run `sim test --update`".to_owned();
         CliError::Usage(format!("cannot read the snapshot {}: {why}", path.display()), hint)
@@ -54,7 +54,7 @@ pub(super) fn read(path: &Path) -> Result<Option<StoredSnapshot>, CliError> {
 }
 
 /// Creates the directory of a snapshot and checks that the file can be written.
-pub(super) fn prepare(path: &Path) -> Result<OutputFile, CliError> {
+pub(super) fn prepare(path: &Path) -> CliResult<OutputFile> {
     if let Some(directory) = path.parent() {
         fs::create_dir_all(directory)
             .map_err(|error| CliError::Create(directory.display().to_string(), error))?;
@@ -62,7 +62,7 @@ pub(super) fn prepare(path: &Path) -> Result<OutputFile, CliError> {
     OutputFile::at(path, SNAPSHOT_FILES)
 }
 
-pub(super) fn write(file: &OutputFile, snapshot: &StoredSnapshot) -> Result<(), CliError> {
+pub(super) fn write(file: &OutputFile, snapshot: &StoredSnapshot) -> CliResult<()> {
     let StoredSnapshot { source, text } = snapshot;
     let is_plain =
         source.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"_./-".contains(&byte));

@@ -15,7 +15,7 @@ use anstream::{AutoStream, ColorChoice};
 use crossterm::event::{self, Event, KeyEventKind};
 
 use crate::cli::args::{Color, WatchArgs};
-use crate::cli::error::{CliError, ExitStatus, show, time};
+use crate::cli::error::{CliError, CliResult, show, time};
 use crate::cli::load::load_to_run;
 use crate::cli::progress::Stopwatch;
 use crate::cli::signal::Signals;
@@ -39,7 +39,7 @@ pub(super) fn run(
     color: Color,
     out: &mut dyn io::Write,
     err: &mut dyn io::Write,
-) -> Result<ExitStatus, CliError> {
+) -> CliResult {
     if args.at.is_empty() && !can_play() {
         let file = args.scenario.file.display();
         let hint = format!(
@@ -93,7 +93,7 @@ fn offset(text: &str) -> String {
 }
 
 /// Prints the pictures of some moments.
-fn print(run: &WatchedRun<'_>, times: &[String], out: &mut dyn io::Write) -> Result<(), CliError> {
+fn print(run: &WatchedRun<'_>, times: &[String], out: &mut dyn io::Write) -> CliResult<()> {
     let columns = width().columns().max(COLUMNS_MIN);
     let lanes = run.lanes(columns);
     let mut playback = Playback::of(run.story);
@@ -113,7 +113,7 @@ fn print(run: &WatchedRun<'_>, times: &[String], out: &mut dyn io::Write) -> Res
 }
 
 /// Plays the run until the user has seen enough. Returns an exit code if a signal has ended it.
-fn play(run: &WatchedRun<'_>, has_colors: bool) -> Result<Option<u8>, CliError> {
+fn play(run: &WatchedRun<'_>, has_colors: bool) -> CliResult<Option<u8>> {
     let signals = Signals::watch();
     let screen = Screen::take(has_colors)?;
     let mut player = Player::new();

@@ -12,7 +12,7 @@ use sim_node::effect::notice::NodeRole;
 use sim_runner::report::width::Width;
 use sim_runner::story::playback::{Doubt, ElectionBid, Playback, ShardService};
 use sim_runner::story::telling::{duration, the_slots};
-use sim_runner::story::timeline::{Cell, Line, Shard, Timeline};
+use sim_runner::story::timeline::{Shard, Timeline};
 use sim_runner::story::{Moment, Story, moments};
 use sim_scenario::visible::Visible;
 use sim_store::time::{Span, Time};
@@ -83,7 +83,8 @@ impl<'s> WatchedRun<'s> {
         let timeline = Timeline::of(story);
         let moments = moments(story);
         let pace = ShowingPace::of(&moments, timeline.zero, story.ended);
-        let is_busy = |at: &usize| is_busy(&timeline.shards[*at], &timeline.lines);
+        let is_busy =
+            |&at: &usize| timeline.lines.iter().any(|line| line.involves(&timeline.shards[at]));
         let (mut order, others): (Vec<usize>, Vec<usize>) =
             (0..timeline.shards.len()).partition(is_busy);
         let busy = order.len();
@@ -378,12 +379,8 @@ impl<'s> WatchedRun<'s> {
         let of = |doubt: Doubt| -> Vec<NodeNo> {
             doubts.iter().filter(|(_, its)| **its == doubt).map(|(&about, _)| about).collect()
         };
-        let doubted = [
-            (Doubt::Failed, "✕", FAILURE),
-            (Doubt::Suspected, "?", SUSPICION),
-            (Doubt::Silent, "·", PLAIN),
-        ];
-        for (doubt, sign, style) in doubted {
+        for (mood, sign, style) in MOODS {
+            let Mood::Doubts(doubt) = mood else { continue };
             let text = match of(doubt).as_slice() {
                 [] => continue,
                 [one] if doubt == Doubt::Suspected => {
@@ -458,16 +455,6 @@ fn counts<T: PartialEq>(
         }
     }
     line
-}
-
-/// Whether a node of a shard does something that few nodes do.
-fn is_busy(shard: &Shard, lines: &[Line]) -> bool {
-    let leads = |line: &Line, node: NodeNo| match line.cells.get(node.index()) {
-        Some(Cell::Word(word)) => word.is_leading(),
-        _ => false,
-    };
-    let mut nodes = [&shard.master].into_iter().chain(&shard.replicas);
-    nodes.any(|&node| lines.iter().any(|line| leads(line, node)))
 }
 
 /// A text as a sentence: with a capital letter and a full stop. Commands stay as they were typed.

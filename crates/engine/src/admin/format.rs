@@ -6,6 +6,7 @@ use super::options::{ReplyFormat, ToolOptions};
 use super::release::ToolRelease;
 use sim_store::resp3::Reply;
 use sim_store::rules::Since;
+use sim_store::text::quoted;
 
 const BREAKS_BEFORE_NESTED_VALUES: Since = Since::redis(7, 0);
 
@@ -68,7 +69,7 @@ impl Formatter {
             Reply::Status(line) | Reply::BigNumber(line) => text.extend(line.as_bytes()),
             Reply::Error(error) => text.extend(format!("(error) {error}").bytes()),
             Reply::Int(number) => text.extend(format!("(integer) {number}").bytes()),
-            Reply::Bulk(bytes) => push_quoted(bytes, text),
+            Reply::Bulk(bytes) => text.extend(quoted(bytes).bytes()),
             Reply::Nil | Reply::NilArray => text.extend(b"(nil)"),
             Reply::Double(number) => text.extend(format!("(double) {number}").bytes()),
             Reply::Boolean(value) => text.extend(format!("({value})").bytes()),
@@ -169,14 +170,14 @@ fn push_raw(reply: &Reply, delimiter: &str, text: &mut Vec<u8>) {
 
 fn push_csv(reply: &Reply, text: &mut Vec<u8>) {
     let elements = match reply {
-        Reply::Status(status) => return push_quoted(status.as_bytes(), text),
+        Reply::Status(status) => return text.extend(quoted(status.as_bytes()).bytes()),
         Reply::Error(error) => {
             text.extend(b"ERROR,");
-            return push_quoted(error.as_bytes(), text);
+            return text.extend(quoted(error.as_bytes()).bytes());
         }
         Reply::Int(number) => return text.extend(number.to_string().bytes()),
         Reply::Bulk(bytes) | Reply::Verbatim(_, bytes) => {
-            return push_quoted(bytes, text);
+            return text.extend(quoted(bytes).bytes());
         }
         Reply::Nil | Reply::NilArray => {
             return text.extend(b"NULL");
@@ -198,23 +199,6 @@ fn push_csv(reply: &Reply, text: &mut Vec<u8>) {
         }
         push_csv(element, text);
     }
-}
-
-fn push_quoted(bytes: &[u8], text: &mut Vec<u8>) {
-    text.push(b'"');
-    for &byte in bytes {
-        match byte {
-            b'\\' | b'"' => text.extend([b'\\', byte]),
-            b'\n' => text.extend(b"\\n"),
-            b'\r' => text.extend(b"\\r"),
-            b'\t' => text.extend(b"\\t"),
-            0x07 => text.extend(b"\\a"),
-            0x08 => text.extend(b"\\b"),
-            b' '..=b'~' => text.push(byte),
-            _ => text.extend(format!("\\x{byte:02x}").bytes()),
-        }
-    }
-    text.push(b'"');
 }
 
 #[cfg(test)]

@@ -16,7 +16,7 @@ use sim_store::time::{Span, Wall};
 ///
 /// The host is text, because the tool never resolves names itself and prints what it was given. The
 /// port is whatever C's `atoi` made of the text, so it may be none at all.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Address {
     /// A name or an IP address.
     pub host: String,

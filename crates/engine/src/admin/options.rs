@@ -108,7 +108,7 @@ pub(super) struct ClusterCommand {
 }
 
 /// The `--cluster-*` options. Any of them is accepted with any sub-command.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Default)]
 pub(super) struct ClusterOptions {
     pub(super) replicas: i32,
     pub(super) master_id: Option<String>,
@@ -145,35 +145,6 @@ pub(super) enum OptionError {
     Version,
     /// A mode that is not simulated.
     Unsupported(String),
-}
-
-impl Default for ClusterOptions {
-    fn default() -> ClusterOptions {
-        ClusterOptions {
-            replicas: 0,
-            master_id: None,
-            slave: false,
-            from: None,
-            to: None,
-            slots: 0,
-            yes: false,
-            timeout_ms: 60_000,
-            pipeline: 10,
-            replace: false,
-            copy: false,
-            weights: Vec::new(),
-            use_empty_masters: false,
-            threshold: 2.0,
-            simulate: false,
-            search_multiple_owners: false,
-            fix_with_unreachable_masters: false,
-            only_masters: false,
-            only_replicas: false,
-            use_atomic_slot_migration: false,
-            from_credentials: Credentials::default(),
-            from_ask_password: false,
-        }
-    }
 }
 
 impl ToolOptions {
@@ -216,7 +187,12 @@ impl ToolOptions {
             release,
             rest: words,
             options: ToolOptions::new(shell),
-            cluster: ClusterOptions::default(),
+            cluster: ClusterOptions {
+                timeout_ms: 60_000,
+                pipeline: 10,
+                threshold: 2.0,
+                ..ClusterOptions::default()
+            },
             name: None,
             arguments: Vec::new(),
             weights_given: false,

@@ -24,10 +24,7 @@ pub(super) fn apply(options: &mut ToolOptions, uri: &str) -> Result<(), String> 
         options.credentials.password = Some(percent_decode(password)?);
         rest = after;
     }
-    let (place, database) = match rest.split_once('/') {
-        Some((place, database)) => (place, database),
-        None => (rest, ""),
-    };
+    let (place, database) = rest.split_once('/').unwrap_or((rest, ""));
     if !place.is_empty() {
         let host = match place.split_once(':') {
             Some((host, port)) => {

@@ -87,7 +87,7 @@ fn write_line(kind: u8, text: &str, out: &mut Vec<u8>) {
     out.extend_from_slice(LINE_END);
 }
 
-fn write_number(kind: u8, number: i64, out: &mut Vec<u8>) {
+pub(super) fn write_number(kind: u8, number: i64, out: &mut Vec<u8>) {
     out.push(kind);
     number::write(number, out);
     out.extend_from_slice(LINE_END);

@@ -2,6 +2,7 @@
 //! into a bare connection.
 
 use crate::codec::incoming::{ByteQueue, LINE_END};
+use crate::codec::replies::write_number;
 use crate::codec::split_args;
 use sim_store::resp::Args;
 use sim_store::text::number;
@@ -41,9 +42,7 @@ pub enum ProtocolError {
 
 /// Writes a command as clients send it.
 pub fn write_command(command: &Args, out: &mut Vec<u8>) {
-    out.push(b'*');
-    number::write(command.len() as i64, out);
-    out.extend_from_slice(LINE_END);
+    write_number(b'*', command.len() as i64, out);
     for word in command {
         write_string(word, out);
     }
@@ -51,9 +50,7 @@ pub fn write_command(command: &Args, out: &mut Vec<u8>) {
 
 /// Writes a string of bytes behind its length.
 pub(super) fn write_string(bytes: &[u8], out: &mut Vec<u8>) {
-    out.push(b'$');
-    number::write(bytes.len() as i64, out);
-    out.extend_from_slice(LINE_END);
+    write_number(b'$', bytes.len() as i64, out);
     out.extend_from_slice(bytes);
     out.extend_from_slice(LINE_END);
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use crate::clients::command::migrate::PendingMigrate;
 use crate::clients::command::{AclUsers, DEFAULT_USER, ScriptCache};
-use crate::clients::pubsub::Subscriptions;
+use crate::clients::pubsub::{self, Subscriptions};
 use crate::clients::slot_traffic::SlotTraffics;
 use crate::clients::tracking::{ClientTracking, TrackedKeys};
 use crate::effect::LinkId;
@@ -351,12 +351,7 @@ impl Clients {
         let Some(client) = self.by_link.get_mut(&link) else { return };
         client.touched = false;
         for key in std::mem::take(&mut client.watched) {
-            if let Some(watchers) = self.watchers.get_mut(&key) {
-                watchers.retain(|&other| other != link);
-                if watchers.is_empty() {
-                    self.watchers.remove(&key);
-                }
-            }
+            pubsub::remove(&mut self.watchers, &key, link);
         }
     }
 
@@ -400,12 +395,7 @@ impl Clients {
     pub(crate) fn unblock(&mut self, link: LinkId) -> Option<Block> {
         let block = self.by_link.get_mut(&link)?.block.take()?;
         for key in block.keys() {
-            if let Some(blocked) = self.blocked.get_mut(key) {
-                blocked.retain(|&other| other != link);
-                if blocked.is_empty() {
-                    self.blocked.remove(key);
-                }
-            }
+            pubsub::remove(&mut self.blocked, key, link);
         }
         Some(block)
     }

@@ -31,26 +31,24 @@ const fn fixed(
     kind: SettingKind,
     default: &'static str,
 ) -> Directive {
-    Directive { name, alias, kind, fixed: true, hidden: false, place: ValuePlace::Kept(default) }
+    Directive { fixed: true, ..kept(name, alias, kind, default) }
 }
 
 /// A directive bound to a `bool` field.
 macro_rules! flag {
     ($name:literal, $alias:expr, $field:ident) => {
         Directive {
-            name: $name,
             alias: $alias,
-            kind: SettingKind::YesNo,
-            fixed: false,
-            hidden: false,
-            place: ValuePlace::Field {
-                get: |config| yes_no(config.$field).to_owned(),
-                set: |config, setting| {
+            ..special(
+                $name,
+                SettingKind::YesNo,
+                |config| yes_no(config.$field).to_owned(),
+                |config, setting| {
                     if let Setting::Flag(on) = setting {
                         config.$field = on;
                     }
                 },
-            },
+            )
         }
     };
 }
@@ -59,19 +57,13 @@ macro_rules! flag {
 macro_rules! number {
     ($name:literal, $alias:expr, $kind:expr, $field:ident $(. $part:tt)?) => {
         Directive {
-            name: $name,
             alias: $alias,
-            kind: $kind,
-            fixed: false,
-            hidden: false,
-            place: ValuePlace::Field {
-                get: |config| config.$field $(. $part)?.to_string(),
-                set: |config, setting| {
-                    if let Setting::Number(number) = setting {
-                        config.$field $(. $part)? = number as _;
-                    }
-                },
-            },
+            ..special($name, $kind, |config| config.$field $(. $part)?.to_string(), |config, setting| {
+                if let Setting::Number(number) = setting {
+                    // The range of the kind keeps the number within the type of the field.
+                    config.$field $(. $part)? = number as _;
+                }
+            })
         }
     };
 }
@@ -169,14 +161,7 @@ const HZ: Directive = special(
 const SAVE: Directive = special(
     "save",
     SettingKind::SavePoints,
-    |config| {
-        let points: Vec<String> = config
-            .save
-            .iter()
-            .map(|point| format!("{} {}", point.seconds, point.changes))
-            .collect();
-        points.join(" ")
-    },
+    |config| Setting::SavePoints(config.save.clone()).to_string(),
     |config, setting| {
         if let Setting::SavePoints(points) = setting {
             config.save = points;
@@ -233,14 +218,7 @@ const REPLICA_ANNOUNCE_IP: Directive = Directive {
 
 /// Known to configuration files only.
 const fn in_files(name: &'static str, default: &'static str) -> Directive {
-    Directive {
-        name,
-        alias: None,
-        kind: SettingKind::Text,
-        fixed: true,
-        hidden: true,
-        place: ValuePlace::Kept(default),
-    }
+    Directive { hidden: true, ..fixed(name, None, SettingKind::Text, default) }
 }
 
 /// Directives that CONFIG does not know, and what they ask for is not modelled: those of files, and those

@@ -10,7 +10,7 @@ use serde::Serialize;
 
 use crate::report::stats::fingerprint;
 use crate::report::workload_json::{self, LostWrite, WorkloadRecord};
-use crate::report::{keep_error, write_json};
+use crate::report::{keep_error, write_json_line};
 use crate::runner::record::{Channel, Job, Record, Sink, Summary, What};
 use sim_engine::world::Stats;
 use sim_node::wire::packet::MessageType;
@@ -149,8 +149,7 @@ impl<'a, W: Write> JsonLines<'a, W> {
             clock: clock(record.wall),
             what: kind(&record.what, self.plan),
         };
-        write_json(&mut self.out, &line)?;
-        writeln!(self.out)
+        write_json_line(&mut self.out, &line)
     }
 }
 

@@ -58,6 +58,15 @@ pub fn write_json(out: &mut (impl Write + ?Sized), value: &impl Serialize) -> io
     value.serialize(&mut Serializer::with_formatter(out, Escaping)).map_err(io::Error::from)
 }
 
+/// Writes a value as a line of JSON, escaped as by [`write_json`].
+///
+/// # Errors
+/// If it cannot be written.
+pub fn write_json_line(out: &mut (impl Write + ?Sized), value: &impl Serialize) -> io::Result<()> {
+    write_json(out, value)?;
+    writeln!(out)
+}
+
 #[cfg(test)]
 mod tests {
     #[test]

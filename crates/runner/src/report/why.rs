@@ -9,7 +9,7 @@ use serde::Serialize;
 use crate::report::json::VERSION;
 use crate::report::timeline::seconds;
 use crate::report::width::Width;
-use crate::report::write_json;
+use crate::report::write_json_line;
 use crate::story::why::{Answer, Prompt, Reason};
 use sim_scenario::visible::Visible;
 use sim_store::time::{Span, Time};
@@ -82,8 +82,7 @@ impl PromptsReport<'_> {
     pub fn json(&self, out: &mut dyn Write) -> io::Result<()> {
         for Prompt { at, what, question } in self.prompts {
             let (kind, at_us, zero_us) = ("question", at.0, self.zero.0);
-            write_json(out, &PromptLine { v: VERSION, kind, at_us, zero_us, what, question })?;
-            writeln!(out)?;
+            write_json_line(out, &PromptLine { v: VERSION, kind, at_us, zero_us, what, question })?;
         }
         Ok(())
     }
@@ -222,8 +221,7 @@ impl WhyReport<'_> {
             zero_us: self.answer.zero.0,
             reasons: self.answer.reasons.iter().map(turn).collect(),
         };
-        write_json(out, &line)?;
-        writeln!(out)
+        write_json_line(out, &line)
     }
 
     /// Prints it as a graph for Graphviz: an arrow leads from each cause to what came of it.

@@ -151,7 +151,8 @@ pub fn holds(plan: &Plan, condition: &Condition, output: &str, world: &World) ->
 #[must_use]
 pub fn would_answer(plan: &Plan, inquiry: &Inquiry, world: &World) -> bool {
     let within = world.now() + Span::secs(1);
-    ask::in_copy(plan, plan.header.seed, inquiry, world.clone(), Some(within), None) == Some(Ok(()))
+    let verdict = ask::in_copy(plan, plan.header.seed, inquiry, world.clone(), Some(within), None);
+    matches!(verdict, Ok(Some(Ok(()))))
 }
 
 /// The reason why a run ends early.

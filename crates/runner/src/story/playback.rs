@@ -17,6 +17,17 @@ use sim_store::rules::majority;
 use sim_store::slot::SlotSet;
 use sim_store::time::{Millis, Span, Time};
 
+/// How a process has ended, in a word or a few.
+#[must_use]
+pub fn how_ended(exit: Option<Exit>) -> &'static str {
+    match exit {
+        None => "killed",
+        Some(Exit::Shutdown) => "shut down",
+        Some(Exit::Fatal) => "ended by an error",
+        Some(Exit::Crash) => "crashed",
+    }
+}
+
 /// A run that is over, at some time.
 pub struct Playback<'s> {
     story: &'s Story<'s>,
@@ -116,15 +127,7 @@ impl<'s> Playback<'s> {
                 self.cuts.mends_all(fault, self.story.plan.roster.all());
             }
             Act::Crashed(node) => self.ends(node, "crashed"),
-            Act::Ended(node, exit) => self.ends(
-                node,
-                match exit {
-                    None => "killed",
-                    Some(Exit::Shutdown) => "shut down",
-                    Some(Exit::Fatal) => "ended by an error",
-                    Some(Exit::Crash) => "crashed",
-                },
-            ),
+            Act::Ended(node, exit) => self.ends(node, how_ended(exit)),
             Act::Started(node, _) => {
                 self.gone.remove(&node);
                 self.candidates.remove(&node);

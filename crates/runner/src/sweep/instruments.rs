@@ -44,7 +44,7 @@ impl Instruments {
     ) -> Vec<Option<u64>> {
         let mut times = self.clocks.read().into_iter();
         if let Some(service) = &mut self.service {
-            service.end(stats.time);
+            service.count_until(stats.time);
         }
         let count = |count: &Count| count.read(books, self.service.as_ref()?, stats);
         let value = |measure: &Measure| match &measure.quantity {

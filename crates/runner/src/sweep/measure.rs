@@ -74,19 +74,20 @@ pub struct BadMeasure {
 impl BadMeasure {
     fn unknown(name: &str) -> BadMeasure {
         let names = NAMED.iter().map(|(name, _)| *name).chain(count::names());
-        let all: Vec<&str> = names.clone().collect();
-        let near = suggest::nearest(name, names);
-        let near = near.map_or_else(String::new, |near| format!("did you mean `{near}`? "));
-        let hint = format!("{near}known are {}, and `FROM -> TO`", all.join(", "));
-        BadMeasure { message: format!("there is no measure `{name}`"), hint }
+        let mut bad = BadMeasure::none_of("measure", name, &names.collect::<Vec<_>>());
+        bad.hint += ", and `FROM -> TO`";
+        bad
     }
 
     pub(crate) fn unknown_event(word: &str) -> BadMeasure {
-        let all: Vec<&str> = event::words().collect();
-        let near = suggest::nearest(word, event::words());
+        BadMeasure::none_of("event", word, &event::words().collect::<Vec<_>>())
+    }
+
+    fn none_of(what: &str, word: &str, all: &[&str]) -> BadMeasure {
+        let near = suggest::nearest(word, all.iter().copied());
         let near = near.map_or_else(String::new, |near| format!("did you mean `{near}`? "));
         let hint = format!("{near}known are {}", all.join(", "));
-        BadMeasure { message: format!("there is no event `{word}`"), hint }
+        BadMeasure { message: format!("there is no {what} `{word}`"), hint }
     }
 }
 

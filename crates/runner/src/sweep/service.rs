@@ -29,7 +29,8 @@ impl ServedTime {
         ServedTime { looks, ..ServedTime::default() }
     }
 
-    fn count_until(&mut self, now: Time) {
+    /// Accounts for the time up to `now`. The last call is at the end of the run.
+    pub(super) fn count_until(&mut self, now: Time) {
         let passed = now.since(self.since);
         self.since = now;
         if self.begun.is_some() {
@@ -38,11 +39,6 @@ impl ServedTime {
                 self.whole = self.whole + passed;
             }
         }
-    }
-
-    /// The run is over.
-    pub(super) fn end(&mut self, now: Time) {
-        self.count_until(now);
     }
 
     pub(super) fn failovers(&self) -> u64 {

@@ -64,16 +64,10 @@ impl ScriptBuilder {
         let mut pieces = template::pieces(&line).into_iter();
         let has_names =
             pieces.any(|it| matches!(it, TemplatePiece::Pair(_, name) if is_name(name)));
-        self.add(PlannedStep {
-            text: line[step::times(None, after).len()..].to_owned(),
-            span: self.plan.source.inside_quotes(&span),
-            at: None,
-            after,
-            lasts: lasts.or_else(|| script::usually_lasts(&step)),
-            round: None,
-            has_names,
-            step: step.with_rest(&self.roster),
-        });
+        let text = line[step::times(None, after).len()..].to_owned();
+        let span = self.plan.source.inside_quotes(&span);
+        let step = PlannedStep::new(text, span, lasts, step.with_rest(&self.roster));
+        self.add(PlannedStep { after, has_names, ..step });
     }
 
     /// Parses and appends lines that the user has written.
@@ -98,11 +92,8 @@ impl ScriptBuilder {
     /// Returns the errors that loading a file with this script would report.
     pub fn finish(self) -> Result<Plan, Box<Rejected>> {
         let ScriptBuilder { mut plan, mut mistakes, gaps, .. } = self;
-        let Plan { source, header, roster, nodes, steps, .. } = &plan;
-        let (formation, strict, start) = (plan.formation, plan.strict, header.start);
-        let ground = validate::ScriptStart { roster, nodes, formation, strict, start, gaps: &gaps };
-        mistakes.extend(validate::check(steps, ground, header.limit, Some(&plan.workloads)));
-        let (mut notes, unmodelled) = later::commands(steps, roster, nodes, source);
+        mistakes.extend(validate::check(&plan, &gaps, plan.header.limit, true));
+        let (mut notes, unmodelled) = later::commands(&plan);
         mistakes.extend(unmodelled);
         notes.retain(|note| !plan.notes.contains(note));
         plan.notes.extend(notes);

@@ -5,21 +5,16 @@ use std::collections::BTreeSet;
 
 use crate::diagnostic::Diagnostic;
 use crate::inquiry::Asked;
-use crate::plan::{NodePlan, PlannedStep};
+use crate::plan::{NodePlan, Plan};
 use crate::roster::Roster;
-use crate::source::Source;
 use crate::step::{Command, Manner, Step, not_modelled};
 use sim_engine::admin::split_args;
 use sim_engine::network::NodeNo;
 use sim_node::clients::command::{is_later_and_not_modelled, later};
 
 /// Notes about commands that a node does not have, and mistakes about those that it has and that are not modelled.
-pub(super) fn commands(
-    steps: &[PlannedStep],
-    roster: &Roster,
-    nodes: &[NodePlan],
-    source: &Source,
-) -> (Vec<String>, Vec<Diagnostic>) {
+pub(super) fn commands(plan: &Plan) -> (Vec<String>, Vec<Diagnostic>) {
+    let Plan { steps, roster, nodes, source, .. } = plan;
     let mut notes = BTreeSet::new();
     let mut mistakes = Vec::new();
     for step in steps {

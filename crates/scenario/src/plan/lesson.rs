@@ -129,9 +129,10 @@ pub(super) fn read(
     };
     let before = steps.iter().take_while(|step| step.step != Step::Ask);
     let given: Vec<String> = before.flat_map(PlannedStep::lines).collect();
+    let QuestionTable { question, choices, answer } = &table.predict;
     Some(Lesson {
         begin: table.begin.value.trim().to_owned(),
-        predict: question(&table.predict, reader),
+        predict: answered(question, choices.as_ref(), answer, reader),
         task: text(&table.task),
         see: text(&table.see),
         answer: table.answer.value.trim().to_owned(),
@@ -176,10 +177,6 @@ fn check_ask(
 
 fn texts(list: Option<&Vec<Located<String>>>) -> Vec<String> {
     list.into_iter().flatten().map(|text| text.value.clone()).collect()
-}
-
-fn question(table: &QuestionTable, reader: &mut ValueReader<'_>) -> QuizQuestion {
-    answered(&table.question, table.choices.as_ref(), &table.answer, reader)
 }
 
 fn answered(

@@ -22,6 +22,7 @@ mod workloads;
 pub use builder::{Added, ScriptBuilder};
 pub use header::LIMIT;
 pub(crate) use nodes::listing_mistakes;
+pub use script::defined_name;
 pub use snapshot_test::TestSettings;
 
 use std::net::SocketAddr;
@@ -185,6 +186,16 @@ pub struct PlannedStep {
 }
 
 impl PlannedStep {
+    /// Returns a step that is due at once and has no names. Without `lasts`, it has its default duration.
+    fn new(text: String, span: Bytes, lasts: Option<Span>, step: Step) -> PlannedStep {
+        let lasts = match step {
+            Step::Process(action, _) => lasts.or(action.usually_lasts()),
+            _ => lasts,
+        };
+        let (at, after) = (None, None);
+        PlannedStep { text, span, at, after, lasts, round: None, has_names: false, step }
+    }
+
     /// The lines of the script that it was read from, without the rounds of a repetition.
     #[must_use]
     pub fn lines(&self) -> Vec<String> {
@@ -235,32 +246,7 @@ fn assemble(
         script::read(&file.script, &[], &roster, header.start, &mut reader);
     let lesson = lesson::read(file, &steps, &mut reader);
     let test = snapshot_test::read(file.test.as_ref(), &mut reader);
-    let ValueReader { mut mistakes, mut notes, .. } = reader;
-    if is_complete {
-        let start = header.start;
-        let ground = validate::ScriptStart {
-            roster: &roster,
-            nodes: &nodes,
-            formation,
-            strict,
-            start,
-            gaps: &gaps,
-        };
-        let limit = if is_limit_known { header.limit } else { header::LIMIT_MAX };
-        mistakes.extend(validate::check(
-            &steps,
-            ground,
-            limit,
-            has_all_workloads.then_some(&workloads),
-        ));
-    } else {
-        // Not all nodes are known, so that a name which is none may well be one.
-        let behind = mistakes.split_off(before);
-        mistakes.extend(behind.into_iter().filter(|at| at.topic != Topic::UnknownNode));
-    }
-    let (about_commands, unmodelled) = later::commands(&steps, &roster, &nodes, &source);
-    notes.extend(about_commands);
-    mistakes.extend(unmodelled);
+    let ValueReader { mut mistakes, notes, .. } = reader;
     let (mut directives, mut nodes_confs) = (file.config.0.clone(), Vec::new());
     for Located { value: node, .. } in &file.node {
         directives.extend_from_slice(&node.config.0);
@@ -268,7 +254,7 @@ fn assemble(
             nodes_confs.push(Located { value: value.clone(), span: span.clone() });
         }
     }
-    let plan = Plan {
+    let mut plan = Plan {
         source,
         header,
         roster,
@@ -285,6 +271,17 @@ fn assemble(
         directives,
         nodes_confs,
     };
+    if is_complete {
+        let limit = if is_limit_known { plan.header.limit } else { header::LIMIT_MAX };
+        mistakes.extend(validate::check(&plan, &gaps, limit, has_all_workloads));
+    } else {
+        // Not all nodes are known, so that a name which is none may well be one.
+        let behind = mistakes.split_off(before);
+        mistakes.extend(behind.into_iter().filter(|at| at.topic != Topic::UnknownNode));
+    }
+    let (about_commands, unmodelled) = later::commands(&plan);
+    plan.notes.extend(about_commands);
+    mistakes.extend(unmodelled);
     (plan, mistakes)
 }
 

@@ -6,7 +6,7 @@ pub(crate) use listed::mistakes_in as listing_mistakes;
 pub(super) use listed::place;
 
 use std::collections::BTreeMap;
-use std::net::{IpAddr, SocketAddr};
+use std::net::SocketAddr;
 
 use crate::diagnostic::{Diagnostic, Topic};
 use crate::file::{ClusterTable, Directive, Directives, NodeTable, NodesConf, ScenarioFile};
@@ -224,6 +224,13 @@ impl Builder<'_, '_> {
         }
     }
 
+    /// Puts a node into the zone and on the host that its table names.
+    fn join_groups(&mut self, table: &NodeTable, node: NodeNo) {
+        for (kind, name) in [(GroupKind::Zone, &table.zone), (GroupKind::Host, &table.host)] {
+            name.iter().for_each(|name| self.join(kind, name, node));
+        }
+    }
+
     /// Puts a node into a zone or on a host.
     fn join(&mut self, kind: GroupKind, name: &Located<String>, node: NodeNo) {
         if self.is_name(kind, name) {
@@ -273,7 +280,8 @@ impl Builder<'_, '_> {
         if config.mode == Mode::Standalone {
             self.has_no_identity(node);
         }
-        let address = SocketAddr::new(self.ip(node), port);
+        let ip = self.reader.unit("an address of one node", node.ip.as_ref(), HOME, units::address);
+        let address = SocketAddr::new(ip, port);
         if node.member.as_ref().is_some_and(|member| member.value) {
             return self.change_member(node, address, config);
         }
@@ -283,12 +291,7 @@ impl Builder<'_, '_> {
         let nodes_conf = node.nodes_conf.as_ref().and_then(|conf| self.nodes_conf(conf, id));
         let offset = self.clock_offset(node.clock_offset.as_ref());
         if let Some(last) = self.roster.all().last().filter(|_| added) {
-            let groups = [(GroupKind::Zone, &node.zone), (GroupKind::Host, &node.host)];
-            for (kind, name) in groups {
-                if let Some(name) = name {
-                    self.join(kind, name, last);
-                }
-            }
+            self.join_groups(node, last);
         }
         if let Some(plan) = self.nodes.last_mut().filter(|_| added) {
             let real = node.real.as_ref().is_some_and(|real| real.value);
@@ -317,11 +320,7 @@ impl Builder<'_, '_> {
             self.reader.complain(Diagnostic::new(message, span.clone(), label));
         }
         let (pids, offset) = (self.pids(node), self.clock_offset(node.clock_offset.as_ref()));
-        for (kind, name) in [(GroupKind::Zone, &node.zone), (GroupKind::Host, &node.host)] {
-            if let Some(name) = name {
-                self.join(kind, name, member);
-            }
-        }
+        self.join_groups(node, member);
         self.roster.configure(member, &config);
         let plan = &mut self.nodes[member.index()];
         *plan = NodePlan { config, pids, clock_offset: offset, ..plan.clone() };
@@ -443,11 +442,6 @@ impl Builder<'_, '_> {
                 None
             }
         }
-    }
-
-    fn ip(&mut self, node: &NodeTable) -> IpAddr {
-        let Some(ip) = &node.ip else { return HOME };
-        self.reader.unit("an address of one node", Some(ip), HOME, units::address)
     }
 
     fn id(&mut self, text: &Located<String>) -> Option<NodeId> {

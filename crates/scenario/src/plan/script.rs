@@ -16,7 +16,7 @@ use crate::template::{self, Meaning, Named};
 use crate::units::several;
 use crate::words::Line;
 use sim_engine::network::NodeNo;
-use sim_store::time::{Span, Wall};
+use sim_store::time::Wall;
 
 /// More steps than this are a slip.
 const STEPS_MAX: u64 = 100_000;
@@ -113,18 +113,8 @@ impl StepReader<'_, '_> {
                     // A date has no braces, so the step begins at the same place in both.
                     let text = line.text[begin..].trim_end().to_owned();
                     self.names.extend(defined_name(&step));
-                    let span = line.whole();
-                    let lasts = lasts.or_else(|| usually_lasts(&step));
-                    steps.push(PlannedStep {
-                        text,
-                        span,
-                        at,
-                        after,
-                        lasts,
-                        round: None,
-                        has_names,
-                        step,
-                    });
+                    let step = PlannedStep::new(text, line.whole(), lasts, step);
+                    steps.push(PlannedStep { at, after, has_names, ..step });
                 }
                 Ok(Entry::Typed(_)) if last_is_known => {
                     let typed = TypedLine { text: typed(&line.text), span: line.whole() };
@@ -179,17 +169,7 @@ impl StepReader<'_, '_> {
             };
             command.replace(0..prompted.prompt.len(), &format!("redis-cli {place}-p {port}"));
             if let Entry::Step { step, .. } = step::parse(&command, self.context)? {
-                let (text, span) = (command.text.clone(), line.whole());
-                steps.push(PlannedStep {
-                    text,
-                    span,
-                    at: None,
-                    after: None,
-                    lasts: None,
-                    round: None,
-                    has_names: false,
-                    step,
-                });
+                steps.push(PlannedStep::new(command.text.clone(), line.whole(), None, step));
             }
         }
         Ok(typed)
@@ -249,7 +229,7 @@ impl StepReader<'_, '_> {
 }
 
 /// Returns the name that a `let` defines, with an example of its value.
-fn defined_name(step: &Step) -> Option<(String, Named)> {
+pub fn defined_name(step: &Step) -> Option<(String, Named)> {
     let Step::Let(name, what) = step else { return None };
     let example = match what {
         Nameable::Node(_) => Named::Node(NodeNo(0)),
@@ -257,14 +237,6 @@ fn defined_name(step: &Step) -> Option<(String, Named)> {
         Nameable::Id(id) => Named::Id(*id),
     };
     Some((name.clone(), example))
-}
-
-/// Returns the default duration of a step without `for`.
-pub(super) fn usually_lasts(step: &Step) -> Option<Span> {
-    match step {
-        Step::Process(action, _) => action.usually_lasts(),
-        _ => None,
-    }
 }
 
 /// Where a script moves nodes to. What is wrong with a step is told when that is read.

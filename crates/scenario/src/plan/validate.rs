@@ -15,7 +15,7 @@ use crate::diagnostic::{Diagnostic, Topic};
 use crate::inquiry::{Asked, Inquiry};
 use crate::plan::validate::faults::FaultsInForce;
 use crate::plan::validate::reach::KnownAddresses;
-use crate::plan::{Formation, NodePlan, PlannedStep, WorkloadPlan};
+use crate::plan::{Formation, NodePlan, Plan, PlannedStep};
 use crate::roster::Roster;
 use crate::source::Bytes;
 use crate::step::{Command, Manner, Nameable, Pattern, ProcessAction, RedisCli, Step, check_name};
@@ -24,37 +24,27 @@ use sim_engine::admin::split_args;
 use sim_engine::network::NodeNo;
 use sim_store::time::{Span, Time, Wall};
 
-/// What a script begins with.
-pub(super) struct ScriptStart<'a> {
-    pub(super) roster: &'a Roster,
-    pub(super) nodes: &'a [NodePlan],
-    /// The cluster that runs from the beginning, if one does.
-    pub(super) formation: Option<Formation>,
-    /// Whether steps must do something.
-    pub(super) strict: bool,
-    pub(super) start: Wall,
-    /// The indices of the steps that follow an invalid line with unknown effects. From the first of them on, checks
-    /// that could be wrong because of those effects are skipped.
-    pub(super) gaps: &'a [usize],
-}
-
-/// Returns the errors in the sequence of the steps that could be parsed. `workloads` is `None` if some may be missing.
+/// Returns the errors in the sequence of the steps that could be parsed.
+///
+/// `gaps` are the indices of the steps that follow an invalid line with unknown effects. From the first of them on,
+/// checks that could be wrong because of those effects are skipped. `knows_workloads` is false if some may be missing.
 pub(super) fn check(
-    steps: &[PlannedStep],
-    ScriptStart { roster, nodes, formation, strict, start, gaps }: ScriptStart<'_>,
+    plan: &Plan,
+    gaps: &[usize],
     limit: Span,
-    workloads: Option<&[WorkloadPlan]>,
+    knows_workloads: bool,
 ) -> Vec<Diagnostic> {
-    let (knows_workloads, workloads) = (workloads.is_some(), workloads.unwrap_or_default());
-    let formed = formation.map_or(0, Formation::nodes);
+    let Plan { roster, nodes, steps, .. } = plan;
+    let workloads = if knows_workloads { plan.workloads.as_slice() } else { &[] };
+    let formed = plan.formation.map_or(0, Formation::nodes);
     let status = |node: NodeNo| {
         if u64::from(node.0) < formed { KnownStatus::Runs(None) } else { KnownStatus::NeverStarted }
     };
     let mut check = ScriptCheck {
         roster,
         nodes,
-        strict,
-        start,
+        strict: plan.strict,
+        start: plan.header.start,
         limit,
         earliest: Time::ZERO,
         status: roster.all().map(status).collect(),
@@ -76,7 +66,7 @@ pub(super) fn check(
         check.reach(step, &steps[number + 1..]);
         let is_after_gap = gaps.first().is_some_and(|&gap| gap <= number);
         let is_unknown = is_after_gap && depends_on_history(&step.step)
-            || !knows_workloads && is_about_workload(&step.step);
+            || !knows_workloads && step.step.is_about_workload();
         if !is_unknown {
             check.step(step);
         }
@@ -99,15 +89,11 @@ pub(super) fn check(
 
 /// Returns true if the check of a step needs more of the earlier steps than the status of processes.
 fn depends_on_history(step: &Step) -> bool {
-    is_about_workload(step)
+    step.is_about_workload()
         || matches!(
             step,
             Step::Disturb(_) | Step::WaitForTool(_) | Step::ExpectHeard(_) | Step::WaitHeard(..)
         )
-}
-
-fn is_about_workload(step: &Step) -> bool {
-    matches!(step, Step::StartWorkload(_) | Step::StopWorkload(_) | Step::ExpectWorkload(..))
 }
 
 const RAISE_LIMIT: &str = "raise `limit` at the top of the file";

@@ -16,7 +16,6 @@ mod pattern;
 mod process;
 mod sabotage;
 mod shell;
-mod show;
 mod text;
 mod timing;
 mod typed;
@@ -51,6 +50,7 @@ use crate::words::{Cursor, Line, Word};
 use sim_engine::invariants::Invariant;
 use sim_engine::network::NodeNo;
 use sim_engine::world::Fault;
+use sim_engine::world::points::DeathKind;
 use sim_store::rules::Version;
 use sim_store::time::{Span, Time, Wall};
 
@@ -133,6 +133,12 @@ impl Step {
         }
     }
 
+    /// Returns true if the step names a workload.
+    #[must_use]
+    pub fn is_about_workload(&self) -> bool {
+        matches!(self, Step::StartWorkload(_) | Step::StopWorkload(_) | Step::ExpectWorkload(..))
+    }
+
     /// Whether it only asks whether something is so, or waits until it is.
     #[must_use]
     pub fn is_question(&self) -> bool {
@@ -194,13 +200,13 @@ const VERBS: [(&str, Parse); 50] = [
     ("resume", process::parse),
     ("power-off", process::power_off),
     ("reboot", process::parse),
-    ("crash", sabotage::crash),
-    ("disarm", sabotage::disarm),
+    ("crash", |cursor, _| sabotage::arm(cursor, DeathKind::Kill)),
+    ("disarm", |cursor, _| network::on_nodes(cursor, Fault::Disarm)),
     ("slow", sabotage::slow),
     ("lose", sabotage::lose),
     ("tear", sabotage::tear),
-    ("snapshot", sabotage::snapshot),
-    ("restore", sabotage::restore),
+    ("snapshot", |cursor, _| network::on_nodes(cursor, Fault::Snapshot)),
+    ("restore", |cursor, _| network::on_nodes(cursor, Fault::Restore)),
     ("move", sabotage::relocate),
     ("upgrade", sabotage::upgrade),
     ("clock", network::clock),
@@ -219,10 +225,10 @@ const VERBS: [(&str, Parse); 50] = [
     ("send", client::send),
     ("listen", client::listen),
     ("let", name::parse),
-    ("log", show::log),
-    ("note", show::note),
-    ("#", show::note),
-    ("ask", show::ask),
+    ("log", |cursor, _| process::nodes_or_all(cursor).map(Step::Log)),
+    ("note", note),
+    ("#", note),
+    ("ask", |_, _| Ok(Step::Ask)),
     ("at", nested_at),
     ("after", nested_at),
 ];
@@ -388,6 +394,11 @@ fn unknown_verb(verb: &Word) -> Diagnostic {
         }),
     };
     Diagnostic::new(message, verb.span.clone(), "no step begins with this word").maybe_hint(hint)
+}
+
+/// `note TEXT`, `# TEXT`
+fn note(cursor: &mut Cursor<'_>, _: &Word) -> Result<Step, Diagnostic> {
+    Ok(Step::Note(cursor.rest().to_owned()))
 }
 
 fn nested_at(_: &mut Cursor<'_>, verb: &Word) -> Result<Step, Diagnostic> {

@@ -44,9 +44,6 @@ const ANY: [(&str, Selector); 3] = [
     ("replica", Selector::AnyReplica),
 ];
 
-/// The words that a selector can begin with.
-const OPENINGS: [(&str, ()); 4] = [("any", ()), ("owner", ()), ("replica", ()), ("master", ())];
-
 /// `let NAME = SELECTOR`, `let NAME = FIELD of NODE`, `let NAME = ID`
 pub(super) fn parse(cursor: &mut Cursor<'_>, _: &Word) -> Result<Step, Diagnostic> {
     let name = cursor.take("a name")?;
@@ -78,9 +75,7 @@ fn number(cursor: &mut Cursor<'_>) -> Result<Nameable, Diagnostic> {
 
 fn selector(cursor: &mut Cursor<'_>) -> Result<Selector, Diagnostic> {
     let what = "which node, or a number of CLUSTER INFO";
-    let opening = cursor.peek().cloned();
-    cursor.one_of(what, &OPENINGS)?;
-    match opening.as_ref().map_or("", |word| word.text.as_str()) {
+    match cursor.one_of(what, &["any", "owner", "replica", "master"].map(|word| (word, word)))? {
         "any" => cursor.one_of("`node`, `master` or `replica`", &ANY),
         "owner" => {
             cursor.keyword("of")?;

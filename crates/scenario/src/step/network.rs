@@ -13,12 +13,15 @@ use crate::words::{Cursor, Word};
 use sim_engine::network::{NodeNo, Site};
 use sim_engine::world::Fault;
 
-/// Every path from one of the first to one of the second.
-pub(super) fn pairs<T: From<NodeNo>>(from: &[NodeNo], to: &[NodeNo]) -> Vec<(T, T)> {
-    from.iter().flat_map(|&from| to.iter().map(move |&to| (from.into(), to.into()))).collect()
+/// `VERB NODE…`
+pub(super) fn on_nodes(
+    cursor: &mut Cursor<'_>,
+    fault: fn(NodeNo) -> Fault,
+) -> Result<Step, Diagnostic> {
+    Ok(each(&cursor.nodes(&[])?, fault))
 }
 
-/// The same for each of these nodes.
+/// The same fault for each of these nodes.
 pub(super) fn each(nodes: &[NodeNo], fault: impl Fn(NodeNo) -> Fault) -> Step {
     Step::Disturb(nodes.iter().map(|&node| fault(node)).collect())
 }
@@ -29,7 +32,8 @@ pub(super) fn each_way<T: From<NodeNo>>(
     to: &[NodeNo],
     fault: impl Fn(T, T) -> Fault,
 ) -> Step {
-    Step::Disturb(pairs(from, to).into_iter().map(|(from, to)| fault(from, to)).collect())
+    let pairs = from.iter().flat_map(|&from| to.iter().map(move |&to| (from, to)));
+    Step::Disturb(pairs.map(|(from, to)| fault(from.into(), to.into())).collect())
 }
 
 /// `partition NODE… | NODE… [| …]`; `rest` stands for all nodes that are not named.

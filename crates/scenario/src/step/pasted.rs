@@ -206,8 +206,9 @@ fn straighten_words(line: &mut Line) {
         for word in words.iter().filter(|word| !word.quoted) {
             let plain = with_hyphens(&word.text);
             let is_arrow = matches!(plain.as_str(), "→" | "⇒" | "⟶" | "->" | "-->");
-            let is_negative =
-                plain.strip_prefix('-').is_some_and(|rest| rest.starts_with(is_digit));
+            let is_negative = plain
+                .strip_prefix('-')
+                .is_some_and(|rest| rest.starts_with(|c: char| c.is_ascii_digit()));
             if is_arrow {
                 change(word.at, &word.text, "->".to_owned());
             } else if is_negative {
@@ -219,10 +220,6 @@ fn straighten_words(line: &mut Line) {
     for (place, plain) in changes.into_iter().rev() {
         line.replace(place, &plain);
     }
-}
-
-fn is_digit(c: char) -> bool {
-    c.is_ascii_digit()
 }
 
 fn with_hyphens(word: &str) -> String {

@@ -5,6 +5,7 @@ use crate::step::{Step, sabotage, workload};
 use crate::words::{Cursor, Word, unknown};
 use sim_engine::network::NodeNo;
 use sim_engine::world::Fault;
+use sim_engine::world::points::DeathKind;
 use sim_store::time::Span;
 
 /// What is done to a process.
@@ -110,8 +111,8 @@ pub(super) fn nodes_or_all(cursor: &mut Cursor<'_>) -> Result<Vec<NodeNo>, Diagn
 
 /// `power-off NODE…`, or `power-off NODE before fsync`
 pub(super) fn power_off(cursor: &mut Cursor<'_>, verb: &Word) -> Result<Step, Diagnostic> {
-    match sabotage::power_off_at(cursor)? {
-        Some(step) => Ok(step),
-        None => parse(cursor, verb),
+    match cursor.ahead().get(1).map(|word| word.text.as_str()) {
+        Some("before" | "after" | "at") => sabotage::arm(cursor, DeathKind::PowerOff),
+        _ => parse(cursor, verb),
     }
 }

@@ -108,27 +108,10 @@ pub(super) fn swizzle(cursor: &mut Cursor<'_>, _: &Word) -> Result<Step, Diagnos
     Ok(Step::Pattern(Pattern::Swizzle { nodes, every: every(cursor)? }))
 }
 
-/// `crash NODE before fsync`, `crash NODE after vote`, `crash NODE before send FAIL`
-pub(super) fn crash(cursor: &mut Cursor<'_>, _: &Word) -> Result<Step, Diagnostic> {
+/// `NODE before fsync`, `NODE after vote` or `NODE before send FAIL`, after `crash` or `power-off`.
+pub(super) fn arm(cursor: &mut Cursor<'_>, blow: DeathKind) -> Result<Step, Diagnostic> {
     let node = cursor.node()?;
-    let armed = Armed { point: point(cursor)?, blow: DeathKind::Kill };
-    Ok(Step::Disturb(vec![Fault::Arm(node, armed)]))
-}
-
-/// `disarm NODE…`
-pub(super) fn disarm(cursor: &mut Cursor<'_>, _: &Word) -> Result<Step, Diagnostic> {
-    Ok(each(&cursor.nodes(&[])?, Fault::Disarm))
-}
-
-/// Reads where `power-off NODE` has a point behind it.
-pub(super) fn power_off_at(cursor: &mut Cursor<'_>) -> Result<Option<Step>, Diagnostic> {
-    let is_point = |word: &Word| ["before", "after", "at"].contains(&word.text.as_str());
-    if !cursor.ahead().get(1).is_some_and(is_point) {
-        return Ok(None);
-    }
-    let node = cursor.node()?;
-    let armed = Armed { point: point(cursor)?, blow: DeathKind::PowerOff };
-    Ok(Some(Step::Disturb(vec![Fault::Arm(node, armed)])))
+    Ok(Fault::Arm(node, Armed { point: point(cursor)?, blow }).into())
 }
 
 fn point(cursor: &mut Cursor<'_>) -> Result<Point, Diagnostic> {
@@ -184,16 +167,6 @@ pub(super) fn lose(cursor: &mut Cursor<'_>, _: &Word) -> Result<Step, Diagnostic
         cursor.one_of("`nodes.conf` or `disk`", &[("nodes.conf", false), ("disk", true)])?;
     let nodes = cursor.nodes(&[])?;
     Ok(each(&nodes, if whole { Fault::LoseDisk } else { Fault::LoseConfig }))
-}
-
-/// `snapshot NODE…`
-pub(super) fn snapshot(cursor: &mut Cursor<'_>, _: &Word) -> Result<Step, Diagnostic> {
-    Ok(each(&cursor.nodes(&[])?, Fault::Snapshot))
-}
-
-/// `restore NODE…`
-pub(super) fn restore(cursor: &mut Cursor<'_>, _: &Word) -> Result<Step, Diagnostic> {
-    Ok(each(&cursor.nodes(&[])?, Fault::Restore))
 }
 
 /// `tear nodes.conf NODE…`

@@ -78,16 +78,15 @@ impl RedisCli {
     /// Whether it is a session: no command and no `--cluster`.
     #[must_use]
     pub fn is_session(&self) -> bool {
-        let words: Vec<&str> = self.words.iter().map(String::as_str).collect();
-        !self.is_cluster_manager() && client_options(&words).command.is_none()
+        !self.is_cluster_manager() && client_options(&self.words).command.is_none()
     }
 
     /// Whether the last argument of its command is what is typed into it (`-x`).
     #[must_use]
     pub fn reads_argument(&self) -> bool {
-        let words: Vec<&str> = self.words.iter().map(String::as_str).collect();
-        let command = client_options(&words).command;
-        !self.is_cluster_manager() && command.is_some_and(|at| words[..at].contains(&"-x"))
+        let command = client_options(&self.words).command;
+        !self.is_cluster_manager()
+            && command.is_some_and(|at| self.words[..at].iter().any(|word| word == "-x"))
     }
 
     /// Whether redis-cli can be connected to this port, which its prompt shows: it may have been redirected.
@@ -99,15 +98,13 @@ impl RedisCli {
 
     /// The port that it connects to.
     pub(crate) fn port(&self) -> u16 {
-        let words: Vec<&str> = self.words.iter().map(String::as_str).collect();
-        let said = client_options(&words).port.and_then(|at| words[at].parse().ok());
+        let said = client_options(&self.words).port.and_then(|at| self.words[at].parse().ok());
         said.unwrap_or(USUAL_PORT)
     }
 
     /// The words of the command that it sends; none for a session, and for the cluster manager.
     pub fn command(&self) -> &[String] {
-        let words: Vec<&str> = self.words.iter().map(String::as_str).collect();
-        match client_options(&words).command {
+        match client_options(&self.words).command {
             Some(at) if !self.is_cluster_manager() => &self.words[at..],
             _ => &[],
         }
@@ -356,18 +353,18 @@ pub(super) fn option_places(words: &[&str]) -> Vec<usize> {
     places
 }
 
-pub(super) fn client_options(words: &[&str]) -> ClientOptions {
+pub(super) fn client_options(words: &[impl AsRef<str>]) -> ClientOptions {
     let mut options = ClientOptions { port: None, command: None };
     let mut at = 0;
-    while let Some(word) = words.get(at) {
+    while let Some(word) = words.get(at).map(AsRef::<str>::as_ref) {
         if !word.starts_with('-') {
             options.command = Some(at);
             break;
         }
-        if *word == "-p" && at + 1 < words.len() {
+        if word == "-p" && at + 1 < words.len() {
             options.port = Some(at + 1);
         }
-        at += if WITH_VALUE.contains(word) { 2 } else { 1 };
+        at += if WITH_VALUE.contains(&word) { 2 } else { 1 };
     }
     options
 }

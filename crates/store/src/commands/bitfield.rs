@@ -146,10 +146,7 @@ fn carry_out(db: &mut Db<'_>, actions: &[(Bitfield, FieldAction)]) -> CommandRes
     let (replies, changes): (Vec<Reply>, Vec<bool>) =
         actions.iter().map(|(field, action)| act(bytes, *field, *action)).unzip();
     let changes = changes.iter().filter(|is_changed| **is_changed || counts).count();
-    if changes > 0 {
-        db.touch(&key);
-        db.server.count_changes(changes);
-    }
+    db.changed(&key, changes);
     Ok(Reply::Array(replies))
 }
 

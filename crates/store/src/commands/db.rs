@@ -23,10 +23,10 @@ pub trait DbHost {
     /// Returns the slots whose keys KEYS, SCAN, RANDOMKEY and DBSIZE must skip.
     fn hidden_slots(&self) -> SlotSet;
 
-    /// Notifies the clients that watch, track or are blocked on a key, and counts `changes` to it.
+    /// Notifies the clients that watch, track or are blocked on a key, and counts `changes` for save points.
+    /// A command that counts none is not propagated.
     fn touch(&mut self, key: &[u8], changes: usize);
-    /// Counts changes for save points. A command that counts none is not propagated.
-    fn count_changes(&mut self, changes: usize);
+
     /// Propagates a command at once.
     fn propagate(&mut self, command: Args);
     /// Propagates a command in place of the running one. Several of them form a transaction.
@@ -137,6 +137,16 @@ impl<'a> Db<'a> {
         Ok(())
     }
 
+    /// Stores a result of `len` elements and replies with that number. An empty result deletes the key.
+    pub(super) fn store(&mut self, key: Key<'_>, len: usize, value: Value) -> CommandResult {
+        if len == 0 {
+            self.delete(key);
+        } else {
+            self.put(key, value)?;
+        }
+        Ok(Reply::Int(len as i64))
+    }
+
     /// Sets a key to a string without a TTL.
     pub(super) fn put_string<'k>(&mut self, key: impl Into<Key<'k>>, string: &[u8]) {
         let (key, keys) = (key.into(), self.keys_mut());
@@ -158,6 +168,34 @@ impl<'a> Db<'a> {
     /// Reports one change to a key.
     pub(super) fn touched(&mut self, key: &[u8]) {
         self.server.touch(key, 1);
+    }
+
+    /// Reports the changes to a key, if there are any.
+    pub(super) fn changed(&mut self, key: &[u8], changes: usize) {
+        if changes > 0 {
+            self.server.touch(key, changes);
+        }
+    }
+
+    /// Reports the changes to a set or a sorted set, if there are any, and deletes it if it is now empty.
+    pub(super) fn set_changed(&mut self, key: Key<'_>, changes: usize) {
+        if changes > 0 {
+            self.remove_if_empty(key);
+            self.server.touch(&key, changes);
+        }
+    }
+
+    /// Deletes a list, a set or a sorted set that has lost its last element.
+    pub(super) fn remove_if_empty(&mut self, key: Key<'_>) {
+        let is_empty = match self.keys().get(key).map(|entry| &entry.value) {
+            Some(Value::List(list)) => list.is_empty(),
+            Some(Value::Set(set)) => set.is_empty(),
+            Some(Value::SortedSet(set)) => set.is_empty(),
+            _ => false,
+        };
+        if is_empty {
+            self.keys_mut().remove(key);
+        }
     }
 
     /// Reports that a key was modified, without counting a change.

@@ -28,6 +28,8 @@ impl CommandError {
     pub const NOT_AN_INT: CommandError = CommandError::fixed(
         "ERR value is out of range, value must between -2147483648 and 2147483647",
     );
+    /// An argument is not a floating-point number.
+    pub const NOT_A_FLOAT: CommandError = CommandError::fixed("ERR value is not a valid float");
     /// A count is negative.
     pub const NOT_POSITIVE: CommandError =
         CommandError::fixed("ERR value is out of range, must be positive");

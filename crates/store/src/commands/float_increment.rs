@@ -5,7 +5,6 @@ use crate::keys::keyspace::Value;
 use crate::resp3::Reply;
 use crate::text::long_double::{LongDouble, LongDoubleText};
 
-const NOT_A_FLOAT: CommandError = CommandError::fixed("ERR value is not a valid float");
 const NOT_FINITE: CommandError = CommandError::fixed("ERR increment would produce NaN or Infinity");
 
 /// A sum as text. There is none if any of it is infinite.
@@ -24,8 +23,8 @@ pub fn incrbyfloat(db: &mut Db<'_>) -> CommandResult {
         Some(Value::String(bytes)) => LongDouble::parse(bytes),
         Some(_) => return Err(CommandError::WRONG_TYPE),
     };
-    let before = before.ok_or(NOT_A_FLOAT)?;
-    let after = sum(before, LongDouble::parse(db.word(2)).ok_or(NOT_A_FLOAT)?)?;
+    let before = before.ok_or(CommandError::NOT_A_FLOAT)?;
+    let after = sum(before, LongDouble::parse(db.word(2)).ok_or(CommandError::NOT_A_FLOAT)?)?;
     db.keys_mut().insert_string(key, after.as_bytes());
     db.touched(&key);
     // Replicas need not add in the same way.
@@ -36,7 +35,7 @@ pub fn incrbyfloat(db: &mut Db<'_>) -> CommandResult {
 /// HINCRBYFLOAT key field increment
 pub fn hincrbyfloat(db: &mut Db<'_>) -> CommandResult {
     let (key, field) = (db.key(1), db.word(2));
-    let step = LongDouble::parse(db.word(3)).ok_or(NOT_A_FLOAT)?;
+    let step = LongDouble::parse(db.word(3)).ok_or(CommandError::NOT_A_FLOAT)?;
     if step == LongDoubleText::Infinite {
         return Err(CommandError::fixed("ERR value is NaN or Infinity"));
     }

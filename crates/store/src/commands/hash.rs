@@ -26,15 +26,9 @@ pub(super) fn replace(
 
 /// Sets fields, in a new hash if there is none; returns how many are new.
 pub(super) fn put(db: &mut Db<'_>, key: Key<'_>, pairs: &[Vec<u8>]) -> Result<usize, CommandError> {
-    if write(db, key)?.is_none() {
-        db.keys_mut().insert(key, Value::Hash(Hash::default()));
-    }
-    let hash = write(db, key)?;
-    let new = hash.map_or(0, |hash| {
-        pairs.chunks_exact(2).filter(|pair| hash.insert(&pair[0], &pair[1])).count()
-    });
-    db.touch(&key);
-    db.server.count_changes(pairs.len() / 2);
+    let hash = write_or_create(db, key)?;
+    let new = pairs.chunks_exact(2).filter(|pair| hash.insert(&pair[0], &pair[1])).count();
+    db.server.touch(&key, pairs.len() / 2);
     Ok(new)
 }
 
@@ -78,7 +72,12 @@ fn field_of(hash: Option<&Hash>, field: &[u8]) -> Reply {
 
 /// `HMGET key field [field …]`
 pub fn hmget(db: &mut Db<'_>) -> CommandResult {
-    let (key, fields) = (db.key(1), &db.args[2..]);
+    values(db, &db.args[2..])
+}
+
+/// Replies with the values of these fields, and nil for those that are missing.
+pub(super) fn values(db: &mut Db<'_>, fields: &[Vec<u8>]) -> CommandResult {
+    let key = db.key(1);
     check_fields(db, fields)?;
     let hash = read(db, key)?;
     Ok(Reply::Array(fields.iter().map(|field| field_of(hash, field)).collect()))
@@ -92,10 +91,7 @@ pub fn hdel(db: &mut Db<'_>) -> CommandResult {
     if hash.fields.is_empty() {
         db.keys_mut().remove(key);
     }
-    if deleted > 0 {
-        db.touch(&key);
-        db.server.count_changes(deleted);
-    }
+    db.changed(&key, deleted);
     Ok(Reply::Int(deleted as i64))
 }
 
@@ -170,13 +166,7 @@ pub fn hrandfield(db: &mut Db<'_>) -> CommandResult {
     let drawn = db.draw_places(len, question)?;
     let hash = match db.keys().get(key).map(|entry| &entry.value) {
         Some(Value::Hash(hash)) if len > 0 => hash,
-        _ => {
-            return Ok(if question.count.is_none() {
-                Reply::Nil
-            } else {
-                Reply::Array(Vec::new())
-            });
-        }
+        _ => return Ok(question.count.map_or(Reply::Nil, |_| Reply::Array(Vec::new()))),
     };
     let pairs = drawn.into_iter().filter_map(|at| hash.fields.get_index(at));
     let mut shown = pairs.map(|(field, value)| match question.in_pairs {
@@ -191,7 +181,7 @@ pub fn hrandfield(db: &mut Db<'_>) -> CommandResult {
 }
 
 /// Checks that a reply with the values of these fields fits into memory. A field can be listed any number of times.
-pub(super) fn check_fields(db: &mut Db<'_>, fields: &[Vec<u8>]) -> Result<(), CommandError> {
+fn check_fields(db: &mut Db<'_>, fields: &[Vec<u8>]) -> Result<(), CommandError> {
     let Some(Value::Hash(hash)) = db.keys().get(db.key(1)).map(|entry| &entry.value) else {
         return Ok(());
     };

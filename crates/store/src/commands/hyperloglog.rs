@@ -28,8 +28,7 @@ pub fn pfadd(db: &mut Db<'_>) -> CommandResult {
         all.forget();
         db.keys_mut().insert_string(key, &all.write());
         db.keys_mut().make_raw(key);
-        db.touch(&key);
-        db.server.count_changes(changes);
+        db.server.touch(&key, changes);
     }
     Ok(Reply::Int(i64::from(changes > 0)))
 }

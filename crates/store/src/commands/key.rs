@@ -1,9 +1,9 @@
 //! Keys whatever they hold: deleting, renaming, expiring, counting.
 
 use crate::commands::error::{self, CommandResult, text};
-use crate::commands::{CommandError, Db};
+use crate::commands::{CommandError, Db, TimeUnit};
 use crate::keys::footprint::Footprint;
-use crate::keys::keyspace::{Keyspace, StoredValue, Value};
+use crate::keys::keyspace::{StoredValue, Value};
 use crate::resp3::Reply;
 use crate::rules::Since;
 use crate::slot::Slot;
@@ -131,13 +131,12 @@ impl ExpireOptions {
     }
 }
 
-/// EXPIRE and its like: `unit` milliseconds each, counted from `base`.
-fn expire_at(db: &mut Db<'_>, base: Millis, unit: i64) -> CommandResult {
+/// `EXPIRE|PEXPIRE|EXPIREAT|PEXPIREAT key time [NX|XX|GT|LT]`
+pub fn expire(db: &mut Db<'_>, unit: TimeUnit) -> CommandResult {
     let key = db.word(1);
     let time = db.integer(2)?;
     let options = ExpireOptions::parse(&db.args[3..])?;
-    let deadline = time.checked_mul(unit).and_then(|span| span.checked_add(base.0));
-    let Some(deadline) = deadline.map(Millis) else {
+    let Some(deadline) = unit.deadline(time, db.now) else {
         return Err(CommandError::err(format_args!("invalid expire time in {}", db.name)));
     };
     if !db.exists(key) {
@@ -160,69 +159,22 @@ fn expire_at(db: &mut Db<'_>, base: Millis, unit: i64) -> CommandResult {
     Ok(Reply::Int(1))
 }
 
-/// `EXPIRE key seconds [NX|XX|GT|LT]`
-pub fn expire(db: &mut Db<'_>) -> CommandResult {
-    let now = db.now;
-    expire_at(db, now, 1_000)
-}
-
-/// `PEXPIRE key milliseconds [NX|XX|GT|LT]`
-pub fn pexpire(db: &mut Db<'_>) -> CommandResult {
-    let now = db.now;
-    expire_at(db, now, 1)
-}
-
-/// `EXPIREAT key seconds [NX|XX|GT|LT]`
-pub fn expireat(db: &mut Db<'_>) -> CommandResult {
-    expire_at(db, Millis(0), 1_000)
-}
-
-/// `PEXPIREAT key milliseconds [NX|XX|GT|LT]`
-pub fn pexpireat(db: &mut Db<'_>) -> CommandResult {
-    expire_at(db, Millis(0), 1)
-}
-
-/// How long a key has to live; −1 for ever, −2 if it is not there.
-fn time_left(db: &mut Db<'_>) -> i64 {
+/// `TTL|PTTL|EXPIRETIME|PEXPIRETIME key`: -2 if the key does not exist, and -1 if it does not expire.
+pub fn ttl(db: &mut Db<'_>, unit: TimeUnit) -> CommandResult {
     let key = db.word(1);
     if db.read(key).is_none() {
-        return -2;
+        return Ok(Reply::Int(-2));
     }
-    match db.keys().get(key).and_then(|entry| entry.expires) {
-        Some(deadline) => (deadline - db.now).0.max(0),
+    let millis = match db.keys().get(key).and_then(|entry| entry.expires) {
         None => -1,
-    }
-}
-
-/// TTL key: rounded to the nearest second.
-pub fn ttl(db: &mut Db<'_>) -> CommandResult {
-    let left = time_left(db);
-    Ok(Reply::Int(if left < 0 { left } else { left.saturating_add(500) / 1_000 }))
-}
-
-/// PTTL key
-pub fn pttl(db: &mut Db<'_>) -> CommandResult {
-    Ok(Reply::Int(time_left(db)))
-}
-
-/// Returns the expiry of a key in Unix milliseconds: -1 if it has none, -2 if the key does not exist.
-fn deadline(db: &mut Db<'_>) -> i64 {
-    let key = db.word(1);
-    if db.read(key).is_none() {
-        return -2;
-    }
-    db.keys().get(key).and_then(|entry| entry.expires).map_or(-1, |deadline| deadline.0)
-}
-
-/// EXPIRETIME key: rounded to the nearest second.
-pub fn expiretime(db: &mut Db<'_>) -> CommandResult {
-    let deadline = deadline(db);
-    Ok(Reply::Int(if deadline < 0 { deadline } else { deadline.saturating_add(500) / 1_000 }))
-}
-
-/// PEXPIRETIME key
-pub fn pexpiretime(db: &mut Db<'_>) -> CommandResult {
-    Ok(Reply::Int(deadline(db)))
+        Some(deadline) if unit.is_absolute => deadline.0,
+        Some(deadline) => (deadline - db.now).0.max(0),
+    };
+    Ok(Reply::Int(if millis < 0 {
+        millis
+    } else {
+        millis.saturating_add(unit.millis / 2) / unit.millis
+    }))
 }
 
 /// PERSIST key
@@ -263,19 +215,11 @@ fn rename_to(db: &mut Db<'_>, overwrite: bool) -> Result<bool, CommandError> {
     }
     db.keys_mut().remove(to);
     if let Some(entry) = db.keys_mut().remove(from) {
-        insert(db.keys_mut(), to, entry);
+        db.keys_mut().insert_entry(to, entry);
     }
     db.touch(from);
     db.touched(to);
     Ok(true)
-}
-
-fn insert(keys: &mut Keyspace, key: &[u8], entry: StoredValue) {
-    keys.insert(key, entry.value);
-    keys.set_expiry(key, entry.expires);
-    if entry.raw {
-        keys.make_raw(key);
-    }
 }
 
 /// `COPY source destination [DB 0] [REPLACE]`
@@ -313,7 +257,7 @@ pub fn copy(db: &mut Db<'_>) -> CommandResult {
     db.server.reserve(db.keys().get(from).map_or(0, Footprint::footprint))?;
     db.keys_mut().remove(to);
     if let Some(entry) = db.keys().get(from).cloned() {
-        insert(db.keys_mut(), to, entry);
+        db.keys_mut().insert_entry(to, entry);
     }
     db.touched(to);
     Ok(Reply::Int(1))

@@ -8,8 +8,10 @@ use crate::resp3::Reply;
 
 /// An end of a list.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum ListEnd {
+pub enum ListEnd {
+    /// LEFT
     Head,
+    /// RIGHT
     Tail,
 }
 
@@ -60,52 +62,26 @@ accessors!(List, List);
 /// Counts `changes` to a list, and deletes its key if nothing is left of it.
 pub(super) fn changed<'k>(db: &mut Db<'_>, key: impl Into<Key<'k>>, changes: usize) {
     let key = key.into();
-    let entry = db.keys().get(key);
-    if entry.is_some_and(|entry| matches!(&entry.value, Value::List(list) if list.is_empty())) {
-        db.keys_mut().remove(key);
-    }
-    db.touch(&key);
-    db.server.count_changes(changes);
+    db.remove_if_empty(key);
+    db.server.touch(&key, changes);
 }
 
-fn push(db: &mut Db<'_>, end: ListEnd, only_existing: bool) -> CommandResult {
+/// `LPUSH|RPUSH key element [element …]`
+pub fn push(db: &mut Db<'_>, end: ListEnd) -> CommandResult {
     let key = db.key(1);
     let elements = &db.args[2..];
-    if write(db, key)?.is_none() {
-        if only_existing {
-            return Ok(Reply::Int(0));
-        }
-        db.keys_mut().insert(key, Value::List(List::new()));
+    let list = write_or_create(db, key)?;
+    for element in elements {
+        end.push(list, element.clone());
     }
-    let mut len = 0;
-    if let Some(list) = write(db, key)? {
-        for element in elements {
-            end.push(list, element.clone());
-        }
-        len = list.len();
-    }
+    let len = list.len();
     changed(db, key, elements.len());
     Ok(Reply::Int(len as i64))
 }
 
-/// `LPUSH key element [element …]`
-pub fn lpush(db: &mut Db<'_>) -> CommandResult {
-    push(db, ListEnd::Head, false)
-}
-
-/// `RPUSH key element [element …]`
-pub fn rpush(db: &mut Db<'_>) -> CommandResult {
-    push(db, ListEnd::Tail, false)
-}
-
-/// `LPUSHX key element [element …]`
-pub fn lpushx(db: &mut Db<'_>) -> CommandResult {
-    push(db, ListEnd::Head, true)
-}
-
-/// `RPUSHX key element [element …]`
-pub fn rpushx(db: &mut Db<'_>) -> CommandResult {
-    push(db, ListEnd::Tail, true)
+/// `LPUSHX|RPUSHX key element [element …]`
+pub fn push_existing(db: &mut Db<'_>, end: ListEnd) -> CommandResult {
+    if write(db, db.key(1))?.is_none() { Ok(Reply::Int(0)) } else { push(db, end) }
 }
 
 /// LINSERT key BEFORE|AFTER pivot element
@@ -162,7 +138,8 @@ pub fn lset(db: &mut Db<'_>) -> CommandResult {
     Ok(Reply::ok())
 }
 
-fn pop(db: &mut Db<'_>, end: ListEnd) -> CommandResult {
+/// `LPOP|RPOP key [count]`
+pub fn pop(db: &mut Db<'_>, end: ListEnd) -> CommandResult {
     let key = db.key(1);
     let count = match db.args {
         [_, _] => None,
@@ -180,16 +157,6 @@ fn pop(db: &mut Db<'_>, end: ListEnd) -> CommandResult {
         Some(_) => Reply::Array(popped),
         None => popped.pop().unwrap_or(Reply::Nil),
     })
-}
-
-/// `LPOP key [count]`
-pub fn lpop(db: &mut Db<'_>) -> CommandResult {
-    pop(db, ListEnd::Head)
-}
-
-/// `RPOP key [count]`
-pub fn rpop(db: &mut Db<'_>) -> CommandResult {
-    pop(db, ListEnd::Tail)
 }
 
 /// LRANGE key start stop
@@ -302,14 +269,13 @@ pub fn lrem(db: &mut Db<'_>) -> CommandResult {
     Ok(Reply::Int(doomed.len() as i64))
 }
 
-pub(super) fn move_element(db: &mut Db<'_>, from: ListEnd, to: ListEnd) -> CommandResult {
+/// `RPOPLPUSH source destination`, and the common part of LMOVE and BLMOVE
+pub fn move_element(db: &mut Db<'_>, from: ListEnd, to: ListEnd) -> CommandResult {
     let (source, target) = (db.key(1), db.key(2));
     if write(db, source)?.is_none() {
         return Ok(Reply::Nil);
     }
-    if write(db, target)?.is_none() {
-        db.keys_mut().insert(target, Value::List(List::new()));
-    }
+    write_or_create(db, target)?;
     let element = write(db, source)?.and_then(|list| from.pop(list)).unwrap_or_default();
     if let Some(list) = write(db, target)? {
         to.push(list, element.clone());
@@ -323,9 +289,4 @@ pub(super) fn move_element(db: &mut Db<'_>, from: ListEnd, to: ListEnd) -> Comma
 pub fn lmove(db: &mut Db<'_>) -> CommandResult {
     let (from, to) = (ListEnd::parse(db.word(3))?, ListEnd::parse(db.word(4))?);
     move_element(db, from, to)
-}
-
-/// RPOPLPUSH source destination
-pub fn rpoplpush(db: &mut Db<'_>) -> CommandResult {
-    move_element(db, ListEnd::Tail, ListEnd::Head)
 }

@@ -43,20 +43,11 @@ fn pop_or_block(db: &mut Db<'_>, popping: Popping) -> BlockingResult {
     })
 }
 
-fn pop_one_or_block(db: &mut Db<'_>, from: ListEnd) -> BlockingResult {
+/// `BLPOP|BRPOP key [key …] timeout`
+pub fn pop_one_or_block(db: &mut Db<'_>, from: ListEnd) -> BlockingResult {
     let last = db.args.len() - 1;
     let (until, keys) = (db.deadline_in_seconds(last)?, db.args[1..last].to_vec());
     pop_or_block(db, Popping { until, keys, from, target: None, count: None })
-}
-
-/// `BLPOP key [key …] timeout`
-pub fn blpop(db: &mut Db<'_>) -> BlockingResult {
-    pop_one_or_block(db, ListEnd::Head)
-}
-
-/// `BRPOP key [key …] timeout`
-pub fn brpop(db: &mut Db<'_>) -> BlockingResult {
-    pop_one_or_block(db, ListEnd::Tail)
 }
 
 fn multi_pop(db: &Db<'_>, first: usize, until: Option<Millis>) -> Result<Popping, CommandError> {
@@ -76,7 +67,8 @@ pub fn blmpop(db: &mut Db<'_>) -> BlockingResult {
     pop_or_block(db, popping)
 }
 
-fn move_or_block(db: &mut Db<'_>, from: ListEnd, to: ListEnd) -> BlockingResult {
+/// `BRPOPLPUSH source destination timeout`, and the common part of BLMOVE
+pub fn move_or_block(db: &mut Db<'_>, from: ListEnd, to: ListEnd) -> BlockingResult {
     let until = db.deadline_in_seconds(db.args.len() - 1)?;
     let (source, target) = (db.word(1), db.word(2));
     if list::write(db, source.into())?.is_none() {
@@ -105,11 +97,6 @@ fn propagate_move(db: &mut Db<'_>, source: &[u8], target: &[u8], from: ListEnd, 
 /// `BLMOVE source destination LEFT|RIGHT LEFT|RIGHT timeout`
 pub fn blmove(db: &mut Db<'_>) -> BlockingResult {
     move_or_block(db, ListEnd::parse(db.word(3))?, ListEnd::parse(db.word(4))?)
-}
-
-/// `BRPOPLPUSH source destination timeout`
-pub fn brpoplpush(db: &mut Db<'_>) -> BlockingResult {
-    move_or_block(db, ListEnd::Tail, ListEnd::Head)
 }
 
 /// Serves a blocked client from the list at `key`. Returns `None` if the client has to keep waiting.
@@ -147,11 +134,7 @@ pub fn serve(
 }
 
 fn push(db: &mut Db<'_>, key: &[u8], to: ListEnd, element: &[u8]) -> Result<(), CommandError> {
-    if !db.exists(key) {
-        db.keys_mut().insert(key, Value::List(List::new()));
-    }
-    let list = list::write(db, key.into())?.ok_or(CommandError::WRONG_TYPE)?;
-    to.push(list, element.to_vec());
+    to.push(list::write_or_create(db, key.into())?, element.to_vec());
     db.touch(key);
     Ok(())
 }

@@ -3,7 +3,8 @@
 //! A handler gets a [`Db`]: its arguments, the keyspace, and the few services that it needs from the [`DbHost`]. The
 //! server has already checked arity, permissions and the slot of the keys.
 
-/// Defines `read` and `write` for a data type: they return the value of a key, or WRONGTYPE for another type.
+/// Defines `read`, `write` and `write_or_create` for a data type: they return the value of a key, or WRONGTYPE for
+/// another type.
 macro_rules! accessors {
     ($variant:ident, $type:ty) => {
         pub(super) fn read<'d>(
@@ -26,6 +27,16 @@ macro_rules! accessors {
                 Some(Value::$variant(value)) => Ok(Some(value)),
                 Some(_) => Err(CommandError::WRONG_TYPE),
             }
+        }
+
+        pub(super) fn write_or_create<'d>(
+            db: &'d mut Db<'_>,
+            key: Key<'_>,
+        ) -> Result<&'d mut $type, CommandError> {
+            if !db.exists(key) {
+                db.keys_mut().insert(key, Value::$variant(<$type>::default()));
+            }
+            write(db, key)?.ok_or(CommandError::WRONG_TYPE)
         }
     };
 }
@@ -51,6 +62,17 @@ pub mod sort;
 pub mod sorted_set;
 pub mod stream;
 pub mod string;
+mod time_unit;
 
 pub use db::{Db, DbHost};
 pub use error::{CommandError, CommandResult};
+pub use time_unit::TimeUnit;
+
+/// The order in which a command goes through a sorted set or a stream.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Direction {
+    /// Ascending.
+    Forward,
+    /// Descending.
+    Reverse,
+}

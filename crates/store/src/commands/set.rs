@@ -10,28 +10,12 @@ use crate::resp3::Reply;
 
 accessors!(Set, Set);
 
-/// Counts `changes` to a set, and deletes its key if nothing is left of it.
-fn changed(db: &mut Db<'_>, key: Key<'_>, changes: usize) {
-    if changes == 0 {
-        return;
-    }
-    if matches!(db.keys().get(key).map(|entry| &entry.value), Some(Value::Set(set)) if set.is_empty())
-    {
-        db.keys_mut().remove(key);
-    }
-    db.touch(&key);
-    db.server.count_changes(changes);
-}
-
 /// `SADD key member [member …]`
 pub fn sadd(db: &mut Db<'_>) -> CommandResult {
     let (key, members) = (db.key(1), &db.args[2..]);
-    if write(db, key)?.is_none() {
-        db.keys_mut().insert(key, Value::Set(Set::default()));
-    }
-    let set = write(db, key)?;
-    let added = set.map_or(0, |set| members.iter().filter(|member| set.insert(member)).count());
-    changed(db, key, added);
+    let set = write_or_create(db, key)?;
+    let added = members.iter().filter(|member| set.insert(member)).count();
+    db.set_changed(key, added);
     Ok(Reply::Int(added as i64))
 }
 
@@ -40,7 +24,7 @@ pub fn srem(db: &mut Db<'_>) -> CommandResult {
     let (key, members) = (db.key(1), &db.args[2..]);
     let set = write(db, key)?;
     let removed = set.map_or(0, |set| members.iter().filter(|member| set.remove(member)).count());
-    changed(db, key, removed);
+    db.set_changed(key, removed);
     Ok(Reply::Int(removed as i64))
 }
 
@@ -51,19 +35,16 @@ pub fn smove(db: &mut Db<'_>) -> CommandResult {
         return Ok(Reply::Int(0));
     }
     let found = write(db, source)?.is_some_and(|set| set.contains(member));
-    let target_is_set = write(db, target)?.is_some();
+    write(db, target)?;
     if *source == *target || !found {
         return Ok(Reply::Int(i64::from(found)));
     }
     if let Some(set) = write(db, source)? {
         set.remove(member);
     }
-    if !target_is_set {
-        db.keys_mut().insert(target, Value::Set(Set::default()));
-    }
-    let added = write(db, target)?.is_some_and(|set| set.insert(member));
+    let added = write_or_create(db, target)?.insert(member);
     db.touch(&target);
-    changed(db, source, 1 + usize::from(added));
+    db.set_changed(source, 1 + usize::from(added));
     Ok(Reply::Int(1))
 }
 
@@ -126,7 +107,7 @@ pub fn spop(db: &mut Db<'_>) -> CommandResult {
             set.remove(member);
         }
     }
-    changed(db, key, popped.len());
+    db.set_changed(key, popped.len());
     if count.is_some() && db.keys().get(key).is_none() {
         db.propagate_instead([b"DEL", key.bytes]);
     } else {
@@ -167,20 +148,23 @@ pub fn srandmember(db: &mut Db<'_>) -> CommandResult {
     })
 }
 
-/// How sets are put together.
+/// How sets or sorted sets are combined.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Operation {
+pub enum Combination {
+    /// The members of all sets.
     Intersection,
+    /// The members of any set.
     Union,
+    /// The members of the first set that no other has.
     Difference,
 }
 
 /// Puts the sets of several keys together. The result is in the order of a set.
-fn combine(db: &mut Db<'_>, keys: &[Vec<u8>], operation: Operation) -> Result<Set, CommandError> {
+fn combine(db: &mut Db<'_>, keys: &[Vec<u8>], operation: Combination) -> Result<Set, CommandError> {
     let mut result: Option<BTreeSet<Vec<u8>>> = None;
     for key in keys {
         let set = read(db, key.into())?;
-        if set.is_none() && operation == Operation::Intersection {
+        if set.is_none() && operation == Combination::Intersection {
             // Redis does not look at the keys behind.
             return Ok(Set::default());
         }
@@ -188,9 +172,9 @@ fn combine(db: &mut Db<'_>, keys: &[Vec<u8>], operation: Operation) -> Result<Se
             set.map(Set::members).unwrap_or_default().into_iter().collect();
         result = Some(match (result, operation) {
             (None, _) => members,
-            (Some(before), Operation::Intersection) => &before & &members,
-            (Some(before), Operation::Union) => &before | &members,
-            (Some(before), Operation::Difference) => &before - &members,
+            (Some(before), Combination::Intersection) => &before & &members,
+            (Some(before), Combination::Union) => &before | &members,
+            (Some(before), Combination::Difference) => &before - &members,
         });
     }
     let mut set = Set::default();
@@ -200,20 +184,16 @@ fn combine(db: &mut Db<'_>, keys: &[Vec<u8>], operation: Operation) -> Result<Se
     Ok(set)
 }
 
-fn show(db: &mut Db<'_>, operation: Operation) -> CommandResult {
+/// `SINTER|SUNION|SDIFF key [key …]`
+pub fn combine_and_reply(db: &mut Db<'_>, operation: Combination) -> CommandResult {
     Ok(Reply::Set(bulks(combine(db, &db.args[1..], operation)?.members())))
 }
 
-fn store(db: &mut Db<'_>, operation: Operation) -> CommandResult {
+/// `SINTERSTORE|SUNIONSTORE|SDIFFSTORE destination key [key …]`
+pub fn combine_and_store(db: &mut Db<'_>, operation: Combination) -> CommandResult {
     let target = db.key(1);
     let set = combine(db, &db.args[2..], operation)?;
-    let len = set.len();
-    if len == 0 {
-        db.delete(target);
-    } else {
-        db.put(target, Value::Set(set))?;
-    }
-    Ok(Reply::Int(len as i64))
+    db.store(target, set.len(), Value::Set(set))
 }
 
 /// `SINTERCARD numkeys key [key …] [LIMIT limit]`
@@ -230,36 +210,6 @@ pub fn sintercard(db: &mut Db<'_>) -> CommandResult {
         }
         _ => return Err(CommandError::SYNTAX),
     };
-    let len = combine(db, &db.args[2..end], Operation::Intersection)?.len();
+    let len = combine(db, &db.args[2..end], Combination::Intersection)?.len();
     Ok(Reply::Int(if limit == 0 { len } else { len.min(limit) } as i64))
-}
-
-/// `SINTER key [key …]`
-pub fn sinter(db: &mut Db<'_>) -> CommandResult {
-    show(db, Operation::Intersection)
-}
-
-/// `SUNION key [key …]`
-pub fn sunion(db: &mut Db<'_>) -> CommandResult {
-    show(db, Operation::Union)
-}
-
-/// `SDIFF key [key …]`
-pub fn sdiff(db: &mut Db<'_>) -> CommandResult {
-    show(db, Operation::Difference)
-}
-
-/// `SINTERSTORE destination key [key …]`
-pub fn sinterstore(db: &mut Db<'_>) -> CommandResult {
-    store(db, Operation::Intersection)
-}
-
-/// `SUNIONSTORE destination key [key …]`
-pub fn sunionstore(db: &mut Db<'_>) -> CommandResult {
-    store(db, Operation::Union)
-}
-
-/// `SDIFFSTORE destination key [key …]`
-pub fn sdiffstore(db: &mut Db<'_>) -> CommandResult {
-    store(db, Operation::Difference)
 }

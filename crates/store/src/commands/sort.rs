@@ -217,11 +217,6 @@ pub fn sort(db: &mut Db<'_>) -> CommandResult {
         return Ok(Reply::Array(shown.collect()));
     };
     let len = shown.len();
-    if len == 0 {
-        db.delete(target);
-    } else {
-        let list = shown.into_iter().map(Option::unwrap_or_default).collect();
-        db.put(target, Value::List(list))?;
-    }
-    Ok(Reply::Int(len as i64))
+    let list = shown.into_iter().map(Option::unwrap_or_default).collect();
+    db.store(target.into(), len, Value::List(list))
 }

@@ -1,7 +1,7 @@
 //! Strings.
 
 use crate::commands::key::PROPAGATES_ABSOLUTE_TTL;
-use crate::commands::{CommandError, CommandResult, Db};
+use crate::commands::{CommandError, CommandResult, Db, TimeUnit};
 use crate::keys::footprint;
 use crate::keys::keyspace::{Key, StoredValue, Value};
 use crate::resp3::Reply;
@@ -25,8 +25,8 @@ enum Expiry {
     Unsaid,
     /// KEEPTTL, or GETEX's PERSIST.
     Keyword,
-    /// EX, PX, EXAT, PXAT: the index of the number, the number's unit, and whether it is a date.
-    At { word: usize, unit: i64, date: bool },
+    /// EX, PX, EXAT, PXAT: the index of the number, and its unit.
+    At { word: usize, unit: TimeUnit },
 }
 
 /// The options of SET and GETEX.
@@ -65,39 +65,30 @@ impl SetOptions {
 
     /// Reads one of EX, PX, EXAT, PXAT at `at`. Said twice, the last one holds.
     fn time(&self, db: &Db<'_>, at: usize) -> Result<Expiry, CommandError> {
-        const TIMES: [(&str, i64, bool); 4] =
-            [("ex", 1_000, false), ("px", 1, false), ("exat", 1_000, true), ("pxat", 1, true)];
-        let known = TIMES.iter().find(|(name, ..)| db.is(at, name));
-        let Some(&(_, unit, date)) = known.filter(|_| at + 1 < db.args.len()) else {
-            return Err(CommandError::SYNTAX);
-        };
+        let unit = TimeUnit::named(db.word(at)).filter(|_| at + 1 < db.args.len());
+        let unit = unit.ok_or(CommandError::SYNTAX)?;
         match self.expiry {
             Expiry::Unsaid => {}
-            Expiry::At { unit: other, date: other_date, .. }
-                if (other, other_date) == (unit, date) => {}
+            Expiry::At { unit: other, .. } if other == unit => {}
             _ => return Err(CommandError::SYNTAX),
         }
-        Ok(Expiry::At { word: at + 1, unit, date })
+        Ok(Expiry::At { word: at + 1, unit })
     }
 
     /// Returns the time at which the key expires.
     fn deadline(&self, db: &Db<'_>) -> Result<Option<Millis>, CommandError> {
         match self.expiry {
-            Expiry::At { word, unit, date } => deadline(db, word, unit, date).map(Some),
+            Expiry::At { word, unit } => deadline(db, word, unit).map(Some),
             _ => Ok(None),
         }
     }
 }
 
-/// Parses the TTL at index `word`, which is in units of `unit` milliseconds.
-fn deadline(db: &Db<'_>, word: usize, unit: i64, date: bool) -> Result<Millis, CommandError> {
+/// Parses the TTL at index `word`. It must be positive.
+fn deadline(db: &Db<'_>, word: usize, unit: TimeUnit) -> Result<Millis, CommandError> {
     let invalid = || CommandError::err(format_args!("invalid expire time in {}", db.name));
     let number = db.integer(word)?;
-    let span = number.checked_mul(unit).filter(|&span| span > 0).ok_or_else(invalid)?;
-    if date {
-        return Ok(Millis(span));
-    }
-    span.checked_add(db.now.0).map(Millis).ok_or_else(invalid)
+    unit.deadline(number, db.now).filter(|_| number > 0).ok_or_else(invalid)
 }
 
 /// `SET key value [NX|XX] [GET] [EX s|PX ms|EXAT s|PXAT ms|KEEPTTL]`
@@ -137,7 +128,7 @@ pub fn set(db: &mut Db<'_>) -> CommandResult {
 /// from the time at which it receives the command.
 fn propagate_set(db: &mut Db<'_>, key: &[u8], value: &[u8], expiry: Expiry, deadline: Millis) {
     let (keyword, number) = match expiry {
-        Expiry::At { date: true, .. } => ("PXAT", deadline),
+        Expiry::At { unit, .. } if unit.is_absolute => ("PXAT", deadline),
         _ if PROPAGATES_ABSOLUTE_TTL.is_in(db.release) => ("PXAT", deadline),
         _ => ("PX", deadline - db.now),
     };
@@ -155,23 +146,14 @@ pub fn setnx(db: &mut Db<'_>) -> CommandResult {
     Ok(Reply::Int(1))
 }
 
-fn set_with_expiry(db: &mut Db<'_>, unit: i64) -> CommandResult {
-    let deadline = deadline(db, 2, unit, false)?;
+/// `SETEX|PSETEX key time value`
+pub fn set_with_expiry(db: &mut Db<'_>, unit: TimeUnit) -> CommandResult {
+    let deadline = deadline(db, 2, unit)?;
     let key = db.key(1);
     db.put_string(key, db.word(3));
     db.keys_mut().set_expiry(key, Some(deadline));
     propagate_set(db, &key, db.word(3), Expiry::Unsaid, deadline);
     Ok(Reply::ok())
-}
-
-/// SETEX key seconds value
-pub fn setex(db: &mut Db<'_>) -> CommandResult {
-    set_with_expiry(db, 1_000)
-}
-
-/// PSETEX key milliseconds value
-pub fn psetex(db: &mut Db<'_>) -> CommandResult {
-    set_with_expiry(db, 1)
 }
 
 /// GET key
@@ -187,7 +169,7 @@ pub fn getex(db: &mut Db<'_>) -> CommandResult {
     let Some(bytes) = read(db, key)? else { return Ok(Reply::Nil) };
     let reply = Reply::bulk(bytes);
     match (options.expiry, options.deadline(db)?) {
-        (Expiry::At { date: true, .. }, Some(deadline)) if deadline <= db.now => {
+        (Expiry::At { unit, .. }, Some(deadline)) if unit.is_absolute && deadline <= db.now => {
             db.delete(key);
             db.propagate_instead([b"DEL", key.bytes]);
         }
@@ -195,7 +177,7 @@ pub fn getex(db: &mut Db<'_>) -> CommandResult {
             db.keys_mut().set_expiry(key, Some(deadline));
             db.touched(&key);
             let (command, number) = match expiry {
-                Expiry::At { date: true, .. } => ("PEXPIREAT", deadline),
+                Expiry::At { unit, .. } if unit.is_absolute => ("PEXPIREAT", deadline),
                 _ if PROPAGATES_ABSOLUTE_TTL.is_in(db.release) => ("PEXPIREAT", deadline),
                 _ => ("PEXPIRE", deadline - db.now),
             };
@@ -245,20 +227,15 @@ pub fn setrange(db: &mut Db<'_>) -> CommandResult {
         ));
     }
     db.reserve_string(&key, offset as usize + piece.len())?;
-    if length.is_none() {
-        db.keys_mut().insert(key, Value::String(Vec::new()));
-    }
     // It is small: the limit was checked.
     let offset = offset as usize;
-    let mut length = 0;
-    if let Some(bytes) = write(db, key)? {
-        if bytes.len() < offset + piece.len() {
-            footprint::zero_extend(bytes, offset + piece.len());
-        }
-        bytes[offset..offset + piece.len()].copy_from_slice(piece);
-        length = bytes.len();
-        db.keys_mut().make_raw(key);
+    let bytes = write_or_create(db, key)?;
+    if bytes.len() < offset + piece.len() {
+        footprint::zero_extend(bytes, offset + piece.len());
     }
+    bytes[offset..offset + piece.len()].copy_from_slice(piece);
+    let length = bytes.len();
+    db.keys_mut().make_raw(key);
     db.touched(&key);
     Ok(Reply::Int(length as i64))
 }
@@ -318,7 +295,8 @@ pub fn msetnx(db: &mut Db<'_>) -> CommandResult {
     Ok(Reply::Int(1))
 }
 
-fn add(db: &mut Db<'_>, step: i64) -> CommandResult {
+/// `INCR|DECR key`, and the common part of INCRBY and DECRBY
+pub fn add(db: &mut Db<'_>, step: i64) -> CommandResult {
     let key = db.key(1);
     db.expire_if_needed(key);
     let plus = |before: i64| {
@@ -342,16 +320,6 @@ fn add(db: &mut Db<'_>, step: i64) -> CommandResult {
     };
     db.touched(&key);
     Ok(Reply::Int(after))
-}
-
-/// INCR key
-pub fn incr(db: &mut Db<'_>) -> CommandResult {
-    add(db, 1)
-}
-
-/// DECR key
-pub fn decr(db: &mut Db<'_>) -> CommandResult {
-    add(db, -1)
 }
 
 /// INCRBY key increment

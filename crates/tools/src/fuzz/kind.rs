@@ -4,89 +4,6 @@ use std::fmt;
 
 use sim_scenario::file::{ScenarioFile, ScriptStep};
 
-/// A kind of fault, or of an order that an administrator gives.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum FaultKind {
-    /// `partition`
-    Partition,
-    /// `split`
-    Split,
-    /// `isolate`
-    Isolate,
-    /// `one-way`
-    OneWay,
-    /// `flap`
-    Flap,
-    /// `swizzle`
-    Swizzle,
-    /// `lose-message`
-    LoseMessage,
-    /// `hold-message`
-    HoldMessage,
-    /// `slow-path`
-    SlowPath,
-    /// `lossy-path`
-    LossyPath,
-    /// `kill`
-    Kill,
-    /// `kill-for-good`
-    KillForGood,
-    /// `segfault`
-    Segfault,
-    /// `power`
-    Power,
-    /// `crash-point`
-    CrashPoint,
-    /// `pause`
-    Pause,
-    /// `slow-disk`
-    SlowDisk,
-    /// `lose-disk`
-    LoseDisk,
-    /// `lose-config`
-    LoseConfig,
-    /// `tear-config`
-    TearConfig,
-    /// `reuse-address`
-    ReuseAddress,
-    /// `clock`
-    Clock,
-    /// `failover`
-    Failover,
-    /// `force`
-    Force,
-    /// `takeover`
-    Takeover,
-    /// `reshard`
-    Reshard,
-    /// `abort-reshard`
-    AbortReshard,
-    /// `setslot`
-    SetSlot,
-    /// `bump-epoch`
-    BumpEpoch,
-    /// `replicate`
-    Replicate,
-    /// `forget`
-    Forget,
-    /// `meet`
-    Meet,
-    /// `reset`
-    Reset,
-    /// `add-replica`
-    AddReplica,
-    /// `add-master`
-    AddMaster,
-    /// `remove-node`
-    RemoveNode,
-    /// `rolling-restart`
-    RollingRestart,
-    /// `upgrade`
-    Upgrade,
-    /// `move-slots`
-    MoveSlots,
-}
-
 /// What does something: chance, or an administrator.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Doer {
@@ -98,157 +15,69 @@ pub enum Doer {
     Administrator,
 }
 
-/// What is said of a kind: its name, its doer, how often it is drawn by default, and what it does.
+/// The name, doer, default weight and description of a kind.
 type Facts = (FaultKind, &'static str, Doer, u32, &'static str);
 
-/// All kinds.
-const FACTS: [Facts; 39] = {
-    use Doer::{Administrator, Machine, Network};
-    [
-        (FaultKind::Partition, "partition", Network, 8, "some nodes are cut off from the others"),
-        (FaultKind::Split, "split", Network, 3, "the nodes fall into three parts"),
-        (FaultKind::Isolate, "isolate", Network, 6, "a node is cut off from all others"),
-        (FaultKind::OneWay, "one-way", Network, 4, "nothing gets from a node to some others"),
-        (FaultKind::Flap, "flap", Network, 4, "some nodes are cut off again and again"),
-        (
-            FaultKind::Swizzle,
-            "swizzle",
-            Network,
-            2,
-            "nodes are cut off one by one, and come back so",
-        ),
-        // TCP loses no single message: a profile that wants to see what would come of it has to say so.
-        (
-            FaultKind::LoseMessage,
-            "lose-message",
-            Network,
-            0,
-            "messages of a type are lost on a path",
-        ),
-        (
-            FaultKind::HoldMessage,
-            "hold-message",
-            Network,
-            4,
-            "a message of a type is held on a path",
-        ),
-        (FaultKind::SlowPath, "slow-path", Network, 4, "a path becomes slow"),
-        (FaultKind::LossyPath, "lossy-path", Network, 2, "a path loses segments"),
-        (FaultKind::Kill, "kill", Machine, 10, "a process is killed and started again"),
-        (FaultKind::KillForGood, "kill-for-good", Machine, 4, "a process is killed for good"),
-        (FaultKind::Segfault, "segfault", Machine, 2, "a process crashes and is started again"),
-        (FaultKind::Power, "power", Machine, 3, "a machine loses its power and gets it back"),
-        (
-            FaultKind::CrashPoint,
-            "crash-point",
-            Machine,
-            3,
-            "a process dies at some point of its work and is started again",
-        ),
-        (FaultKind::Pause, "pause", Machine, 6, "a process stands still for some time"),
-        (FaultKind::SlowDisk, "slow-disk", Machine, 2, "syncing takes long at a node"),
-        (
-            FaultKind::LoseDisk,
-            "lose-disk",
-            Machine,
-            1,
-            "a node is started again with an empty disk",
-        ),
-        (
-            FaultKind::LoseConfig,
-            "lose-config",
-            Machine,
-            1,
-            "a node is started again without nodes.conf",
-        ),
-        (
-            FaultKind::TearConfig,
-            "tear-config",
-            Machine,
-            1,
-            "a failure of the power tears nodes.conf, which is then removed",
-        ),
-        (
-            FaultKind::ReuseAddress,
-            "reuse-address",
-            Machine,
-            2,
-            "a node comes up at the address of one that has died",
-        ),
-        (FaultKind::Clock, "clock", Machine, 1, "a clock jumps, and back"),
-        (FaultKind::Failover, "failover", Administrator, 6, "a replica is told to take over"),
-        (FaultKind::Force, "force", Administrator, 4, "the same with FORCE"),
-        (FaultKind::Takeover, "takeover", Administrator, 6, "the same with TAKEOVER"),
-        (
-            FaultKind::Reshard,
-            "reshard",
-            Administrator,
-            5,
-            "redis-cli moves slots to another master",
-        ),
-        (
-            FaultKind::AbortReshard,
-            "abort-reshard",
-            Administrator,
-            3,
-            "redis-cli dies while it moves slots",
-        ),
-        (FaultKind::SetSlot, "setslot", Administrator, 3, "an empty slot is given away by hand"),
-        (
-            FaultKind::BumpEpoch,
-            "bump-epoch",
-            Administrator,
-            3,
-            "a node is told to take a new epoch",
-        ),
-        (
-            FaultKind::Replicate,
-            "replicate",
-            Administrator,
-            4,
-            "a replica is told to follow another master",
-        ),
-        (FaultKind::Forget, "forget", Administrator, 1, "all others are told to forget a node"),
-        (FaultKind::Meet, "meet", Administrator, 1, "a node is told to meet another one"),
-        (
-            FaultKind::Reset,
-            "reset",
-            Administrator,
-            1,
-            "a replica is reset, and meets the others again",
-        ),
-        (FaultKind::AddReplica, "add-replica", Administrator, 2, "a new node becomes a replica"),
-        (FaultKind::AddMaster, "add-master", Administrator, 1, "a new master gets some slots"),
-        (
-            FaultKind::RemoveNode,
-            "remove-node",
-            Administrator,
-            1,
-            "redis-cli removes a node from the cluster",
-        ),
-        (
-            FaultKind::RollingRestart,
-            "rolling-restart",
-            Administrator,
-            1,
-            "all nodes are restarted, one after the other",
-        ),
-        (
-            FaultKind::Upgrade,
-            "upgrade",
-            Administrator,
-            1,
-            "the same, and they are another version from then on",
-        ),
-        (
-            FaultKind::MoveSlots,
-            "move-slots",
-            Administrator,
-            4,
-            "slots go to another master with all their keys at once, if the nodes can do that",
-        ),
-    ]
-};
+/// Declares [`FaultKind`] and its facts from one list, so that they have the same order.
+macro_rules! fault_kinds {
+    ($($kind:ident($name:literal, $doer:ident, $weight:literal): $sentence:literal,)+) => {
+        /// A kind of fault, or of an order that an administrator gives.
+        #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+        pub enum FaultKind {
+            $(#[doc = concat!("`", $name, "`: ", $sentence, ".")] $kind,)+
+        }
+
+        const FACTS: &[Facts] = &[$((FaultKind::$kind, $name, Doer::$doer, $weight, $sentence),)+];
+    };
+}
+
+fault_kinds! {
+    Partition("partition", Network, 8): "some nodes are cut off from the others",
+    Split("split", Network, 3): "the nodes fall into three parts",
+    Isolate("isolate", Network, 6): "a node is cut off from all others",
+    OneWay("one-way", Network, 4): "nothing gets from a node to some others",
+    Flap("flap", Network, 4): "some nodes are cut off again and again",
+    Swizzle("swizzle", Network, 2): "nodes are cut off one by one, and come back so",
+    // TCP loses no single message: a profile that wants to see what would come of it has to say so.
+    LoseMessage("lose-message", Network, 0): "messages of a type are lost on a path",
+    HoldMessage("hold-message", Network, 4): "a message of a type is held on a path",
+    SlowPath("slow-path", Network, 4): "a path becomes slow",
+    LossyPath("lossy-path", Network, 2): "a path loses segments",
+    Kill("kill", Machine, 10): "a process is killed and started again",
+    KillForGood("kill-for-good", Machine, 4): "a process is killed for good",
+    Segfault("segfault", Machine, 2): "a process crashes and is started again",
+    Power("power", Machine, 3): "a machine loses its power and gets it back",
+    CrashPoint("crash-point", Machine, 3):
+        "a process dies at some point of its work and is started again",
+    Pause("pause", Machine, 6): "a process stands still for some time",
+    SlowDisk("slow-disk", Machine, 2): "syncing takes long at a node",
+    LoseDisk("lose-disk", Machine, 1): "a node is started again with an empty disk",
+    LoseConfig("lose-config", Machine, 1): "a node is started again without nodes.conf",
+    TearConfig("tear-config", Machine, 1):
+        "a failure of the power tears nodes.conf, which is then removed",
+    ReuseAddress("reuse-address", Machine, 2):
+        "a node comes up at the address of one that has died",
+    Clock("clock", Machine, 1): "a clock jumps, and back",
+    Failover("failover", Administrator, 6): "a replica is told to take over",
+    Force("force", Administrator, 4): "the same with FORCE",
+    Takeover("takeover", Administrator, 6): "the same with TAKEOVER",
+    Reshard("reshard", Administrator, 5): "redis-cli moves slots to another master",
+    AbortReshard("abort-reshard", Administrator, 3): "redis-cli dies while it moves slots",
+    SetSlot("setslot", Administrator, 3): "an empty slot is given away by hand",
+    BumpEpoch("bump-epoch", Administrator, 3): "a node is told to take a new epoch",
+    Replicate("replicate", Administrator, 4): "a replica is told to follow another master",
+    Forget("forget", Administrator, 1): "all others are told to forget a node",
+    Meet("meet", Administrator, 1): "a node is told to meet another one",
+    Reset("reset", Administrator, 1): "a replica is reset, and meets the others again",
+    AddReplica("add-replica", Administrator, 2): "a new node becomes a replica",
+    AddMaster("add-master", Administrator, 1): "a new master gets some slots",
+    RemoveNode("remove-node", Administrator, 1): "redis-cli removes a node from the cluster",
+    RollingRestart("rolling-restart", Administrator, 1):
+        "all nodes are restarted, one after the other",
+    Upgrade("upgrade", Administrator, 1): "the same, and they are another version from then on",
+    MoveSlots("move-slots", Administrator, 4):
+        "slots go to another master with all their keys at once, if the nodes can do that",
+}
 
 /// The last of the kinds that version 0.1.0 had at first. Its profiles name all kinds up to this one.
 const LAST_AT_FIRST: FaultKind = FaultKind::Reset;

@@ -10,83 +10,77 @@ use sim_node::effect::Notice;
 use sim_node::effect::notice::{Coverage, Denial, FailEvidence, Mandate, Suspicion};
 use sim_store::id::Ids;
 
-/// Something that a node decides by a rule.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum RuleHit {
+/// Declares [`RuleHit`], the list of its variants and their descriptions.
+macro_rules! rule_hits {
+    ($($(#[$doc:meta])* $hit:ident: $text:literal,)+) => {
+        /// Something that a node decides by a rule.
+        #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+        #[serde(rename_all = "kebab-case")]
+        pub enum RuleHit {
+            $($(#[$doc])* $hit,)+
+        }
+
+        impl RuleHit {
+            /// All of them, in the order of the report.
+            pub const ALL: [RuleHit; [$($text),+].len()] = [$(RuleHit::$hit),+];
+        }
+
+        impl fmt::Display for RuleHit {
+            fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+                f.write_str([$($text),+][*self as usize])
+            }
+        }
+    };
+}
+
+rule_hits! {
     /// A silent node is suspected (§6.1).
-    Suspicion,
+    Suspicion: "a node is suspected",
     /// It answers before a majority has said so (§6.5).
-    SuspicionOver,
+    SuspicionOver: "a suspicion ends before a majority shares it",
     /// A majority is counted (§6.3).
-    Failure,
+    Failure: "a majority is counted for a failure",
     /// The word of a node that has counted is enough (§5.10).
-    FailureTold,
+    FailureTold: "a failure is believed by a FAIL message",
     /// A node is in FAIL no more (§6.5).
-    FailureOver,
+    FailureOver: "a node is in FAIL no more",
     /// A node that does not reach most masters stops serving (§6.6).
-    Minority,
+    Minority: "a minority stops serving",
     /// A node that misses slots stops serving (§6.6).
-    MissingSlots,
+    MissingSlots: "a node stops serving because slots are not covered",
     /// A replica finds its data too old to take over (§8.2.2).
-    DataTooOld,
+    DataTooOld: "a replica's data is too old",
     /// A replica lets others go first (§8.2.4).
-    Rank,
+    Rank: "a replica lets another one go first",
     /// A replica asks for votes (§8.2.8).
-    Election,
+    Election: "a replica asks for votes",
     /// Too few have voted in time (§8.3b).
-    ElectionLost,
+    ElectionLost: "an election brings too few votes",
     /// A replica takes over with the votes of a majority (§8.6).
-    Elected,
+    Elected: "a replica is elected",
     /// A replica takes over without any (§9.15).
-    Takeover,
+    Takeover: "a replica takes over without votes",
     /// A vote is refused: the request is of an epoch that is over (§8.4).
-    OldRequest,
+    OldRequest: "a vote is refused: the epoch is over",
     /// A vote is refused: it was given to another replica (§8.4).
-    AlreadyVoted,
+    AlreadyVoted: "a vote is refused: it was given",
     /// A vote is refused: a master asks (§8.4).
-    MasterAsks,
+    MasterAsks: "a vote is refused: a master asks",
     /// A vote is refused: whose replica asks is not known (§8.4).
-    MasterUnknown,
+    MasterUnknown: "a vote is refused: whose replica asks is not known",
     /// A vote is refused: the master has not failed (§8.4).
-    MasterUp,
+    MasterUp: "a vote is refused: the master is up",
     /// A vote is refused: another replica has just had one (§8.4).
-    TooSoon,
+    TooSoon: "a vote is refused: another replica has just had one",
     /// A vote is refused: a newer owner has a slot (§8.4).
-    OldSlot,
+    OldSlot: "a vote is refused: a slot has a newer owner",
     /// A replica goes to a master that has none (§8.7).
-    Migration,
+    Migration: "a replica goes to a master that has none",
     /// A replica drops its data for its master's (A.9).
-    FullSync,
+    FullSync: "a replica drops its data for its master's",
 }
 
 impl RuleHit {
-    /// All of them, in the order in which they are told.
-    pub const ALL: [RuleHit; 22] = [
-        RuleHit::Suspicion,
-        RuleHit::SuspicionOver,
-        RuleHit::Failure,
-        RuleHit::FailureTold,
-        RuleHit::FailureOver,
-        RuleHit::Minority,
-        RuleHit::MissingSlots,
-        RuleHit::DataTooOld,
-        RuleHit::Rank,
-        RuleHit::Election,
-        RuleHit::ElectionLost,
-        RuleHit::Elected,
-        RuleHit::Takeover,
-        RuleHit::OldRequest,
-        RuleHit::AlreadyVoted,
-        RuleHit::MasterAsks,
-        RuleHit::MasterUnknown,
-        RuleHit::MasterUp,
-        RuleHit::TooSoon,
-        RuleHit::OldSlot,
-        RuleHit::Migration,
-        RuleHit::FullSync,
-    ];
-
     fn of(notice: &Notice) -> Option<RuleHit> {
         Some(match notice {
             Notice::Pfail { why: Suspicion::Silent { .. }, .. } => RuleHit::Suspicion,
@@ -116,35 +110,6 @@ impl RuleHit {
             Notice::Migrated { .. } => RuleHit::Migration,
             Notice::Loaded => RuleHit::FullSync,
             _ => return None,
-        })
-    }
-}
-
-impl fmt::Display for RuleHit {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            RuleHit::Suspicion => "a node is suspected",
-            RuleHit::SuspicionOver => "a suspicion ends before a majority shares it",
-            RuleHit::Failure => "a majority is counted for a failure",
-            RuleHit::FailureTold => "a failure is believed by a FAIL message",
-            RuleHit::FailureOver => "a node is in FAIL no more",
-            RuleHit::Minority => "a minority stops serving",
-            RuleHit::MissingSlots => "a node stops serving because slots are not covered",
-            RuleHit::DataTooOld => "a replica's data is too old",
-            RuleHit::Rank => "a replica lets another one go first",
-            RuleHit::Election => "a replica asks for votes",
-            RuleHit::ElectionLost => "an election brings too few votes",
-            RuleHit::Elected => "a replica is elected",
-            RuleHit::Takeover => "a replica takes over without votes",
-            RuleHit::OldRequest => "a vote is refused: the epoch is over",
-            RuleHit::AlreadyVoted => "a vote is refused: it was given",
-            RuleHit::MasterAsks => "a vote is refused: a master asks",
-            RuleHit::MasterUnknown => "a vote is refused: whose replica asks is not known",
-            RuleHit::MasterUp => "a vote is refused: the master is up",
-            RuleHit::TooSoon => "a vote is refused: another replica has just had one",
-            RuleHit::OldSlot => "a vote is refused: a slot has a newer owner",
-            RuleHit::Migration => "a replica goes to a master that has none",
-            RuleHit::FullSync => "a replica drops its data for its master's",
         })
     }
 }

@@ -293,7 +293,7 @@ impl<'a> Backend<'a> for RealRun<'a, '_> {
     }
 
     fn server_version(&self) -> String {
-        let output = Command::new(self.cluster.program()).arg("--version").output();
+        let output = Command::new(&self.cluster.program.path).arg("--version").output();
         output.map(|it| String::from_utf8_lossy(&it.stdout).into_owned()).unwrap_or_default()
     }
 

@@ -44,7 +44,7 @@ const CALM: Duration = Duration::from_secs(2);
 #[derive(Debug)]
 pub(super) struct RealCluster<'a> {
     pub(super) plan: &'a Plan,
-    program: &'a ServerProgram,
+    pub(super) program: &'a ServerProgram,
     client: &'a Path,
     pub(super) addresses: AddressBook,
     pub(super) allowlist: Allowlist,
@@ -223,11 +223,6 @@ impl<'a> RealCluster<'a> {
     pub(super) fn log(&self, node: NodeNo) -> Vec<String> {
         let text = self.file(node, DocumentFile::Log).unwrap_or_default();
         text.lines().map(str::to_owned).collect()
-    }
-
-    /// Where the server's program is.
-    pub(super) fn program(&self) -> &Path {
-        &self.program.path
     }
 
     /// Starts the real redis-cli at a terminal of its own.

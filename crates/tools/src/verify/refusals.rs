@@ -12,9 +12,9 @@ use sim_runner::runner::interpreter::resolve;
 use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::file::Directive;
 use sim_scenario::inquiry::Inquiry;
-use sim_scenario::plan::{Plan, PlannedStep};
+use sim_scenario::plan::{Plan, PlannedStep, defined_name};
 use sim_scenario::source::Bytes;
-use sim_scenario::step::{Command, Manner, Nameable, RedisCli, Step};
+use sim_scenario::step::{Command, Manner, RedisCli, Step};
 use sim_scenario::template::Named;
 use sim_store::id::Endpoint;
 
@@ -116,14 +116,7 @@ impl DryRun<'_> {
             | Step::Listen(inquiry) => self.report(self.inquiry(inquiry), &planned.span),
             _ => {}
         }
-        if let Step::Let(name, value) = &planned.step {
-            let example = match value {
-                Nameable::Node(_) => Named::Node(NodeNo(0)),
-                Nameable::Number(..) => Named::Number(1),
-                Nameable::Id(id) => Named::Id(*id),
-            };
-            self.names.insert(name.clone(), example);
-        }
+        self.names.extend(defined_name(&planned.step));
     }
 
     /// Replaces `{name}` with an example, in typed lines too. The actual value is checked when it is sent.

@@ -120,12 +120,15 @@ impl Watch {
         happened.sort_by_key(|(at, ..)| *at);
         let mut teller = Teller { ids: Ids::new(), before: BTreeMap::new(), observer };
         for (at, node, happening) in happened {
-            teller.tell(at, node, happening);
+            match happening {
+                Happening::Deed(deed) => teller.tell_deed(at, deed),
+                Happening::Seen(seen) => teller.tell_seen(at, node, seen),
+            }
         }
     }
 }
 
-fn lock<T>(mutex: &Mutex<T>) -> std::sync::MutexGuard<'_, T> {
+pub(super) fn lock<T>(mutex: &Mutex<T>) -> std::sync::MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
@@ -161,13 +164,6 @@ struct Teller<'o> {
 }
 
 impl Teller<'_> {
-    fn tell(&mut self, at: Time, node: NodeNo, happening: Happening) {
-        match happening {
-            Happening::Deed(deed) => self.tell_deed(at, deed),
-            Happening::Seen(seen) => self.tell_seen(at, node, seen),
-        }
-    }
-
     fn record(&mut self, at: Time, what: What<'_>) {
         let (event, cause) = (EventId::OUTSIDE, EventId::OUTSIDE);
         let record = Record { at, wall: Wall(at.0), event, cause, what };

@@ -5,13 +5,14 @@
 
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
 use crate::real::allowlist::Allowlist;
 use crate::real::checked::CheckedClient;
 use crate::verify::cluster::RealCluster;
+use crate::verify::sightings::lock;
 use crate::verify::sockets::Sockets;
 use sim_engine::network::NodeNo;
 use sim_engine::stage::NEVER;
@@ -97,10 +98,6 @@ fn drive(workload: &mut Workload, sockets: &mut Sockets) -> Option<Time> {
         return None;
     }
     Some(workload.alarm().unwrap_or(NEVER))
-}
-
-fn lock(workload: &Mutex<Workload>) -> MutexGuard<'_, Workload> {
-    workload.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// Whether a number can be counted without looking into the servers.

@@ -20,8 +20,7 @@ impl<H: Host> Manager<'_, H> {
         let node = MemberIx(self.nodes.len());
         self.nodes.push(ClusterMember::new(new.clone()));
         if self.connect(node).await.is_err() {
-            self.error(format_args!("[ERR] Sorry, can't connect to node {new}\n"));
-            return Err(Stop::Failed);
+            return Err(self.fail(format_args!("[ERR] Sorry, can't connect to node {new}\n")));
         }
         self.vet(node).await?;
         if self.release.has(COPIES_FUNCTIONS) && master.is_none() {
@@ -44,8 +43,7 @@ impl<H: Host> Manager<'_, H> {
     fn master_of_new_replica(&mut self) -> Result<MemberIx, Stop> {
         if let Some(id) = &self.options.master_id {
             return self.by_name(id).ok_or_else(|| {
-                self.error(format_args!("[ERR] No such {} ID {id}\n", self.words.master));
-                Stop::Failed
+                self.fail(format_args!("[ERR] No such {} ID {id}\n", self.words.master))
             });
         }
         let master = self.master_with_least_replicas().ok_or(Stop::Failed)?;
@@ -77,16 +75,16 @@ impl<H: Host> Manager<'_, H> {
         match self.ask(node, args(["FUNCTION", "LIST"])).await {
             Some(Reply::Array(libraries)) if libraries.is_empty() => {}
             Some(Reply::Array(_)) => {
-                self.error(
+                return Err(self.fail(
                     ">>> New node already contains functions and can not be added to the cluster. Use \
                      FUNCTION FLUSH and try again.\r\n",
-                );
-                return Err(Stop::Failed);
+                ));
             }
             other => {
                 let error = error_of(other.as_ref());
-                self.error(format_args!(">>> Failed on CLUSTER LIST (error = '{error}')\r\n"));
-                return Err(Stop::Failed);
+                return Err(
+                    self.fail(format_args!(">>> Failed on CLUSTER LIST (error = '{error}')\r\n"))
+                );
             }
         }
         self.info(format_args!(">>> Send FUNCTION RESTORE to {address}\n"));
@@ -96,10 +94,9 @@ impl<H: Host> Manager<'_, H> {
             Some(reply) if reply.error().is_none() => Ok(()),
             other => {
                 let error = error_of(other.as_ref());
-                self.error(format_args!(
+                Err(self.fail(format_args!(
                     ">>> Failed loading functions to the new node (error = '{error}')\r\n"
-                ));
-                Err(Stop::Failed)
+                )))
             }
         }
     }

@@ -74,8 +74,7 @@ impl<H: Host> Manager<'_, H> {
             if !is_quiet {
                 self.say("\n");
             }
-            self.error(format_args!("clusterManagerAtomicMoveSlots: {trouble}\n"));
-            return Err(Stop::Failed);
+            return Err(self.fail(format_args!("clusterManagerAtomicMoveSlots: {trouble}\n")));
         }
         if !is_quiet {
             self.say("\n");

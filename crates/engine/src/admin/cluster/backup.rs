@@ -11,8 +11,7 @@ const CRASHED: u8 = 139;
 impl<H: Host> Manager<'_, H> {
     /// `backup host:port backup_directory`
     pub(super) async fn backup(&mut self, arguments: &[String]) -> Result<(), Stop> {
-        let address = self.address_argument(&arguments[..1])?;
-        self.load(address).await?;
+        self.load_argument(&arguments[..1]).await?;
         let healthy = match self.check_cluster(true).await {
             Ok(()) => true,
             // The real tool counts errors in a list that does not exist if there were none.

@@ -7,8 +7,7 @@ use sim_store::resp::args;
 impl<H: Host> Manager<'_, H> {
     /// `call host:port command arg arg .. arg`
     pub(super) async fn call_command(&mut self, arguments: &[String]) -> Result<(), Stop> {
-        let address = self.address_argument(&arguments[..1])?;
-        self.load(address).await?;
+        self.load_argument(&arguments[..1]).await?;
         let words = &arguments[1..];
         self.info(">>> Calling");
         self.say(format!(" {}\n", words.join(" ")));

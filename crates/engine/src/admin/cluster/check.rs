@@ -30,7 +30,7 @@ impl<H: Host> Manager<'_, H> {
         {
             result = outcome;
         }
-        result.into_result()
+        if result { Ok(()) } else { Err(Stop::Failed) }
     }
 
     pub(super) fn show_nodes(&mut self) {
@@ -40,13 +40,13 @@ impl<H: Host> Manager<'_, H> {
         }
     }
 
-    async fn check_agreement(&mut self) -> CheckResult {
+    async fn check_agreement(&mut self) -> bool {
         if self.nodes_agree().await {
             self.success("[OK] All nodes agree about slots configuration.\n");
-            return CheckResult::Good;
+            return true;
         }
         self.count_error("[ERR] Nodes don't agree about configuration!");
-        CheckResult::Bad
+        false
     }
 
     /// Whether all nodes have the same picture of the owner of each slot (cli §3.6).
@@ -77,7 +77,7 @@ impl<H: Host> Manager<'_, H> {
     }
 
     /// Prints which slots are open and repairs them if that is wanted. No verdict if none is open.
-    async fn check_open_slots(&mut self) -> Result<Option<CheckResult>, Stop> {
+    async fn check_open_slots(&mut self) -> Result<Option<bool>, Stop> {
         self.info(">>> Check for open slots...\n");
         let mut open = HashOrdered::new();
         for node in self.all() {
@@ -101,11 +101,11 @@ impl<H: Host> Manager<'_, H> {
         }
         let slots: Vec<&str> = open.iter().map(|(slot, ())| slot).collect();
         self.error(format_args!("[WARNING] The following slots are open: {}.\n", slots.join(",")));
-        let mut verdict = CheckResult::Bad;
+        let mut verdict = false;
         if self.fixing {
             for slot in slots.iter().filter_map(|text| slot_number(atoi(text))) {
-                verdict = CheckResult::of(self.fix_open_slot(slot).await)?;
-                if verdict == CheckResult::Bad {
+                verdict = succeeded(self.fix_open_slot(slot).await)?;
+                if !verdict {
                     break;
                 }
             }
@@ -115,7 +115,7 @@ impl<H: Host> Manager<'_, H> {
 
     /// Prints whether all slots are covered and repairs that if it is wanted. No verdict if they
     /// are.
-    async fn check_coverage(&mut self) -> Result<Option<CheckResult>, Stop> {
+    async fn check_coverage(&mut self) -> Result<Option<bool>, Stop> {
         self.info(">>> Check slots coverage...\n");
         let mut covered = SlotSet::default();
         self.nodes.iter().for_each(|node| covered.unite(&node.slots));
@@ -124,14 +124,11 @@ impl<H: Host> Manager<'_, H> {
             return Ok(None);
         }
         self.count_error(format_args!("[ERR] Not all {SLOTS} slots are covered by nodes.\n"));
-        if self.fixing && self.fix_coverage(&covered).await? {
-            return Ok(Some(CheckResult::Good));
-        }
-        Ok(Some(CheckResult::Bad))
+        Ok(Some(self.fixing && self.fix_coverage(&covered).await?))
     }
 
     /// Looks for slots with several owners; a node that holds keys of a slot counts as an owner.
-    async fn check_owners(&mut self) -> Result<Option<CheckResult>, Stop> {
+    async fn check_owners(&mut self) -> Result<Option<bool>, Stop> {
         self.info(">>> Check for multiple slot owners...\n");
         let mut verdict = None;
         let mut unresolved = 0;
@@ -140,13 +137,13 @@ impl<H: Host> Manager<'_, H> {
             if owners.len() <= 1 {
                 continue;
             }
-            verdict = Some(CheckResult::Bad);
+            verdict = Some(false);
             unresolved += 1;
             self.show_owners(slot, &owners);
             if self.fixing {
-                let outcome = CheckResult::of(self.fix_owners(slot, &owners).await)?;
+                let outcome = succeeded(self.fix_owners(slot, &owners).await)?;
                 verdict = Some(outcome);
-                if outcome == CheckResult::Bad {
+                if !outcome {
                     self.error(format_args!("Failed to fix multiple owners for slot {slot}\n"));
                     break;
                 }
@@ -188,28 +185,12 @@ impl<H: Host> Manager<'_, H> {
     }
 }
 
-/// What a part of the check found.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum CheckResult {
-    Good,
-    Bad,
-}
-
-impl CheckResult {
-    /// A repair that failed is a bad verdict; everything else that stops the tool stops the check.
-    fn of(outcome: Result<(), Stop>) -> Result<CheckResult, Stop> {
-        match outcome {
-            Ok(()) => Ok(CheckResult::Good),
-            Err(Stop::Failed) => Ok(CheckResult::Bad),
-            Err(stop) => Err(stop),
-        }
-    }
-
-    fn into_result(self) -> Result<(), Stop> {
-        match self {
-            CheckResult::Good => Ok(()),
-            CheckResult::Bad => Err(Stop::Failed),
-        }
+/// Returns whether a check or a repair succeeded. A plain failure does not end the command, but any other stop does.
+pub(super) fn succeeded(outcome: Result<(), Stop>) -> Result<bool, Stop> {
+    match outcome {
+        Ok(()) => Ok(true),
+        Err(Stop::Failed) => Ok(false),
+        Err(stop) => Err(stop),
     }
 }
 

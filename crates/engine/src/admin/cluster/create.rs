@@ -3,9 +3,10 @@
 use super::join::JOIN_START;
 use super::model::slot_number;
 use super::{ClusterMember, Host, Manager, MemberIx, REFERENCE, Stop, split_address};
+use crate::admin::cluster::check::succeeded;
 use crate::admin::host::Address;
 use crate::admin::release::SAYS_PRIMARY;
-use sim_store::resp::{Reply, args};
+use sim_store::resp::args;
 use sim_store::rules::Since;
 use sim_store::slot::deal;
 
@@ -40,8 +41,7 @@ impl<H: Host> Manager<'_, H> {
     async fn take_in(&mut self, argument: &str) -> Result<(), Stop> {
         let Some(address) = split_address(argument) else {
             let shown = argument.rsplit_once('@').map_or(argument, |(address, _)| address);
-            self.complain(format!("Invalid address format: {shown}\n"));
-            return Err(Stop::Failed);
+            return Err(self.fail_on_stderr(format!("Invalid address format: {shown}\n")));
         };
         let node = MemberIx(self.nodes.len());
         self.nodes.push(ClusterMember::new(address));
@@ -72,8 +72,7 @@ impl<H: Host> Manager<'_, H> {
              *** Redis Cluster requires at least 3 master nodes.\n\
              *** This is not possible with {total} nodes and {replicas} replicas per node."
         ));
-        self.error(format_args!("\n*** At least {} nodes are required.\n", 3 * each));
-        Err(Stop::Failed)
+        Err(self.fail(format_args!("\n*** At least {} nodes are required.\n", 3 * each)))
     }
 
     /// The hosts in the order in which they were first named, each with its nodes.
@@ -168,10 +167,7 @@ impl<H: Host> Manager<'_, H> {
             self.flush(node).await;
         }
         self.reload().await?;
-        match self.check_cluster(true).await {
-            Ok(()) | Err(Stop::Failed) => Ok(()),
-            Err(stop) => Err(stop),
-        }
+        succeeded(self.check_cluster(true).await).map(drop)
     }
 
     /// Sends a node what was planned for it. A replica may not know its master yet; it stays dirty then. What a
@@ -199,15 +195,8 @@ impl<H: Host> Manager<'_, H> {
         let first = self[REFERENCE].address.clone();
         let command = args(["cluster", "meet", &first.host, &first.port.to_string()]);
         match self.ask(node, command).await {
-            Some(Reply::Error(text)) => {
-                self.print_reply_error(node, &text);
-                Err(Stop::Failed)
-            }
-            Some(_) => Ok(()),
-            None => {
-                self.complain("Failed to send CLUSTER MEET command.\n");
-                Err(Stop::Failed)
-            }
+            None => Err(self.fail_on_stderr("Failed to send CLUSTER MEET command.\n")),
+            reply => self.accept(node, reply).map(drop),
         }
     }
 }

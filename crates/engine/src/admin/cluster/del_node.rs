@@ -12,15 +12,13 @@ impl<H: Host> Manager<'_, H> {
         self.info(format_args!(">>> Removing node {id} from cluster {address}\n"));
         self.load(address).await?;
         let Some(doomed) = self.by_name(id) else {
-            self.error(format_args!("[ERR] No such node ID {id}\n"));
-            return Err(Stop::Failed);
+            return Err(self.fail(format_args!("[ERR] No such node ID {id}\n")));
         };
         if self[doomed].slot_count != 0 {
             let address = self[doomed].address.clone();
-            self.error(format_args!(
+            return Err(self.fail(format_args!(
                 "[ERR] Node {address} is not empty! Reshard data away and try again.\n"
-            ));
-            return Err(Stop::Failed);
+            )));
         }
         self.info(">>> Sending CLUSTER FORGET messages to the cluster...\n");
         for node in self.all().filter(|&node| node != doomed) {

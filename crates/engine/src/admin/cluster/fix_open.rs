@@ -107,8 +107,7 @@ impl<H: Host> Manager<'_, H> {
         self.info(">>> No single clear owner for the slot, selecting an owner by # of keys...\n");
         let all: Vec<MemberIx> = self.all().collect();
         let Some(owner) = self.with_most_keys(&all, slot).await else {
-            self.error("[ERR] Can't select a slot owner. Impossible to fix.\n");
-            return Err(Stop::Failed);
+            return Err(self.fail("[ERR] Can't select a slot owner. Impossible to fix.\n"));
         };
         let address = self[owner].address.clone();
         self.warn(format_args!("*** Configuring {address} as the slot owner\n"));
@@ -250,11 +249,10 @@ impl<H: Host> Manager<'_, H> {
     fn cannot_fix(&mut self, state: &OpenState, owner: MemberIx) -> Result<(), Stop> {
         let (migrating, importing) = (&state.migrating_text, &state.importing_text);
         let (address, tool) = (self[owner].address.clone(), self.words.tool);
-        self.error(format_args!(
+        Err(self.fail(format_args!(
             "[ERR] Sorry, {tool} can't fix this slot yet (work in progress). Slot is set as \
              migrating in {migrating}, as importing in {importing}, owner is {address}\n"
-        ));
-        Err(Stop::Failed)
+        )))
     }
 }
 

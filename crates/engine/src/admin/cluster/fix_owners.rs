@@ -70,27 +70,18 @@ impl<H: Host> Manager<'_, H> {
             return Err(Stop::Failed);
         };
         match replies.into_iter().nth(ADDSLOTS) {
-            Some(Reply::Error(error)) => {
-                self.print_reply_error(owner, &error);
-                Err(Stop::Failed)
-            }
-            _ => Ok(()),
+            None => Ok(()),
+            reply => self.accept(owner, reply).map(drop),
         }
     }
 
     /// `CLUSTER DELSLOTS`, which may fail if the node then knows no owner of the slot.
     pub(super) async fn delete_slot(&mut self, node: MemberIx, slot: Slot) -> Result<(), Stop> {
-        match self.ask(node, args(["CLUSTER", "DELSLOTS", &slot.to_string()])).await {
-            Some(Reply::Error(error)) => {
-                if !self.is_served(node, slot).await {
-                    return Ok(());
-                }
-                self.print_reply_error(node, &error);
-                Err(Stop::Failed)
-            }
-            Some(_) => Ok(()),
-            None => Err(Stop::Failed),
+        let reply = self.ask(node, args(["CLUSTER", "DELSLOTS", &slot.to_string()])).await;
+        if matches!(reply, Some(Reply::Error(_))) && !self.is_served(node, slot).await {
+            return Ok(());
         }
+        self.accept(node, reply).map(drop)
     }
 
     /// `CLUSTER SETSLOT <slot> STABLE`

@@ -172,14 +172,12 @@ fn siphash_1_2(bytes: &[u8]) -> u64 {
         0x6c79_6765_6e65_7261,
         0x7465_6462_7974_6573,
     ];
-    let mut chunks = bytes.chunks_exact(8);
-    for chunk in &mut chunks {
-        let mut word = [0; 8];
-        word.copy_from_slice(chunk);
-        compress(&mut state, u64::from_le_bytes(word));
+    let (words, rest) = bytes.as_chunks::<8>();
+    for word in words {
+        compress(&mut state, u64::from_le_bytes(*word));
     }
     let mut last = [0; 8];
-    last[..chunks.remainder().len()].copy_from_slice(chunks.remainder());
+    last[..rest.len()].copy_from_slice(rest);
     last[7] = bytes.len() as u8;
     compress(&mut state, u64::from_le_bytes(last));
     state[2] ^= 0xff;

@@ -138,7 +138,6 @@ impl<H: Host> Manager<'_, H> {
         text += "\nCluster Manager Options:\n";
         text +=
             &format!("  {:15}{}\n\n", "--cluster-yes", "Automatic yes to cluster commands prompts");
-        self.complain(text);
-        Err(Stop::Failed)
+        Err(self.fail_on_stderr(text))
     }
 }

@@ -43,15 +43,15 @@ impl<H: Host> Manager<'_, H> {
 
     fn import_address(&mut self) -> Result<Address, Stop> {
         let Some(from) = &self.options.from else {
-            self.complain("[ERR] Option '--cluster-from' is required for subcommand 'import'.\n");
-            return Err(Stop::Failed);
+            return Err(self.fail_on_stderr(
+                "[ERR] Option '--cluster-from' is required for subcommand 'import'.\n",
+            ));
         };
         split_address(from).filter(|address| address.port != 0).ok_or_else(|| {
-            self.complain(
+            self.fail_on_stderr(
                 "[ERR] Invalid --cluster-from host. You need to pass a valid address (ie. \
                  120.0.0.1:7000).\n",
-            );
-            Stop::Failed
+            )
         })
     }
 
@@ -60,8 +60,9 @@ impl<H: Host> Manager<'_, H> {
             Ok(connection) => connection,
             Err(error) => {
                 let server = self.words.server;
-                self.complain(format!("Could not connect to {server} at {address}: {error}.\n"));
-                return Err(Stop::Failed);
+                return Err(self.fail_on_stderr(format!(
+                    "Could not connect to {server} at {address}: {error}.\n"
+                )));
             }
         };
         if let Some(command) = self.options.from_credentials.auth_command() {
@@ -77,8 +78,7 @@ impl<H: Host> Manager<'_, H> {
     async fn import_from(&mut self, source: &ImportServer) -> Result<(), Stop> {
         let info = self.ask_source(source, args(["INFO"])).await?;
         if info_field(text_of(&info), "cluster_enabled") != 0 {
-            self.error("[ERR] The source node should not be a cluster node.\n");
-            return Err(Stop::Failed);
+            return Err(self.fail("[ERR] The source node should not be a cluster node.\n"));
         }
         let size = match self.ask_source(source, args(["DBSIZE"])).await? {
             Reply::Int(size) => size,
@@ -135,8 +135,7 @@ impl<H: Host> Manager<'_, H> {
         match self.host.call(source.connection, command).await {
             Ok(Reply::Error(error)) => {
                 let address = &source.address;
-                self.error(format_args!("Source {address} replied with error:\n{error}\n"));
-                Err(Stop::Failed)
+                Err(self.fail(format_args!("Source {address} replied with error:\n{error}\n")))
             }
             Ok(reply) => Ok(reply),
             // The real tool tries for ever to reach a server that is not the source but the default

@@ -7,16 +7,14 @@ use sim_store::slot::SLOTS;
 impl<H: Host> Manager<'_, H> {
     /// `info host:port`
     pub(super) async fn info_command(&mut self, arguments: &[String]) -> Result<(), Stop> {
-        let address = self.address_argument(arguments)?;
-        self.load(address).await?;
+        self.load_argument(arguments).await?;
         self.show_summary().await;
         Ok(())
     }
 
     /// `check host:port` and `fix host:port`, which differ in what the check may do.
     pub(super) async fn check(&mut self, arguments: &[String]) -> Result<(), Stop> {
-        let address = self.address_argument(arguments)?;
-        self.load(address).await?;
+        self.load_argument(arguments).await?;
         self.show_summary().await;
         self.check_cluster(true).await
     }

@@ -6,6 +6,12 @@ use crate::admin::host::Address;
 use sim_store::resp::{Reply, args};
 
 impl<H: Host> Manager<'_, H> {
+    /// Loads the cluster from the node whose address is in the arguments.
+    pub(super) async fn load_argument(&mut self, arguments: &[String]) -> Result<(), Stop> {
+        let address = self.address_argument(arguments)?;
+        self.load(address).await
+    }
+
     /// Makes the list of nodes from what the node at this address knows.
     pub(super) async fn load(&mut self, reference: Address) -> Result<(), Stop> {
         self.nodes = vec![ClusterMember::new(reference)];
@@ -38,11 +44,10 @@ impl<H: Host> Manager<'_, H> {
         let connection = match self.host.connect(&address).await {
             Ok(connection) => connection,
             Err(error) => {
-                self.complain(format!(
+                return Err(self.fail_on_stderr(format!(
                     "Could not connect to {} at {address}: {error}\n",
                     self.words.server
-                ));
-                return Err(Stop::Failed);
+                )));
             }
         };
         self[node].connection = Some(connection);
@@ -61,8 +66,7 @@ impl<H: Host> Manager<'_, H> {
                 continue;
             }
             let Some(address) = split_address(line.address) else {
-                self.complain("Error: invalid CLUSTER NODES reply\n");
-                return Err(Stop::Failed);
+                return Err(self.fail_on_stderr("Error: invalid CLUSTER NODES reply\n"));
             };
             let mut friend = ClusterMember::new(address);
             if self.keeps_absent {
@@ -106,8 +110,7 @@ impl<H: Host> Manager<'_, H> {
         let reply = self.ask(node, args(["CLUSTER", "NODES"])).await;
         let Some(reply) = reply.filter(|reply| reply.error().is_none()) else {
             let address = self[node].address.clone();
-            self.error(format_args!("[ERR] Unable to load info for node {address}\n"));
-            return Err(Stop::Failed);
+            return Err(self.fail(format_args!("[ERR] Unable to load info for node {address}\n")));
         };
         self.read_own_line(node, text_of(&reply));
         let flags = self[node].flags;

@@ -2,47 +2,41 @@
 
 use std::fmt;
 
-use super::{Host, Manager};
+use super::{Host, Manager, Stop};
 
-/// A sequence that gives text its colour.
-#[derive(Debug, Clone, Copy)]
-enum Colour {
-    /// What the tool is about to do.
-    Info,
-    /// What a person should look at.
-    Warning,
-    /// What is wrong.
-    Error,
-    /// What is well.
-    Success,
-}
-
-impl Colour {
-    const fn code(self) -> &'static str {
-        match self {
-            Colour::Info => "29;1m",
-            Colour::Warning => "33;1m",
-            Colour::Error => "31;1m",
-            Colour::Success => "32;1m",
-        }
-    }
-}
+// The ANSI codes of the four kinds of message.
+const INFO: &str = "29;1m";
+const WARNING: &str = "33;1m";
+const ERROR: &str = "31;1m";
+const SUCCESS: &str = "32;1m";
 
 impl<H: Host> Manager<'_, H> {
     pub(super) fn info(&mut self, text: impl fmt::Display) {
-        self.log(Colour::Info, text);
+        self.log(INFO, text);
     }
 
     pub(super) fn warn(&mut self, text: impl fmt::Display) {
-        self.log(Colour::Warning, text);
+        self.log(WARNING, text);
     }
 
     pub(super) fn error(&mut self, text: impl fmt::Display) {
-        self.log(Colour::Error, text);
+        self.log(ERROR, text);
     }
 
     pub(super) fn success(&mut self, text: impl fmt::Display) {
-        self.log(Colour::Success, text);
+        self.log(SUCCESS, text);
+    }
+
+    /// Prints an error that ends the command.
+    pub(super) fn fail(&mut self, text: impl fmt::Display) -> Stop {
+        self.error(text);
+        Stop::Failed
+    }
+
+    /// Writes an error that ends the command to standard error.
+    pub(super) fn fail_on_stderr(&mut self, text: impl AsRef<[u8]>) -> Stop {
+        self.complain(text);
+        Stop::Failed
     }
 
     /// An error that the check counts (cli §4).
@@ -51,9 +45,9 @@ impl<H: Host> Manager<'_, H> {
         self.error(format_args!("{text}\n"));
     }
 
-    fn log(&mut self, colour: Colour, text: impl fmt::Display) {
+    fn log(&mut self, colour: &str, text: impl fmt::Display) {
         if self.colours {
-            self.say(format!("\x1b[{}{text}\x1b[0m", colour.code()));
+            self.say(format!("\x1b[{colour}{text}\x1b[0m"));
         } else {
             self.say(text.to_string());
         }

@@ -204,10 +204,7 @@ impl<H: Host> Manager<'_, H> {
 
     /// The address that the arguments name, or the end with an explanation (cli §2.1).
     fn address_argument(&mut self, arguments: &[String]) -> Result<Address, Stop> {
-        address_in(arguments).ok_or_else(|| {
-            self.complain(BAD_ADDRESS);
-            Stop::Failed
-        })
+        address_in(arguments).ok_or_else(|| self.fail_on_stderr(BAD_ADDRESS))
     }
 
     /// Prints on standard error.

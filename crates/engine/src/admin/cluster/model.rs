@@ -50,7 +50,7 @@ pub(super) struct HalfMovedSlot {
 }
 
 /// A node of the cluster.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Default)]
 pub(super) struct ClusterMember {
     pub(super) name: NodeName,
     pub(super) address: Address,
@@ -76,23 +76,7 @@ pub(super) struct ClusterMember {
 
 impl ClusterMember {
     pub(super) fn new(address: Address) -> ClusterMember {
-        ClusterMember {
-            name: NodeName::default(),
-            address,
-            connection: None,
-            flags: MemberFlags::default(),
-            flag_words: Vec::new(),
-            master: None,
-            config_epoch: 0,
-            slots: SlotSet::default(),
-            slot_count: 0,
-            migrating: Vec::new(),
-            importing: Vec::new(),
-            replica_count: 0,
-            dirty: false,
-            weight: 1.0,
-            balance: 0,
-        }
+        ClusterMember { address, weight: 1.0, ..ClusterMember::default() }
     }
 
     /// Takes over what a line of `CLUSTER NODES` says of the node's identity and role.

@@ -267,8 +267,7 @@ impl<H: Host> Manager<'_, H> {
     async fn compare_values(&mut self, step: SlotMove, keys: &KeysReply) -> Result<(), Stop> {
         self.warn("*** Checking key values on both nodes...\n");
         let Ok(different) = self.different_keys(step, keys).await else {
-            self.error("*** Value check failed!\n");
-            return Err(Stop::Failed);
+            return Err(self.fail("*** Value check failed!\n"));
         };
         if different.is_empty() {
             return Ok(());
@@ -283,11 +282,10 @@ impl<H: Host> Manager<'_, H> {
         for key in different {
             self.error(format_args!("    - {}\n", String::from_utf8_lossy(key)));
         }
-        self.error(
+        Err(self.fail(
             "Please fix the above key(s) manually and try again or relaunch the command \n\
              with --cluster-replace option to force key overriding.\n",
-        );
-        Err(Stop::Failed)
+        ))
     }
 
     /// The keys that both sides have with different values.

@@ -3,6 +3,7 @@
 use super::move_slot::{MovedBy, SlotMove};
 use super::plan::Planned;
 use super::{Host, Manager, MemberIx, Stop};
+use crate::admin::cluster::check::succeeded;
 use crate::admin::numbers::{atof, to_int};
 use crate::admin::release::MOVES_SLOT_RANGES;
 use sim_store::rules::Since;
@@ -13,18 +14,13 @@ const REJECTS_MISSING_WEIGHT: Since = Since::redis(7, 0);
 impl<H: Host> Manager<'_, H> {
     /// `rebalance host:port`
     pub(super) async fn rebalance(&mut self, arguments: &[String]) -> Result<(), Stop> {
-        let address = self.address_argument(arguments)?;
-        self.load(address).await?;
+        self.load_argument(arguments).await?;
         self.set_weights()?;
         let involved = self.involved_masters();
         let total_weight: f32 = involved.iter().fold(0.0, |sum, &node| sum + self[node].weight);
-        match self.check_cluster(false).await {
-            Ok(()) | Err(Stop::Failed) => {}
-            Err(stop) => return Err(stop),
-        }
+        succeeded(self.check_cluster(false).await)?;
         if self.errors > 0 {
-            self.error("*** Please fix your cluster problems before rebalancing\n");
-            return Err(Stop::Failed);
+            return Err(self.fail("*** Please fix your cluster problems before rebalancing\n"));
         }
         if !self.set_balances(&involved, total_weight) {
             let threshold = self.options.threshold;
@@ -55,15 +51,13 @@ impl<H: Host> Manager<'_, H> {
             let (name, weight) = match word.split_once('=') {
                 Some(parts) => parts,
                 None if self.release.has(REJECTS_MISSING_WEIGHT) => {
-                    self.error(format_args!("*** invalid input {word}\n"));
-                    return Err(Stop::Failed);
+                    return Err(self.fail(format_args!("*** invalid input {word}\n")));
                 }
                 None => (word.as_str(), ""),
             };
             let Some(node) = self.by_abbreviated_name(name) else {
                 let master = self.words.master;
-                self.error(format_args!("*** No such {master} node {name}\n"));
-                return Err(Stop::Failed);
+                return Err(self.fail(format_args!("*** No such {master} node {name}\n")));
             };
             self[node].weight = atof(weight) as f32;
         }
@@ -160,8 +154,7 @@ impl<H: Host> Manager<'_, H> {
             return Ok(());
         }
         if plan.len() != count as usize {
-            self.error("*** Assertion failed: Reshard table != number of slots");
-            return Err(Stop::Failed);
+            return Err(self.fail("*** Assertion failed: Reshard table != number of slots"));
         }
         if at_once {
             let slots = plan.iter().map(|planned| planned.slot);

@@ -23,23 +23,22 @@ enum ReshardSource {
 impl<H: Host> Manager<'_, H> {
     /// `reshard host:port`
     pub(super) async fn reshard(&mut self, arguments: &[String]) -> Result<(), Stop> {
-        let address = self.address_argument(arguments)?;
-        self.load(address).await?;
+        self.load_argument(arguments).await?;
         // What counts is the number of errors, not the verdict.
         match self.check_cluster(true).await {
             Ok(()) | Err(Stop::Failed) => {}
             Err(stop) => return Err(stop),
         }
         if self.errors > 0 {
-            self.complain("*** Please fix your cluster problems before resharding\n");
-            return Err(Stop::Failed);
+            return Err(
+                self.fail_on_stderr("*** Please fix your cluster problems before resharding\n")
+            );
         }
         let count = self.ask_count().await?;
         let target = self.ask_target().await?;
         let sources = self.ask_sources(target).await?;
         if sources.is_empty() {
-            self.complain("*** No source nodes given, operation aborted.\n");
-            return Err(Stop::Failed);
+            return Err(self.fail_on_stderr("*** No source nodes given, operation aborted.\n"));
         }
         let plan = self.show_plan(&sources, target, count);
         if !self.options.yes {
@@ -116,10 +115,9 @@ impl<H: Host> Manager<'_, H> {
             Some(node) if !self[node].flags.slave => Ok(node),
             _ => {
                 let master = self.words.master;
-                self.error(format_args!(
+                Err(self.fail(format_args!(
                     "*** The specified node ({name}) is not known or not a {master}, please retry.\n"
-                ));
-                Err(Stop::Failed)
+                )))
             }
         }
     }

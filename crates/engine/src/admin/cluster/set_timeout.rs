@@ -13,8 +13,9 @@ impl<H: Host> Manager<'_, H> {
         let address = self.address_argument(&arguments[..1])?;
         let timeout = atoi(&arguments[1]);
         if timeout < 100 {
-            self.complain("Setting a node timeout of less than 100 milliseconds is a bad idea.\n");
-            return Err(Stop::Failed);
+            return Err(self.fail_on_stderr(
+                "Setting a node timeout of less than 100 milliseconds is a bad idea.\n",
+            ));
         }
         self.load(address).await?;
         self.info(">>> Reconfiguring node timeout in every cluster node...\n");

@@ -49,8 +49,7 @@ impl<H: Host> Manager<'_, H> {
 
     fn object(&mut self, node: MemberIx, objection: &str) -> Result<(), Stop> {
         let address = self[node].address.clone();
-        self.error(format_args!("[ERR] Node {address} {objection}\n"));
-        Err(Stop::Failed)
+        Err(self.fail(format_args!("[ERR] Node {address} {objection}\n")))
     }
 }
 

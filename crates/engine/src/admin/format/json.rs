@@ -64,14 +64,7 @@ fn push_name(name: &Reply, strings: Strings, text: &mut Vec<u8>) {
 
 fn push_string(bytes: &[u8], strings: Strings, text: &mut Vec<u8>) {
     if strings == Strings::Quoted {
-        let mut quoted = Vec::new();
-        super::push_quoted(bytes, &mut quoted);
-        for byte in quoted {
-            text.push(byte);
-            if byte == b'\\' {
-                text.push(byte);
-            }
-        }
+        text.extend(super::quoted(bytes).replace('\\', "\\\\").bytes());
         return;
     }
     text.push(b'"');

@@ -1,11 +1,10 @@
 //! Sending commands: connections, redirections, replies (cli §18.3, cli §18.5).
 
-use super::{Complaint, HELP, If, SendResult, Session, TransactionState};
-use crate::admin::Stop;
-use crate::admin::format;
+use super::{HELP, If, SendResult, Session};
 use crate::admin::host::{Address, Connection, ConnectionLoss, Host, Lost};
 use crate::admin::numbers::atoi;
 use crate::admin::options::Resp3;
+use crate::admin::{Stop, format};
 use sim_store::resp::{Reply, args};
 use sim_store::rules::Since;
 use sim_store::time::Span;
@@ -24,7 +23,7 @@ impl<H: Host> Session<'_, H> {
         loop {
             self.redirected = false;
             if self.send(words, repeat).await? == SendResult::Failed {
-                self.connect(If::Forced, Complaint::Printed).await;
+                self.connect(If::Forced).await;
                 if self.send(words, repeat).await? == SendResult::Failed {
                     if let Some(connection) = self.connection {
                         self.complain(format!("Error: {}\n", self.host.loss(connection)));
@@ -35,12 +34,12 @@ impl<H: Host> Session<'_, H> {
             if !self.redirected {
                 return Ok(SendResult::Done);
             }
-            self.connect(If::Forced, Complaint::Printed).await;
+            self.connect(If::Forced).await;
         }
     }
 
     /// Opens a connection and introduces itself there.
-    pub(super) async fn connect(&mut self, condition: If, complaint: Complaint) -> bool {
+    pub(super) async fn connect(&mut self, condition: If) -> bool {
         if let Some(old) = self.connection {
             if condition == If::Missing {
                 return true;
@@ -48,7 +47,7 @@ impl<H: Host> Session<'_, H> {
             self.host.close(old);
             self.connection = None;
             self.database = 0;
-            self.transaction = TransactionState::None;
+            self.transaction = None;
         }
         match self.open().await {
             Ok(connection) => {
@@ -56,7 +55,7 @@ impl<H: Host> Session<'_, H> {
                 self.introduce(connection).await.is_ok_and(|accepted| accepted)
             }
             Err(message) => {
-                if complaint == Complaint::Printed {
+                if condition == If::Forced {
                     let server = self.release.words().server;
                     self.complain(format!("Could not connect to {server} at {message}\n"));
                 }
@@ -207,15 +206,15 @@ impl<H: Host> Session<'_, H> {
                     let _ = self.select(connection).await;
                 }
             }
-            ("multi", 1, _) if !refused => self.transaction = TransactionState::Open(self.database),
-            ("exec", 1, TransactionState::Open(before)) => {
-                self.transaction = TransactionState::None;
+            ("multi", 1, _) if !refused => self.transaction = Some(self.database),
+            ("exec", 1, Some(before)) => {
+                self.transaction = None;
                 if refused {
                     self.database = before;
                 }
             }
-            ("discard", 1, TransactionState::Open(before)) if !refused => {
-                self.transaction = TransactionState::None;
+            ("discard", 1, Some(before)) if !refused => {
+                self.transaction = None;
                 self.database = before;
             }
             _ => {}

@@ -39,10 +39,10 @@ pub(super) async fn run<H: Host>(
 ) -> Result<(), Stop> {
     let mut session = Session::new(host, options);
     if options.command.is_empty() {
-        session.connect(If::Forced, Complaint::Printed).await;
+        session.connect(If::Forced).await;
         session.converse(shell).await
     } else {
-        if !session.connect(If::Forced, Complaint::Printed).await {
+        if !session.connect(If::Forced).await {
             return Err(Stop::exit(1));
         }
         session.run_one_shot().await
@@ -56,7 +56,8 @@ struct Session<'a, H> {
     release: ToolRelease,
     connection: Option<Connection>,
     database: i32,
-    transaction: TransactionState,
+    /// Inside MULTI, the database that was selected when it began.
+    transaction: Option<i32>,
     /// In a dialogue or fed from a pipe: redirections are announced, lost connections repaired.
     interactive: bool,
     /// The last reply was a redirection: the command has to be sent again.
@@ -68,27 +69,13 @@ struct Session<'a, H> {
     last_reply_was_error: bool,
 }
 
-#[derive(Clone, Copy)]
-enum TransactionState {
-    None,
-    /// Inside MULTI; the database selected before it.
-    Open(i32),
-}
-
-/// When to open a connection.
+/// When to open a connection. Only a forced attempt reports that it failed.
 #[derive(Clone, Copy, PartialEq)]
 enum If {
     /// If there is none.
     Missing,
     /// In any case; one that is there is given up first.
     Forced,
-}
-
-/// What becomes of the message that no server listens there.
-#[derive(Clone, Copy, PartialEq)]
-enum Complaint {
-    Printed,
-    Swallowed,
 }
 
 /// Whether a command found its way to a server.
@@ -109,7 +96,7 @@ impl<'a, H: Host> Session<'a, H> {
             address: options.address.clone(),
             connection: None,
             database: options.database,
-            transaction: TransactionState::None,
+            transaction: None,
             interactive: false,
             redirected: false,
             shutting_down: false,
@@ -157,7 +144,7 @@ impl<'a, H: Host> Session<'a, H> {
 
     async fn converse(&mut self, shell: &Shell) -> Result<(), Stop> {
         // The client asks what commands there are, for its hints; the answer is not printed.
-        if self.connect(If::Missing, Complaint::Swallowed).await
+        if self.connect(If::Missing).await
             && let Some(connection) = self.connection
         {
             let _ = self.host.call(connection, args(["COMMAND"])).await;
@@ -188,8 +175,7 @@ impl<'a, H: Host> Session<'a, H> {
         };
         let database =
             if self.database == 0 { String::new() } else { format!("[{}]", self.database) };
-        let transaction =
-            if let TransactionState::Open(_) = self.transaction { "(TX)" } else { "" };
+        let transaction = if self.transaction.is_some() { "(TX)" } else { "" };
         format!("{place}{database}{transaction}> ")
     }
 
@@ -217,7 +203,7 @@ impl<'a, H: Host> Session<'a, H> {
             "connect" if words.len() == 3 => {
                 let text = |index: usize| String::from_utf8_lossy(&words[index]).into_owned();
                 self.address = Address::new(text(1), atoi(&text(2)));
-                self.connect(If::Forced, Complaint::Printed).await;
+                self.connect(If::Forced).await;
             }
             _ if first.starts_with(':') => self.set_preference(&words),
             _ => self.issue_timed(command, repeat).await?,

@@ -3,6 +3,8 @@
 mod docs;
 mod facts;
 
+pub(super) use docs::docs;
+
 use std::sync::LazyLock;
 
 use crate::clients::command::error::{CommandResult, text};
@@ -46,11 +48,6 @@ pub(super) fn info(call: &CommandCall<'_, '_>) -> Reply {
         [] if IS_RECORDED.is_in(release) => all(release),
         names => Reply::Array(names.iter().map(|name| known(name).unwrap_or(Reply::Nil)).collect()),
     }
-}
-
-/// `COMMAND DOCS [name …]`
-pub(super) fn docs(call: &CommandCall<'_, '_>) -> Reply {
-    docs::docs(call.release(), &call.args[2..])
 }
 
 /// `COMMAND LIST [FILTERBY MODULE|ACLCAT|PATTERN value]`

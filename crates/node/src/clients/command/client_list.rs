@@ -4,7 +4,7 @@ use crate::Node;
 use crate::clients::client::Client;
 pub(crate) use crate::clients::command::client_line::{ClientLine, PeerKind};
 use crate::clients::command::error::{CommandResult, integer, text};
-use crate::clients::command::{CommandCall, CommandError, CommandOutcome};
+use crate::clients::command::{CommandCall, CommandError, CommandOutcome, ControlResult};
 use crate::effect::{Effect, LinkId};
 use sim_store::resp3::Reply;
 
@@ -76,11 +76,6 @@ pub(super) fn own_line(call: &CommandCall<'_, '_>) -> String {
 pub(super) fn line_of(node: &Node, link: LinkId, now: i64) -> String {
     let client = node.clients.get(link).map(|client| of_client(node, link, client));
     client.map_or_else(String::new, |line| line.describe(now, node.config.version.release()))
-}
-
-/// CLIENT INFO
-pub(super) fn info(call: &CommandCall<'_, '_>) -> Reply {
-    Reply::verbatim(own_line(call))
 }
 
 /// `CLIENT LIST [TYPE type|ID id …]`
@@ -155,11 +150,8 @@ impl Victims {
 }
 
 /// CLIENT KILL address, or CLIENT KILL option value …
-pub(super) fn kill(call: &mut CommandCall<'_, '_>) -> CommandOutcome {
-    let victims = match Victims::read(call) {
-        Ok(victims) => victims,
-        Err(error) => return CommandOutcome::Reply(error.into()),
-    };
+pub(super) fn kill(call: &mut CommandCall<'_, '_>) -> ControlResult {
+    let victims = Victims::read(call)?;
     let mut doomed = Vec::new();
     for line in lines(call.node) {
         if victims.include(&line, call.client) {
@@ -183,8 +175,8 @@ pub(super) fn kill(call: &mut CommandCall<'_, '_>) -> CommandOutcome {
         _ => Reply::Int(doomed.len() as i64),
     };
     match doomed.iter().any(|(link, ..)| *link == call.client) {
-        true => CommandOutcome::Farewell(reply),
-        false => CommandOutcome::Reply(reply),
+        true => Ok(CommandOutcome::Farewell(reply)),
+        false => Ok(CommandOutcome::Reply(reply)),
     }
 }
 

@@ -3,7 +3,8 @@
 use crate::clients::client::{Block, Client, ReplyMode};
 use crate::clients::command::error::{self, CommandResult, integer, text};
 use crate::clients::command::{
-    CommandCall, CommandError, CommandOutcome, acl, client_list, state, tracking, transaction, wait,
+    CommandCall, CommandError, CommandOutcome, ControlResult, acl, client_list, state, tracking,
+    transaction, wait,
 };
 use crate::clients::info::{BUILTIN_MODULE, BuiltinModule};
 use sim_store::resp3::Reply;
@@ -123,7 +124,7 @@ fn modules(release: Release) -> Vec<Reply> {
 }
 
 /// RESET
-pub(super) fn reset(call: &mut CommandCall<'_, '_>) -> CommandOutcome {
+pub(super) fn reset(call: &mut CommandCall<'_, '_>) -> ControlResult {
     transaction::discard(call.node, call.client);
     call.node.clients.stop_watching(call.client);
     if let Some(client) = call.node.clients.get(call.client).cloned() {
@@ -139,7 +140,7 @@ pub(super) fn reset(call: &mut CommandCall<'_, '_>) -> CommandOutcome {
         library_version: client.library_version.take(),
         ..Client::default()
     };
-    CommandOutcome::Reply(Reply::Status("RESET".to_owned()))
+    Ok(CommandOutcome::Reply(Reply::Status("RESET".to_owned())))
 }
 
 /// ASKING (§11.11)
@@ -161,12 +162,12 @@ pub(super) fn readwrite(call: &mut CommandCall<'_, '_>) -> CommandResult {
 }
 
 /// CLIENT subcommand …
-pub(super) fn client(call: &mut CommandCall<'_, '_>) -> CommandOutcome {
+pub(super) fn client(call: &mut CommandCall<'_, '_>) -> ControlResult {
     let subcommand = text(call.word(1)).to_ascii_lowercase();
     match (subcommand.as_str(), call.args.len()) {
         ("reply", 3) => reply(call),
         ("kill", _) => client_list::kill(call),
-        _ => client_answer(call, &subcommand).into(),
+        _ => client_answer(call, &subcommand).map(CommandOutcome::Reply),
     }
 }
 
@@ -193,7 +194,7 @@ fn client_answer(call: &mut CommandCall<'_, '_>, subcommand: &str) -> CommandRes
             Ok(Reply::ok())
         }
         ("capa", 3..) => Ok(capabilities(call)),
-        ("info", 2) => Ok(client_list::info(call)),
+        ("info", 2) => Ok(Reply::verbatim(client_list::own_line(call))),
         ("list", _) => client_list::list(call),
         ("pause", 3 | 4) => wait::pause(call),
         ("unpause", 2) => {
@@ -261,20 +262,20 @@ fn capabilities(call: &mut CommandCall<'_, '_>) -> Reply {
 }
 
 /// CLIENT REPLY ON|OFF|SKIP
-fn reply(call: &mut CommandCall<'_, '_>) -> CommandOutcome {
+fn reply(call: &mut CommandCall<'_, '_>) -> ControlResult {
     let (on, off, skip) = (call.is(2, "on"), call.is(2, "off"), call.is(2, "skip"));
     let client = state(call.node, call.client, call.ctx);
     if on {
         client.replies = ReplyMode::On;
-        return CommandOutcome::Reply(Reply::ok());
+        return Ok(CommandOutcome::Reply(Reply::ok()));
     } else if off {
         client.replies = ReplyMode::Off;
     } else if !skip {
-        return CommandOutcome::Reply(CommandError::SYNTAX.into());
+        return Err(CommandError::SYNTAX);
     } else if client.replies != ReplyMode::Off {
         client.replies = ReplyMode::SkipNext;
     }
-    CommandOutcome::Replies(Vec::new())
+    Ok(CommandOutcome::Replies(Vec::new()))
 }
 
 /// `CLIENT UNBLOCK id [TIMEOUT|ERROR]`

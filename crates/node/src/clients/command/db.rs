@@ -43,10 +43,6 @@ impl DbHost for CommandCall<'_, '_> {
         self.also_changed(changes);
     }
 
-    fn count_changes(&mut self, changes: usize) {
-        self.also_changed(changes);
-    }
-
     fn propagate(&mut self, command: Args) {
         self.node.propagate(self.ctx, command);
     }

@@ -1,7 +1,7 @@
 //! DEBUG: what tests and scenarios need of it.
 
 use crate::clients::command::error::{CommandResult, text};
-use crate::clients::command::{CommandCall, CommandError, CommandOutcome, state};
+use crate::clients::command::{CommandCall, CommandError, CommandOutcome, ControlResult, state};
 use crate::effect::end::Bug;
 use crate::effect::{Effect, Notice};
 use sim_store::commands::key;
@@ -35,7 +35,7 @@ const NOT_MODELLED: [&str; 14] = [
 ];
 
 /// DEBUG subcommand …
-pub(super) fn debug(call: &mut CommandCall<'_, '_>) -> CommandOutcome {
+pub(super) fn debug(call: &mut CommandCall<'_, '_>) -> ControlResult {
     let subcommand = text(call.word(1)).to_ascii_lowercase();
     let fault = match subcommand.as_str() {
         "segfault" => Bug::Segfault(u64::MAX),
@@ -45,12 +45,12 @@ pub(super) fn debug(call: &mut CommandCall<'_, '_>) -> CommandOutcome {
             let text = format!("DEBUG PANIC called at Unix time {now}");
             Bug::Panic(text.into(), "debug.c:476")
         }
-        "protocol" if call.args.len() == 3 => return protocol(call),
-        _ => return answer(call, &subcommand).into(),
+        "protocol" if call.args.len() == 3 => return Ok(protocol(call)),
+        _ => return answer(call, &subcommand).map(CommandOutcome::Reply),
     };
     // The process dies with its clients waiting (Appendix B.3).
     call.node.crash(call.ctx, fault);
-    CommandOutcome::Replies(Vec::new())
+    Ok(CommandOutcome::Replies(Vec::new()))
 }
 
 /// `DEBUG PROTOCOL type`: a sample reply of that type.

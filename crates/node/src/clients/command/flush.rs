@@ -5,34 +5,24 @@ use crate::clients::command::{CommandCall, CommandError};
 use crate::effect::Notice;
 use sim_store::resp3::Reply;
 
-/// Reads the options of FLUSHALL and FLUSHDB: at most one of SYNC and ASYNC.
-fn check_flush(call: &CommandCall<'_, '_>) -> Result<(), CommandError> {
+/// `FLUSHDB [ASYNC|SYNC]`
+pub(super) fn flushdb(call: &mut CommandCall<'_, '_>) -> CommandResult {
     match call.args {
-        [_] => Ok(()),
-        [_, _] if call.is(1, "sync") || call.is(1, "async") => Ok(()),
-        _ => Err(CommandError::SYNTAX),
+        [_] => {}
+        [_, _] if call.is(1, "sync") || call.is(1, "async") => {}
+        _ => return Err(CommandError::SYNTAX),
     }
-}
-
-fn flush(call: &mut CommandCall<'_, '_>) {
     call.node.flush_ends_migrations(call.ctx);
     let flushed = call.node.empty_keys();
     call.ctx.out.memory.note_bulk_change();
     call.ctx.out.notice(Notice::Flushed);
     call.also_changed(flushed);
-}
-
-/// `FLUSHDB [ASYNC|SYNC]`
-pub(super) fn flushdb(call: &mut CommandCall<'_, '_>) -> CommandResult {
-    check_flush(call)?;
-    flush(call);
     Ok(Reply::ok())
 }
 
 /// `FLUSHALL [ASYNC|SYNC]`: with save points, the file on disk becomes empty at once, too.
 pub(super) fn flushall(call: &mut CommandCall<'_, '_>) -> CommandResult {
-    check_flush(call)?;
-    flush(call);
+    flushdb(call)?;
     call.node.flush_file(call.ctx);
     call.also_changed(1);
     Ok(Reply::ok())

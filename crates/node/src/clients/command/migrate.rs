@@ -4,7 +4,7 @@ use crate::Node;
 use crate::clients::command::error::{CommandResult, integer, text};
 use crate::clients::command::outcome::{CommandOutcome, conclude};
 use crate::clients::command::transaction::{self, Execution};
-use crate::clients::command::{CommandCall, CommandError, known, wait};
+use crate::clients::command::{CommandCall, CommandError, ControlResult, known, wait};
 use crate::effect::{CallError, CallResult, Ctx, Effect, LinkId};
 use sim_store::id::Endpoint;
 use sim_store::keys::rdb::{self, Unreadable};
@@ -161,19 +161,16 @@ fn order<'a>(call: &CommandCall<'a, '_>) -> Result<MigrateArgs<'a>, CommandError
 }
 
 /// `MIGRATE host port key|"" db timeout [COPY] [REPLACE] [AUTH password] [KEYS key …]`
-pub(super) fn migrate(call: &mut CommandCall<'_, '_>) -> CommandOutcome {
-    let order = match order(call) {
-        Ok(order) => order,
-        Err(error) => return CommandOutcome::Reply(error.into()),
-    };
+pub(super) fn migrate(call: &mut CommandCall<'_, '_>) -> ControlResult {
+    let order = order(call)?;
     let present: Vec<Vec<u8>> =
         order.keys.iter().filter(|key| call.db().read(*key).is_some()).cloned().collect();
     if present.is_empty() {
-        return CommandOutcome::Reply(Reply::Status("NOKEY".to_owned()));
+        return Ok(CommandOutcome::Reply(Reply::Status("NOKEY".to_owned())));
     }
     let (Ok(ip), Ok(port)) = (text(call.word(1)).parse(), text(call.word(2)).parse()) else {
         // There are no names here, and no such port: no server is there.
-        return CommandOutcome::Reply(unreachable().into());
+        return Err(unreachable());
     };
     let mut requests: Vec<Args> = order.auth.into_iter().collect();
     requests.push(args(["SELECT".to_owned(), order.database.to_string()]));
@@ -182,14 +179,14 @@ pub(super) fn migrate(call: &mut CommandCall<'_, '_>) -> CommandOutcome {
     let to = Endpoint { ip: Some(ip), port, cport: 0, pport: 0 };
     let sending = MigratePayload { to, requests, timeout: order.timeout };
     call.ctx.out.effects.push(sending.clone().call());
-    CommandOutcome::Awaits(Box::new(PendingMigrate {
+    Ok(CommandOutcome::Awaits(Box::new(PendingMigrate {
         client: call.client,
         again: Some(sending),
         keys: present,
         preamble,
         copy: order.copy,
         execution: None,
-    }))
+    })))
 }
 
 /// The command that creates a key at the target.

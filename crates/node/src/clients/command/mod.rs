@@ -47,7 +47,7 @@ pub(crate) use error::{BAD_PASSWORD, CommandError, NOT_AUTHENTICATED};
 pub(crate) use lookup::{baseline, known};
 pub use lookup::{is_later_and_not_modelled, is_modelled, later, names, only_asks, spec_of};
 pub use migrate::call_done;
-pub(crate) use outcome::CommandOutcome;
+pub(crate) use outcome::{CommandOutcome, ControlResult};
 pub(crate) use script::ScriptCache;
 pub(crate) use shard_channels::is_about_them as is_about_shard_channels;
 pub(crate) use spec::{Spec, Traits};
@@ -281,20 +281,20 @@ fn call(
     let outer = node.clients.tracked.writer.replace(client);
     let mut call =
         CommandCall { node, ctx, client, args, spec, slot, in_exec, instead: Vec::new() };
-    let mut outcome = call.admit().map_or_else(CommandOutcome::from, |()| match spec.action {
-        Action::Data(command) => command(&mut call.db()).into(),
-        Action::Blocking(command) => {
-            command(&mut call.db()).map_or_else(CommandOutcome::from, CommandOutcome::from)
-        }
-        Action::Answer(command) => command(&mut call).into(),
+    let result = call.admit().and_then(|()| match spec.action {
+        Action::Data(command) => command(&mut call.db()).map(CommandOutcome::Reply),
+        Action::Blocking(command) => command(&mut call.db()).map(CommandOutcome::from),
+        Action::Answer(command) => command(&mut call).map(CommandOutcome::Reply),
         Action::InCluster(command) if call.node.in_cluster_mode() => {
-            cluster::ask_replicas(&mut call).unwrap_or_else(|| command(&mut call).into())
+            cluster::ask_replicas(&mut call)
+                .map_or_else(|| command(&mut call).map(CommandOutcome::Reply), Ok)
         }
-        Action::InCluster(_) => CommandOutcome::Reply(CommandError::NO_CLUSTER.into()),
+        Action::InCluster(_) => Err(CommandError::NO_CLUSTER),
         Action::Control(command) => command(&mut call),
         // Refused before, by `check`.
-        Action::NotModelled | Action::NameOnly => CommandOutcome::Replies(Vec::new()),
+        Action::NotModelled | Action::NameOnly => Ok(CommandOutcome::Replies(Vec::new())),
     });
+    let mut outcome = result.unwrap_or_else(CommandOutcome::from);
     call.check_reply(&mut outcome);
     let instead = call.instead;
     node.clients.tracked.writer = outer;

@@ -1,12 +1,11 @@
 //! MONITOR: a client that is shown what all others say.
 
-use std::fmt::Write as _;
-
 use crate::Node;
 use crate::clients::command::error::CommandResult;
 use crate::clients::command::{CommandCall, CommandError, Spec, Traits, client_address, state};
 use crate::effect::{Ctx, LinkId};
 use sim_store::resp3::Reply;
+use sim_store::text::quoted;
 
 /// MONITOR
 pub(super) fn monitor(call: &mut CommandCall<'_, '_>) -> CommandResult {
@@ -52,7 +51,7 @@ fn show_to_all(node: &Node, source: ShownSource, spec: &Spec, args: &[Vec<u8>], 
         line.push(' ');
         match at > 0 && spec.name == "auth" {
             true => line.push_str("\"(redacted)\""),
-            false => quote(word, &mut line),
+            false => line.push_str(&quoted(word)),
         }
         if at > 0 && spec.name == "auth" {
             break;
@@ -61,24 +60,6 @@ fn show_to_all(node: &Node, source: ShownSource, spec: &Spec, args: &[Vec<u8>], 
     for &link in &node.clients.monitors {
         node.clients.push(ctx, link, Reply::Status(line.clone()));
     }
-}
-
-fn quote(word: &[u8], line: &mut String) {
-    line.push('"');
-    for &byte in word {
-        match byte {
-            b'\\' | b'"' => line.extend(['\\', char::from(byte)]),
-            b'\n' => line.push_str("\\n"),
-            b'\r' => line.push_str("\\r"),
-            b'\t' => line.push_str("\\t"),
-            7 => line.push_str("\\a"),
-            8 => line.push_str("\\b"),
-            32..127 => line.push(char::from(byte)),
-            // Writing into a text cannot fail.
-            _ => drop(write!(line, "\\x{byte:02x}")),
-        }
-    }
-    line.push('"');
 }
 
 #[cfg(test)]

@@ -22,11 +22,8 @@ pub(crate) enum CommandOutcome {
     Awaits(Box<PendingMigrate>),
 }
 
-impl From<Result<Reply, CommandError>> for CommandOutcome {
-    fn from(answer: Result<Reply, CommandError>) -> CommandOutcome {
-        CommandOutcome::Reply(answer.unwrap_or_else(Reply::from))
-    }
-}
+/// The result of a command that may do more than reply once.
+pub(crate) type ControlResult = Result<CommandOutcome, CommandError>;
 
 impl From<BlockingOutcome> for CommandOutcome {
     fn from(attempt: BlockingOutcome) -> CommandOutcome {

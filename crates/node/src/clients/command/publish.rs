@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::clients::command::error::CommandResult;
-use crate::clients::command::{CommandCall, CommandOutcome, Spec, state};
+use crate::clients::command::{CommandCall, CommandOutcome, ControlResult, Spec, state};
 use crate::clients::pubsub::{self, Listeners};
 use crate::effect::Effect;
 use sim_store::resp3::Reply;
@@ -39,7 +39,7 @@ pub(super) fn confirmed(done: &str, name: Option<&[u8]>, count: usize) -> Reply 
 }
 
 /// `SUBSCRIBE channel [channel …]`
-pub(super) fn subscribe(call: &mut CommandCall<'_, '_>) -> CommandOutcome {
+pub(super) fn subscribe(call: &mut CommandCall<'_, '_>) -> ControlResult {
     let mut replies = Vec::new();
     for channel in &call.args[1..] {
         if state(call.node, call.client, call.ctx).channels.insert(channel.clone()) {
@@ -48,11 +48,11 @@ pub(super) fn subscribe(call: &mut CommandCall<'_, '_>) -> CommandOutcome {
         }
         replies.push(confirmation(call, "subscribe", Some(channel)));
     }
-    CommandOutcome::Replies(replies)
+    Ok(CommandOutcome::Replies(replies))
 }
 
 /// `PSUBSCRIBE pattern [pattern …]`
-pub(super) fn psubscribe(call: &mut CommandCall<'_, '_>) -> CommandOutcome {
+pub(super) fn psubscribe(call: &mut CommandCall<'_, '_>) -> ControlResult {
     let mut replies = Vec::new();
     for pattern in &call.args[1..] {
         let patterns = &mut state(call.node, call.client, call.ctx).patterns;
@@ -63,11 +63,11 @@ pub(super) fn psubscribe(call: &mut CommandCall<'_, '_>) -> CommandOutcome {
         }
         replies.push(confirmation(call, "psubscribe", Some(pattern)));
     }
-    CommandOutcome::Replies(replies)
+    Ok(CommandOutcome::Replies(replies))
 }
 
 /// `UNSUBSCRIBE [channel …]`
-pub(super) fn unsubscribe(call: &mut CommandCall<'_, '_>) -> CommandOutcome {
+pub(super) fn unsubscribe(call: &mut CommandCall<'_, '_>) -> ControlResult {
     let channels: BTreeSet<Vec<u8>> = match &call.args[1..] {
         [] => state(call.node, call.client, call.ctx).channels.clone(),
         channels => channels.iter().cloned().collect(),
@@ -81,11 +81,11 @@ pub(super) fn unsubscribe(call: &mut CommandCall<'_, '_>) -> CommandOutcome {
     if replies.is_empty() {
         replies.push(confirmation(call, "unsubscribe", None));
     }
-    CommandOutcome::Replies(replies)
+    Ok(CommandOutcome::Replies(replies))
 }
 
 /// `PUNSUBSCRIBE [pattern …]`
-pub(super) fn punsubscribe(call: &mut CommandCall<'_, '_>) -> CommandOutcome {
+pub(super) fn punsubscribe(call: &mut CommandCall<'_, '_>) -> ControlResult {
     let patterns = match &call.args[1..] {
         [] => state(call.node, call.client, call.ctx).patterns.clone(),
         patterns => patterns.to_vec(),
@@ -99,12 +99,12 @@ pub(super) fn punsubscribe(call: &mut CommandCall<'_, '_>) -> CommandOutcome {
     if replies.is_empty() {
         replies.push(confirmation(call, "punsubscribe", None));
     }
-    CommandOutcome::Replies(replies)
+    Ok(CommandOutcome::Replies(replies))
 }
 
 /// PUBLISH channel message: answers how many listen here, then tells the other nodes (§4.7). A plain
 /// server tells its replicas.
-pub(super) fn publish(call: &mut CommandCall<'_, '_>) -> CommandOutcome {
+pub(super) fn publish(call: &mut CommandCall<'_, '_>) -> ControlResult {
     let (channel, message) = (call.word(1), call.word(2));
     let before = call.ctx.out.effects.len();
     let receivers = call.node.deliver(call.ctx, channel, message);
@@ -113,7 +113,7 @@ pub(super) fn publish(call: &mut CommandCall<'_, '_>) -> CommandOutcome {
     } else {
         call.node.tell_replicas(call.ctx, call.args.to_vec());
     }
-    published(call, receivers, before)
+    Ok(published(call, receivers, before))
 }
 
 /// The answer to a client that has published something. One that listens to the same channel gets the message, too:

@@ -23,7 +23,7 @@ use host::{functions_of, run};
 use missing::{check, functions_of, is_name, run};
 
 use crate::clients::command::error::{CommandResult, integer, text};
-use crate::clients::command::{CommandCall, CommandError, CommandOutcome, Spec};
+use crate::clients::command::{CommandCall, CommandError, ControlResult, Spec};
 #[cfg(feature = "scripts")]
 use sim_store::script::{check, is_name};
 
@@ -108,32 +108,27 @@ pub(super) fn is_run_by(spec: &Spec) -> bool {
 }
 
 /// `EVAL script numkeys [key …] [argument …]`
-pub(super) fn eval(call: &mut CommandCall<'_, '_>) -> CommandOutcome {
+pub(super) fn eval(call: &mut CommandCall<'_, '_>) -> ControlResult {
     let text = call.word(1);
-    carry_out(call, of_script(text), Some(text.into())).unwrap_or_else(CommandOutcome::from)
+    carry_out(call, of_script(text), Some(text.into()))
 }
 
 /// `EVALSHA digest numkeys [key …] [argument …]`
-pub(super) fn evalsha(call: &mut CommandCall<'_, '_>) -> CommandOutcome {
+pub(super) fn evalsha(call: &mut CommandCall<'_, '_>) -> ControlResult {
     let digest = text(call.word(1)).to_ascii_lowercase();
-    carry_out(call, digest, None).unwrap_or_else(CommandOutcome::from)
+    carry_out(call, digest, None)
 }
 
 fn carry_out(
     call: &mut CommandCall<'_, '_>,
     digest: String,
     text: Option<Arc<[u8]>>,
-) -> Result<CommandOutcome, CommandError> {
+) -> ControlResult {
     const DIGEST_LENGTH: usize = 40;
     if digest.len() != DIGEST_LENGTH {
         return Err(unknown(call.release()));
     }
-    let keys = integer(call.word(2))?;
-    if keys > call.args.len() as i64 - 3 {
-        return Err(CommandError::err("Number of keys can't be greater than number of args"));
-    }
-    let keys =
-        usize::try_from(keys).map_err(|_| CommandError::err("Number of keys can't be negative"))?;
+    let keys = key_count(call, integer(call.word(2))?)?;
     let known = call.node.clients.scripts.texts.get(&digest).cloned();
     let is_new = known.is_none();
     let text = known.or(text).ok_or_else(|| unknown(call.release()))?;
@@ -216,4 +211,12 @@ fn tell_replicas(call: &mut CommandCall<'_, '_>) {
     if !SCRIPT_CACHE_IS_LOCAL.is_in(call.release()) && call.node.replication.master.is_none() {
         call.node.propagate(call.ctx, call.args.to_vec());
     }
+}
+
+/// Checks the `numkeys` argument of EVAL or FCALL.
+fn key_count(call: &CommandCall<'_, '_>, keys: i64) -> Result<usize, CommandError> {
+    if keys > call.args.len() as i64 - 3 {
+        return Err(CommandError::err("Number of keys can't be greater than number of args"));
+    }
+    usize::try_from(keys).map_err(|_| CommandError::err("Number of keys can't be negative"))
 }

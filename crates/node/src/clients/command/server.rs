@@ -142,7 +142,7 @@ pub(super) fn command(call: &mut CommandCall<'_, '_>) -> CommandResult {
         _ if call.comes_later() => Err(call.unknown_subcommand()),
         [_, _, ..] if call.is(1, "list") => catalog::list(call),
         [_, _, ..] if call.is(1, "info") => Ok(catalog::info(call)),
-        [_, _, ..] if call.is(1, "docs") => Ok(catalog::docs(call)),
+        [_, _, ..] if call.is(1, "docs") => Ok(catalog::docs(call.release(), &call.args[2..])),
         [_, _, _]
             if call.is(1, "getkeysandflags")
                 && !GETKEYS_ACCEPTS_BARE_COMMAND.is_in(call.release()) =>

@@ -4,7 +4,9 @@ use std::collections::BTreeSet;
 
 use crate::Node;
 use crate::clients::command::publish::{confirmed, published};
-use crate::clients::command::{CommandCall, CommandError, CommandOutcome, Spec, state};
+use crate::clients::command::{
+    CommandCall, CommandError, CommandOutcome, ControlResult, Spec, state,
+};
 use crate::clients::pubsub;
 use crate::effect::{Ctx, LinkId};
 use sim_store::resp3::Reply;
@@ -16,10 +18,10 @@ pub(crate) fn is_about_them(spec: &Spec) -> bool {
 }
 
 /// `SSUBSCRIBE channel [channel …]`
-pub(super) fn ssubscribe(call: &mut CommandCall<'_, '_>) -> CommandOutcome {
+pub(super) fn ssubscribe(call: &mut CommandCall<'_, '_>) -> ControlResult {
     if call.in_exec {
         let text = "ERR SSUBSCRIBE isn't allowed for a DENY BLOCKING client";
-        return CommandOutcome::Reply(CommandError::fixed(text).into());
+        return Err(CommandError::fixed(text));
     }
     let mut replies = Vec::new();
     for channel in &call.args[1..] {
@@ -31,11 +33,11 @@ pub(super) fn ssubscribe(call: &mut CommandCall<'_, '_>) -> CommandOutcome {
         let count = state(call.node, call.client, call.ctx).shard_channels.len();
         replies.push(confirmed("ssubscribe", Some(channel), count));
     }
-    CommandOutcome::Replies(replies)
+    Ok(CommandOutcome::Replies(replies))
 }
 
 /// `SUNSUBSCRIBE [channel …]`
-pub(super) fn sunsubscribe(call: &mut CommandCall<'_, '_>) -> CommandOutcome {
+pub(super) fn sunsubscribe(call: &mut CommandCall<'_, '_>) -> ControlResult {
     let channels: BTreeSet<Vec<u8>> = match &call.args[1..] {
         [] => state(call.node, call.client, call.ctx).shard_channels.clone(),
         channels => channels.iter().cloned().collect(),
@@ -45,12 +47,12 @@ pub(super) fn sunsubscribe(call: &mut CommandCall<'_, '_>) -> CommandOutcome {
     if replies.is_empty() {
         replies.push(confirmed("sunsubscribe", None, 0));
     }
-    CommandOutcome::Replies(replies)
+    Ok(CommandOutcome::Replies(replies))
 }
 
 /// SPUBLISH channel message: answers how many listen here, then tells the other nodes of the shard. A plain server tells
 /// its replicas.
-pub(super) fn spublish(call: &mut CommandCall<'_, '_>) -> CommandOutcome {
+pub(super) fn spublish(call: &mut CommandCall<'_, '_>) -> ControlResult {
     let (channel, message) = (call.word(1), call.word(2));
     let before = call.ctx.out.effects.len();
     let receivers = call.node.deliver_in_shard(call.ctx, channel, message);
@@ -59,7 +61,7 @@ pub(super) fn spublish(call: &mut CommandCall<'_, '_>) -> CommandOutcome {
     } else {
         call.node.tell_replicas(call.ctx, call.args.to_vec());
     }
-    published(call, receivers, before)
+    Ok(published(call, receivers, before))
 }
 
 impl Node {

@@ -1,6 +1,6 @@
 //! SHUTDOWN (Appendix B.1).
 
-use crate::clients::command::{CommandCall, CommandError, CommandOutcome};
+use crate::clients::command::{CommandCall, CommandError, CommandOutcome, ControlResult};
 use crate::effect::{Effect, Exit};
 use crate::persistence::storage::WhatToSave;
 use sim_store::rules::Since;
@@ -24,14 +24,14 @@ struct ShutdownWords {
 }
 
 /// `SHUTDOWN [NOSAVE|SAVE]`, since Redis 7.0 with `[NOW] [FORCE] [ABORT]`, since Valkey 9.0 with `[SAFE] [FAILOVER]`
-pub(super) fn shutdown(call: &mut CommandCall<'_, '_>) -> CommandOutcome {
-    let Some(words) = read(call) else { return refuse(CommandError::SYNTAX) };
+pub(super) fn shutdown(call: &mut CommandCall<'_, '_>) -> ControlResult {
+    let words = read(call).ok_or(CommandError::SYNTAX)?;
     if words.abort {
-        return refuse(CommandError::fixed("ERR No shutdown in progress."));
+        return Err(CommandError::fixed("ERR No shutdown in progress."));
     }
     let bus = &call.node.bus;
     if words.safe && bus.is_master() && bus.owns_slots(bus.myself) {
-        return refuse(CommandError::fixed("ERR Errors trying to SHUTDOWN. Check logs."));
+        return Err(CommandError::fixed("ERR Errors trying to SHUTDOWN. Check logs."));
     }
     let what = match words {
         ShutdownWords { nosave: true, .. } => WhatToSave::Nothing,
@@ -44,11 +44,7 @@ pub(super) fn shutdown(call: &mut CommandCall<'_, '_>) -> CommandOutcome {
         call.node.prepare_for_shutdown(call.ctx, what);
         call.ctx.out.effects.push(Effect::Exit(Exit::Shutdown));
     }
-    CommandOutcome::Replies(Vec::new())
-}
-
-fn refuse(error: CommandError) -> CommandOutcome {
-    CommandOutcome::Reply(error.into())
+    Ok(CommandOutcome::Replies(Vec::new()))
 }
 
 /// The words, if they are right and may stand together.

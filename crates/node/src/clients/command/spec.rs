@@ -3,7 +3,7 @@
 use std::iter::StepBy;
 use std::ops::Range;
 
-use crate::clients::command::CommandOutcome;
+use crate::clients::command::ControlResult;
 use crate::clients::command::call::CommandCall;
 use crate::clients::command::error::CommandResult;
 use sim_store::commands::Db;
@@ -108,7 +108,7 @@ pub(crate) enum Action {
     /// Replies at once.
     Answer(fn(&mut CommandCall<'_, '_>) -> CommandResult),
     /// May reply later, several times or not at all.
-    Control(fn(&mut CommandCall<'_, '_>) -> CommandOutcome),
+    Control(fn(&mut CommandCall<'_, '_>) -> ControlResult),
     /// Replies at once, in cluster mode only.
     InCluster(fn(&mut CommandCall<'_, '_>) -> CommandResult),
     /// Not modelled. Arity and ACL are still checked as in Redis.

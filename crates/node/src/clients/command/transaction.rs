@@ -7,7 +7,8 @@ use crate::Node;
 use crate::clients::client::Transaction;
 use crate::clients::command::error::CommandResult;
 use crate::clients::command::{
-    CommandCall, CommandError, CommandOutcome, Spec, Traits, call, lookup, propagate, state,
+    CommandCall, CommandError, CommandOutcome, ControlResult, Spec, Traits, call, lookup,
+    propagate, state,
 };
 use crate::effect::{Ctx, LinkId};
 use sim_store::keys::footprint::Footprint;
@@ -156,24 +157,23 @@ pub(crate) fn unwatch(call: &mut CommandCall<'_, '_>) -> CommandResult {
 }
 
 /// EXEC
-pub(crate) fn exec(call: &mut CommandCall<'_, '_>) -> CommandOutcome {
+pub(crate) fn exec(call: &mut CommandCall<'_, '_>) -> ControlResult {
     let state = state(call.node, call.client, call.ctx);
     let touched = state.touched;
     let Some(transaction) = state.transaction.take() else {
-        return Err(CommandError::fixed("ERR EXEC without MULTI")).into();
+        return Err(CommandError::fixed("ERR EXEC without MULTI"));
     };
     call.node.clients.unwatch(call.client);
     if transaction.aborted {
         return Err(CommandError::fixed(
             "EXECABORT Transaction discarded because of previous errors.",
-        ))
-        .into();
+        ));
     }
     if touched {
-        return CommandOutcome::Reply(Reply::NilArray);
+        return Ok(CommandOutcome::Reply(Reply::NilArray));
     }
     let execution = Execution { rest: transaction.queue.into(), replies: Vec::new() };
-    run(call.node, call.client, execution, call.ctx)
+    Ok(run(call.node, call.client, execution, call.ctx))
 }
 
 /// Carries out what is left of a transaction.

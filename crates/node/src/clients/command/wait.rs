@@ -3,7 +3,7 @@
 use crate::Node;
 use crate::clients::client::{Acknowledgements, Block, Pause};
 use crate::clients::command::outcome::{CommandOutcome, conclude};
-use crate::clients::command::{CommandCall, CommandError, Traits, process, state};
+use crate::clients::command::{CommandCall, CommandError, ControlResult, Traits, process, state};
 use crate::effect::{Ctx, LinkId};
 use sim_store::commands::blocking::{Popping, Reading, ScorePopping, deadline_in_millis};
 use sim_store::resp3::Reply;
@@ -91,31 +91,8 @@ pub(crate) fn catch_up(node: &mut Node, link: LinkId, ctx: &mut Ctx<'_>) {
     }
 }
 
-/// Parses an argument that is a timeout in milliseconds, and returns its deadline.
-pub(crate) fn limit_in_millis(
-    call: &CommandCall<'_, '_>,
-    at: usize,
-) -> Result<Option<Millis>, CommandError> {
-    deadline_in_millis(call.word(at), call.now())
-}
-
 /// WAIT replicas timeout
-pub(crate) fn wait(call: &mut CommandCall<'_, '_>) -> CommandOutcome {
-    let parsed = parse_wait(call);
-    let (replicas, until) = match parsed {
-        Ok(parsed) => parsed,
-        Err(error) => return CommandOutcome::Reply(error.into()),
-    };
-    let offset = call.node.clients.get(call.client).map_or(0, |client| client.written);
-    let acknowledged = call.node.acknowledged_by(offset);
-    if acknowledged >= replicas || call.in_exec {
-        return CommandOutcome::Reply(Reply::Int(acknowledged));
-    }
-    call.node.replication.acks_wanted = true;
-    CommandOutcome::Blocked(Block::Wait { until, offset, replicas })
-}
-
-fn parse_wait(call: &CommandCall<'_, '_>) -> Result<(i64, Option<Millis>), CommandError> {
+pub(crate) fn wait(call: &mut CommandCall<'_, '_>) -> ControlResult {
     if call.node.replication.master.is_some() {
         return Err(CommandError::fixed(
             "ERR WAIT cannot be used with replica instances. Please also note that since Redis 4.0 \
@@ -123,7 +100,14 @@ fn parse_wait(call: &CommandCall<'_, '_>) -> Result<(i64, Option<Millis>), Comma
              replicas are just local and are not propagated.",
         ));
     }
-    Ok((call.integer(1)?, limit_in_millis(call, 2)?))
+    let (replicas, until) = (call.integer(1)?, deadline_in_millis(call.word(2), call.now())?);
+    let offset = call.node.clients.get(call.client).map_or(0, |client| client.written);
+    let acknowledged = call.node.acknowledged_by(offset);
+    if acknowledged >= replicas || call.in_exec {
+        return Ok(CommandOutcome::Reply(Reply::Int(acknowledged)));
+    }
+    call.node.replication.acks_wanted = true;
+    Ok(CommandOutcome::Blocked(Block::Wait { until, offset, replicas }))
 }
 
 /// `CLIENT PAUSE timeout [WRITE|ALL]`
@@ -134,7 +118,7 @@ pub(crate) fn pause(call: &mut CommandCall<'_, '_>) -> Result<Reply, CommandErro
         Some(mode) if mode.eq_ignore_ascii_case(b"write") => Pause::Writes,
         Some(_) => return Err(CommandError::fixed("ERR CLIENT PAUSE mode must be WRITE or ALL")),
     };
-    let until = limit_in_millis(call, 2)?.unwrap_or(Millis::NEVER);
+    let until = deadline_in_millis(call.word(2), call.now())?.unwrap_or(Millis::NEVER);
     call.node.clients.pause(until, what);
     Ok(Reply::ok())
 }

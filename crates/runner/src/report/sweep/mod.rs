@@ -10,7 +10,7 @@ use serde::Serialize;
 use serde_json::Value as Json;
 
 use crate::report::json::VERSION;
-use crate::report::write_json;
+use crate::report::write_json_line;
 use crate::runner::record::Ending;
 use crate::sweep::{Distribution, Measure, Results, Seeds, Unit};
 use sim_scenario::visible::Visible;
@@ -259,8 +259,7 @@ impl<'a> SweepLineKind<'a> {
 }
 
 fn line(out: &mut dyn Write, what: SweepLineKind<'_>) -> io::Result<()> {
-    write_json(out, &SweepLine { v: VERSION, what })?;
-    writeln!(out)
+    write_json_line(out, &SweepLine { v: VERSION, what })
 }
 
 fn cells(

@@ -40,17 +40,11 @@ pub(super) fn taken(columns: &[TimelineColumn]) -> usize {
 /// The columns if at most so many nodes have one of their own: all, or the shards that take part.
 fn with_single(single_max: usize, timeline: &Timeline, lines: &[&Line]) -> Vec<TimelineColumn> {
     let nodes: usize = timeline.shards.iter().map(|shard| 1 + shard.replicas.len()).sum();
-    let leads = |node: &NodeNo| {
-        let word = |line: &&Line| match line.cells.get(node.index()) {
-            Some(Cell::Word(word)) => word.is_leading(),
-            _ => false,
-        };
-        lines.iter().any(word)
-    };
+
     let mut room = single_max;
     let mut is_shown = |shard: &Shard| {
         let size = 1 + shard.replicas.len();
-        let takes_part = leads(&shard.master) || shard.replicas.iter().any(leads);
+        let takes_part = lines.iter().any(|line| line.involves(shard));
         let fits = size <= room && (takes_part || nodes <= single_max);
         room -= if fits { size } else { 0 };
         fits

@@ -7,7 +7,7 @@ use serde::Serialize;
 
 use crate::report::json::VERSION;
 use crate::report::timeline::TimelineReport;
-use crate::report::write_json;
+use crate::report::write_json_line;
 use crate::story::Causes;
 use crate::story::timeline::{Cell, Sign};
 
@@ -82,8 +82,7 @@ impl TimelineReport<'_> {
             nodes: plan.roster.names(),
             not_served: outages.collect(),
         };
-        write_json(out, &first)?;
-        writeln!(out)?;
+        write_json_line(out, &first)?;
         let lines = self.lines();
         let told: Vec<&[usize]> = lines.iter().map(|line| line.told.as_slice()).collect();
         let links = Causes::of(self.story).links(&told);
@@ -106,8 +105,7 @@ impl TimelineReport<'_> {
                 believes,
                 slots_served: line.served,
             };
-            write_json(out, &object)?;
-            writeln!(out)?;
+            write_json_line(out, &object)?;
         }
         Ok(())
     }

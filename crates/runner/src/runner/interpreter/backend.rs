@@ -2,7 +2,7 @@
 
 use crate::runner::RunResult;
 use crate::runner::interpreter::{ClusterView, InquiryResult, Observed, ScriptState, WaitGoal};
-use crate::runner::record::{Ending, What};
+use crate::runner::record::What;
 use sim_engine::invariants::Invariant;
 use sim_engine::network::NodeNo;
 use sim_engine::workload::{Figure, Summary, Transport};
@@ -108,7 +108,7 @@ pub trait Backend<'p> {
     fn start_when_down(&mut self, node: NodeNo);
     /// Begins a step that needs control of a node's machine: `reboot`, `restart … at` or `upgrade`.
     fn change_machine(&mut self, _step: &Step, _stays_down: bool) -> RunResult {
-        self.script().fail(Ending::Impossible, "unsupported step", "only the simulator can do this")
+        self.script().impossible("unsupported step", "only the simulator can do this")
     }
     /// Returns true while such a step is still shutting a node down.
     fn is_shutting_down(&self, _node: NodeNo) -> bool {

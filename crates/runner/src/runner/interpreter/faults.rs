@@ -2,7 +2,6 @@
 
 use crate::runner::RunResult;
 use crate::runner::interpreter::Backend;
-use crate::runner::record::Ending;
 use sim_engine::network::{NodeNo, Site};
 use sim_engine::world::Fault;
 use sim_engine::world::schedule::{Flap, Turns, swizzle};
@@ -25,7 +24,7 @@ impl dyn Backend<'_> + '_ {
     /// Injects the faults of a step, which are all of one kind.
     pub(super) fn disturb(&mut self, faults: &[Fault]) -> RunResult {
         match self.no_effect(faults) {
-            Some((message, label)) => self.script().fail(Ending::Impossible, message, label),
+            Some((message, label)) => self.script().impossible(message, label),
             None => self.inject(faults),
         }
     }
@@ -81,7 +80,7 @@ impl dyn Backend<'_> + '_ {
         match turns.filter(|turns| turns.due().is_some()) {
             Some(turns) => self.follow(turns, group_of),
             None if matches!(pattern, Pattern::Random(_)) => {}
-            None => return self.script().fail(Ending::Impossible, CUTS_NOTHING.0, CUTS_NOTHING.1),
+            None => return self.script().impossible(CUTS_NOTHING.0, CUTS_NOTHING.1),
         }
         Ok(end)
     }

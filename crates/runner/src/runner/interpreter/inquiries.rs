@@ -3,7 +3,7 @@
 use crate::runner::interpreter::answers::{self, Unmet};
 use crate::runner::interpreter::client::{NoReply, TypingClient};
 use crate::runner::interpreter::{Already, Backend, Observed, status_word};
-use crate::runner::record::{Ending, What};
+use crate::runner::record::What;
 use crate::runner::{Halt, RunResult};
 use sim_engine::network::NodeNo;
 use sim_engine::stage::NEVER;
@@ -23,7 +23,7 @@ impl dyn Backend<'_> + '_ {
     pub(super) fn send(&mut self, inquiry: &Inquiry) -> RunResult {
         match self.inquire(inquiry, NEVER)? {
             Ok(()) => Ok(()),
-            Err(found) => self.script().fail(Ending::Unexpected, "the reply is an error", found),
+            Err(found) => self.script().unexpected("the reply is an error", found),
         }
     }
 

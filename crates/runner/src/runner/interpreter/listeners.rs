@@ -2,7 +2,7 @@
 
 use crate::runner::RunResult;
 use crate::runner::interpreter::{Already, Backend, answers};
-use crate::runner::record::{Ending, What};
+use crate::runner::record::What;
 use sim_engine::network::NodeNo;
 use sim_engine::world::{ClientEvent, ClientNo};
 use sim_scenario::inquiry::Inquiry;
@@ -46,9 +46,7 @@ impl dyn Backend<'_> + '_ {
     pub(super) fn expect_heard(&mut self, heard: &str, text: &str) -> RunResult {
         match self.first_listener_without(heard) {
             None => self.emit(What::Met(text.to_owned())),
-            Some(found) => {
-                self.script().fail(Ending::Unexpected, "this expectation is not met", found)
-            }
+            Some(found) => self.script().unexpected("this expectation is not met", found),
         }
     }
 

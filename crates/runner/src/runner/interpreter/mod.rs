@@ -91,14 +91,14 @@ impl ScriptState {
         }
     }
 
-    /// Ends the run with a diagnostic for the current step.
-    pub fn fail<T>(
-        &self,
-        ending: Ending,
-        message: impl Into<String>,
-        label: impl Into<String>,
-    ) -> RunResult<T> {
-        Err(Halt::Failed(ending, Diagnostic::new(message, self.span.clone(), label)))
+    /// Ends the run because the current step cannot be executed.
+    pub(crate) fn impossible<T>(&self, message: &str, label: impl Into<String>) -> RunResult<T> {
+        Err(Halt::Failed(Ending::Impossible, Diagnostic::new(message, self.span.clone(), label)))
+    }
+
+    /// Ends the run because the outcome of the current step is not the expected one.
+    fn unexpected<T>(&self, message: &str, label: String) -> RunResult<T> {
+        Err(Halt::Failed(Ending::Unexpected, Diagnostic::new(message, self.span.clone(), label)))
     }
 
     /// Fails the current step if a fault was rejected. Only faults of a node can be.
@@ -110,7 +110,7 @@ impl ScriptState {
     ) -> RunResult {
         let (Some(node), Err(error)) = (node, result) else { return Ok(()) };
         let message = format!("this cannot be done to node {}", plan.name(node));
-        self.fail(Ending::Impossible, message, error.to_string())
+        self.impossible(&message, error.to_string())
     }
 
     /// Returns true if reaching the horizon is a requested stop rather than a failure.
@@ -188,11 +188,7 @@ impl dyn Backend<'_> + '_ {
     fn wait_for_date(&mut self, at: Time) -> RunResult {
         if at < self.now() && self.has_virtual_time() {
             let label = format!("it is +{} already", human(Span(self.now().0)));
-            return self.script().fail(
-                Ending::Impossible,
-                "the time of this step has passed",
-                label,
-            );
+            return self.script().impossible("the time of this step has passed", label);
         }
         self.advance(at)
     }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use crate::runner::RunResult;
 use crate::runner::interpreter::conditions::number;
 use crate::runner::interpreter::{Backend, ClusterView};
-use crate::runner::record::{Ending, Took, What};
+use crate::runner::record::{Took, What};
 use sim_engine::network::NodeNo;
 use sim_engine::world::ProcessStatus;
 use sim_scenario::diagnostic::Diagnostic;
@@ -27,11 +27,7 @@ impl dyn Backend<'_> + '_ {
             Nameable::Number(node, field) => {
                 let Some(info) = self.view().info(*node) else {
                     let label = format!("{} does not run", self.plan().name(*node));
-                    return self.script().fail(
-                        Ending::Impossible,
-                        "this number cannot be read now",
-                        label,
-                    );
+                    return self.script().impossible("this number cannot be read now", label);
                 };
                 let number = number(&info, field);
                 (Named::Number(number), number.to_string())
@@ -44,11 +40,9 @@ impl dyn Backend<'_> + '_ {
     fn one_of(&mut self, selector: Selector) -> RunResult<NodeNo> {
         let found = select(self.plan(), &*self.view(), selector);
         if found.is_empty() {
-            return self.script().fail(
-                Ending::Impossible,
-                "there is no such node now",
-                "no running node matches",
-            );
+            return self
+                .script()
+                .impossible("there is no such node now", "no running node matches");
         }
         let index = self.script_mut().choices.below(u32::try_from(found.len()).unwrap_or(u32::MAX));
         Ok(found[index as usize])
@@ -60,9 +54,7 @@ impl dyn Backend<'_> + '_ {
         let resolved = resolve(self.plan(), planned, &self.script().names, &|node| {
             (view.id(node), view.address(node).port())
         });
-        resolved.or_else(|Diagnostic { message, label, .. }| {
-            self.script().fail(Ending::Impossible, message, label)
-        })
+        resolved.or_else(|why| self.script().impossible(&why.message, why.label))
     }
 }
 

@@ -2,7 +2,6 @@
 
 use crate::runner::RunResult;
 use crate::runner::interpreter::Backend;
-use crate::runner::record::Ending;
 use sim_engine::network::NodeNo;
 use sim_engine::stage::NEVER;
 use sim_engine::world::{Fault, ProcessStatus};
@@ -86,7 +85,7 @@ impl dyn Backend<'_> + '_ {
         self.wait_for_ports(node)?;
         if self.status(node) == ProcessStatus::Down {
             let message = format!("node {} did not start", self.plan().name(node));
-            return self.script().fail(Ending::Impossible, message, self.last_log_line(node));
+            return self.script().impossible(&message, self.last_log_line(node));
         }
         Ok(())
     }

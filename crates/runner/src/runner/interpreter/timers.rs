@@ -8,7 +8,7 @@ use std::mem::replace;
 
 use crate::runner::RunResult;
 use crate::runner::interpreter::{Backend, ScriptEvent, ScriptState};
-use crate::runner::record::{Ending, Took, What};
+use crate::runner::record::{Took, What};
 use sim_engine::network::NodeNo;
 use sim_engine::stage::NEVER;
 use sim_engine::world::traps::Trap;
@@ -208,6 +208,6 @@ impl dyn Backend<'_> + '_ {
         self.script_mut().span = timer.step.span.clone();
         let (now, at) = (human(Span(self.now().0)), human(Span(at.0)));
         let label = format!("it is due at +{at}, but the script ends at +{now}");
-        self.script().fail(Ending::Unexpected, "this step was never done", label)
+        self.script().unexpected("this step was never done", label)
     }
 }

@@ -2,7 +2,7 @@
 
 use crate::runner::RunResult;
 use crate::runner::interpreter::Backend;
-use crate::runner::record::{self, Ending, What};
+use crate::runner::record::{self, What};
 use sim_scenario::step::{WorkloadOperand, WorkloadQuestion};
 
 impl dyn Backend<'_> + '_ {
@@ -57,6 +57,6 @@ impl dyn Backend<'_> + '_ {
         if comparison.holds(found, other) {
             return self.emit(What::Met(text.to_owned()));
         }
-        self.script().fail(Ending::Unexpected, "this expectation is not met", label)
+        self.script().unexpected("this expectation is not met", label)
     }
 }

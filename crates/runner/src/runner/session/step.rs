@@ -81,7 +81,8 @@ impl RunningStep {
                 let (inquiry, world) = *copy;
                 // A replay waits for a silent node no longer than this either.
                 let (seed, deadline) = (plan.header.seed, Some(begin + USUAL_LIMIT));
-                let verdict = ask::in_copy(&plan, seed, &inquiry, world, deadline, Some(pacer));
+                let verdict = ask::in_copy(&plan, seed, &inquiry, world, deadline, Some(pacer))
+                    .unwrap_or_else(|cause| Some(Err(cause.to_string())));
                 let unmet = |found| {
                     let why = Diagnostic::new("this expectation is not met", 0..0, found);
                     Halt::Failed(Ending::Unexpected, why)
@@ -89,7 +90,7 @@ impl RunningStep {
                 (None, verdict.ok_or(Halt::Unheard).and_then(|verdict| verdict.map_err(unmet)))
             }
         };
-        let (step, output) = (step.step, printed.text);
+        let (step, output) = (step.step, printed.0);
         FinishedStep { line, step, begin, run, is_cancellable, output, outcome }
     }
 }
@@ -206,14 +207,12 @@ impl StepError {
 
 /// Collects the output of programs.
 #[derive(Debug, Default)]
-struct PrintedText {
-    text: String,
-}
+struct PrintedText(String);
 
 impl Sink for PrintedText {
     fn record(&mut self, record: &Record) -> ControlFlow<()> {
         if let What::Output(_, _, text) = &record.what {
-            self.text.push_str(text);
+            self.0.push_str(text);
         }
         ControlFlow::Continue(())
     }

@@ -12,21 +12,9 @@ use sim_scenario::plan::Plan;
 use sim_store::rng::Seed;
 use sim_store::time::Time;
 
-/// Sends an inquiry in a world that is then dropped. Returns `None` if the pacer cancels it.
+/// Sends an inquiry in a world that is then dropped. Returns `None` if the pacer cancels it, and an error if the copy
+/// exceeds the memory budget.
 pub(crate) fn in_copy(
-    plan: &Plan,
-    seed: Seed,
-    inquiry: &Inquiry,
-    world: World,
-    deadline: Option<Time>,
-    pacer: Option<Pacer<'_>>,
-) -> Option<InquiryResult> {
-    try_in_copy(plan, seed, inquiry, world, deadline, pacer)
-        .unwrap_or_else(|cause| Some(Err(cause.to_string())))
-}
-
-/// Like [`in_copy`], but reports an exceeded memory budget separately from an unmet expectation.
-pub(super) fn try_in_copy(
     plan: &Plan,
     seed: Seed,
     inquiry: &Inquiry,
@@ -35,13 +23,8 @@ pub(super) fn try_in_copy(
     pacer: Option<Pacer<'_>>,
 ) -> Result<Option<InquiryResult>, MemoryExceeded> {
     let (options, mut silence) = (Options::default(), Silence);
-    let mut runner = Runner::on(
-        Stage::alone(world, seed),
-        ScriptState::new(plan, seed, None),
-        plan,
-        &options,
-        &mut silence,
-    );
+    let (stage, script) = (Stage::alone(world, seed), ScriptState::new(plan, seed, None));
+    let mut runner = Runner::on(stage, script, plan, &options, &mut silence);
     if let Some(pacer) = pacer {
         runner.pacer = Some(pacer);
     }

@@ -161,7 +161,7 @@ impl<'a> Backend<'a> for Runner<'a> {
     }
 
     fn query(&mut self, inquiry: &Inquiry) -> RunResult<InquiryResult> {
-        ask::try_in_copy(self.plan, self.script.seed, inquiry, self.stage.world.clone(), None, None)
+        ask::in_copy(self.plan, self.script.seed, inquiry, self.stage.world.clone(), None, None)
             .map_err(|cause| self.out_of_memory(cause))?
             .ok_or(Halt::Unheard)
     }
@@ -185,7 +185,7 @@ impl<'a> Backend<'a> for Runner<'a> {
     }
 
     fn background_is_running(&self) -> Option<bool> {
-        Some(self.stage.tools.status(self.terminals.background.as_ref()?.tool()) == Status::Running)
+        Some(self.stage.tools.status(self.terminals.background.as_ref()?.tool) == Status::Running)
     }
 
     fn describe_background(&self) -> Observed {

@@ -99,7 +99,7 @@ impl Runner<'_> {
             Fault::Drift(node, drift) if drift == self.stage.world.drift(node) => {
                 let name = self.plan.name(node);
                 let label = format!("the clock of node {name} already runs like this");
-                return self.no_effect("this changes nothing", label);
+                return self.script.impossible("this changes nothing", label);
             }
             _ => {}
         }
@@ -113,7 +113,7 @@ impl Runner<'_> {
             true => Ok(()),
             false => {
                 let label = "what it would show is not between the years 1970 and 2099";
-                self.script.fail(Ending::Impossible, "the clock would be out of range", label)
+                self.script.impossible("the clock would be out of range", label)
             }
         }
     }
@@ -123,16 +123,11 @@ impl Runner<'_> {
         self.faults.in_force.push(InForce { span, since, paths, is_cut });
     }
 
-    /// A fault changes nothing at all.
-    pub(crate) fn no_effect<T>(&self, message: &str, label: impl Into<String>) -> RunResult<T> {
-        self.script.fail(Ending::Impossible, message, label)
-    }
-
     /// The script is over: what was broken has broken something by now.
     pub(crate) fn every_fault_has_done_something(&mut self) -> RunResult {
         let all = std::mem::take(&mut self.faults.in_force);
         self.each_has_hit(&all)?;
-        self.everything_armed_has_come()
+        self.check(|_| true)
     }
 
     fn each_has_hit(&self, faults: &[InForce]) -> RunResult {

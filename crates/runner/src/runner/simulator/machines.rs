@@ -17,7 +17,9 @@ impl Runner<'_> {
         stays_away: bool,
     ) -> RunResult {
         if self.stage.world.address(node) == to {
-            return self.no_effect("this changes no address", "the node already has this one");
+            return self
+                .script
+                .impossible("this changes no address", "the node already has this one");
         }
         let is_free = self.stage.world.check_address(node, to);
         self.script.accept(self.plan, Some(node), is_free)?;

@@ -40,7 +40,7 @@ pub(super) struct BackgroundTerminals {
 
 /// The terminal at which a redis-cli runs.
 pub(crate) struct Terminal {
-    tool: ToolNo,
+    pub(super) tool: ToolNo,
     /// The step that has started it.
     span: Bytes,
     job: Job,
@@ -56,12 +56,6 @@ pub(crate) struct Terminal {
     output: String,
     /// The programs that get its standard output.
     filters: Vec<Filter>,
-}
-
-impl Terminal {
-    pub(crate) fn tool(&self) -> ToolNo {
-        self.tool
-    }
 }
 
 impl Runner<'_> {
@@ -86,7 +80,6 @@ impl Runner<'_> {
             Status::Ended(ExitCode(0)) | Status::Interrupted
         );
         self.conclude(terminal)?;
-        self.stage.tools.forget(&mut self.stage.world, tool);
         match unread {
             Some(line) => Err(self.unread(line, join)),
             None => self.note_after(cli, has_failed, join),
@@ -201,11 +194,7 @@ impl Runner<'_> {
     /// Ends what was in the background. From now on its output is that of the last command.
     pub(crate) fn conclude_background(&mut self) -> RunResult {
         self.show_background()?;
-        let Some(terminal) = self.terminals.background.take() else { return Ok(()) };
-        let tool = terminal.tool;
-        self.conclude(terminal)?;
-        self.stage.tools.forget(&mut self.stage.world, tool);
-        Ok(())
+        self.terminals.background.take().map_or(Ok(()), |terminal| self.conclude(terminal))
     }
 
     /// Starts redis-cli for a timer, with all of its input.
@@ -235,13 +224,11 @@ impl Runner<'_> {
 
     fn end_detached(&mut self, mut terminal: Terminal) -> RunResult {
         self.show(&mut terminal)?;
-        let (tool, output) = (terminal.tool, std::mem::take(&mut self.script.output));
+        let output = std::mem::take(&mut self.script.output);
         let outcome = self.conclude(terminal);
         // What a step expects of the output is about the last command of the script.
         self.script.output = output;
-        outcome?;
-        self.stage.tools.forget(&mut self.stage.world, tool);
-        Ok(())
+        outcome
     }
 
     /// Says how a redis-cli that does not run any more has ended.
@@ -270,6 +257,7 @@ impl Runner<'_> {
             Status::Running => unreachable!("it is over"),
         }
         self.script.output = terminal.output;
+        self.stage.tools.forget(&mut self.stage.world, terminal.tool);
         Ok(())
     }
 

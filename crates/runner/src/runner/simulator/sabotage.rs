@@ -1,7 +1,6 @@
 //! Faults that wait: for a message, for a moment, for a write.
 
 use crate::runner::RunResult;
-use crate::runner::record::Ending;
 use crate::runner::simulator::Runner;
 use sim_engine::network::NodeNo;
 use sim_engine::world::disk::Takes;
@@ -27,7 +26,7 @@ impl PendingFault {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum SabotageKind {
+pub(super) enum SabotageKind {
     Message(MessageFilter),
     Point(NodeNo),
     Sync(NodeNo),
@@ -60,19 +59,10 @@ impl SabotageKind {
 impl Runner<'_> {
     /// Does something to one node or one path, and remembers what has to come of it.
     pub(crate) fn sabotage(&mut self, fault: &Fault) -> RunResult {
-        match *fault {
-            Fault::Trap(filter, _) => {
-                self.interpreter().must_apply(fault)?;
-                self.wait_for_it(SabotageKind::Message(filter));
-            }
-            Fault::Arm(node, _) => {
-                self.interpreter().must_apply(fault)?;
-                self.wait_for_it(SabotageKind::Point(node));
-            }
-            Fault::Pause(node) => {
-                self.interpreter().must_apply(fault)?;
-                self.wait_for_it(SabotageKind::Pause(node));
-            }
+        let awaited = match *fault {
+            Fault::Trap(filter, _) => SabotageKind::Message(filter),
+            Fault::Arm(node, _) => SabotageKind::Point(node),
+            Fault::Pause(node) => SabotageKind::Pause(node),
             Fault::Resume(node) => {
                 self.interpreter().must_apply(fault)?;
                 return self.check(|what| what == SabotageKind::Pause(node));
@@ -83,10 +73,12 @@ impl Runner<'_> {
             }
             Fault::Move(node, to) if self.stage.world.address(node) == to => {
                 let label = "it already has this address";
-                return self.script.fail(Ending::Impossible, "this changes nothing", label);
+                return self.script.impossible("this changes nothing", label);
             }
             _ => return self.interpreter().must_apply(fault),
-        }
+        };
+        self.interpreter().must_apply(fault)?;
+        self.wait_for_it(awaited);
         Ok(())
     }
 
@@ -96,7 +88,9 @@ impl Runner<'_> {
             _ => false,
         };
         if !faults.iter().any(is_held) {
-            return self.no_effect("this releases nothing", "nothing is held on this path now");
+            return self
+                .script
+                .impossible("this releases nothing", "nothing is held on this path now");
         }
         faults.iter().try_for_each(|fault| self.interpreter().must_apply(fault))
     }
@@ -124,7 +118,7 @@ impl Runner<'_> {
             };
             let name = self.plan.name(node);
             let label = format!("a sync of node {name} takes {takes} already");
-            return self.no_effect("this changes nothing", label);
+            return self.script.impossible("this changes nothing", label);
         }
         self.check(|what| what == SabotageKind::Sync(node))?;
         self.interpreter().must_apply(&Fault::SlowDisk(node, takes))?;
@@ -139,14 +133,9 @@ impl Runner<'_> {
         self.faults.waiting.push(PendingFault { span, since, what });
     }
 
-    /// The script is over: everything that was waited for has come.
-    pub(crate) fn everything_armed_has_come(&mut self) -> RunResult {
-        self.check(|_| true)
-    }
-
     /// Complains of faults that have waited in vain, and forgets them. Of what one step has brought about
     /// at many nodes or paths, something has to have come.
-    fn check(&mut self, which: impl Fn(SabotageKind) -> bool) -> RunResult {
+    pub(super) fn check(&mut self, which: impl Fn(SabotageKind) -> bool) -> RunResult {
         let (over, still) = self.faults.waiting.drain(..).partition(|waiting| which(waiting.what));
         self.faults.waiting = still;
         let over: Vec<PendingFault> = over;

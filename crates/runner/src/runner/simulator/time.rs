@@ -50,7 +50,7 @@ impl Runner<'_> {
             self.interpreter().run_due_timers()?;
         } else {
             let has_ended = |tools: &Tools| {
-                self.terminals.detached.iter().any(|it| !tools.status(it.tool()).is_alive())
+                self.terminals.detached.iter().any(|it| !tools.status(it.tool).is_alive())
             };
             if !self.stage.run_until_tools(pause, has_ended).unwrap_or_default() {
                 self.interpreter().run_due_timers()?;
@@ -76,11 +76,6 @@ impl Runner<'_> {
         Ok(true)
     }
 
-    /// Whether nothing is shown as it happens.
-    fn nobody_reads(&self) -> bool {
-        self.passes_at_once() && self.terminals.detached.is_empty()
-    }
-
     /// Whether nothing has to be looked at after each event. What runs of redis-cli beside the script have printed is
     /// shown when they end.
     fn passes_at_once(&self) -> bool {
@@ -101,7 +96,7 @@ impl Runner<'_> {
             happened = true;
         }
         self.let_look();
-        if !self.nobody_reads() {
+        if !self.passes_at_once() || !self.terminals.detached.is_empty() {
             self.show_fresh_logs()?;
             self.show_background()?;
             self.show_detached()?;

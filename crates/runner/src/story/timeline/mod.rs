@@ -79,6 +79,16 @@ pub struct Line {
     pub turns: Vec<usize>,
 }
 
+impl Line {
+    /// Returns true if a node of the shard does something here that few nodes do.
+    #[must_use]
+    pub fn involves(&self, shard: &Shard) -> bool {
+        let nodes = [&shard.master].into_iter().chain(&shard.replicas);
+        let mut cells = nodes.filter_map(|node| self.cells.get(node.index()));
+        cells.any(|cell| matches!(cell, Cell::Word(word) if word.is_leading()))
+    }
+}
+
 impl Timeline {
     /// The time line of a run.
     #[must_use]

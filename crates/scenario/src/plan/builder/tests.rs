@@ -6,16 +6,16 @@ use sim_engine::network::NodeNo;
 use sim_engine::world::Fault;
 use sim_store::time::Span;
 
-fn load(steps: &[String]) -> Result<Plan, Box<Rejected>> {
+fn load(steps: Vec<String>) -> Result<Plan, Box<Rejected>> {
     let text = format!(
         "[cluster]\nmasters = 3\nformed = true\n[script]\nsteps = {}",
-        toml::Value::from(steps.to_vec())
+        toml::Value::from(steps)
     );
     crate::load("a.toml", text.as_bytes(), &[])
 }
 
 fn builder(first: &str) -> ScriptBuilder {
-    ScriptBuilder::new(load(&argv![first]).unwrap())
+    ScriptBuilder::new(load(argv![first]).unwrap())
 }
 
 fn kill(node: u32) -> Step {
@@ -46,7 +46,7 @@ fn generated_steps_equal_the_steps_that_their_lines_load_as() {
         let steps = plan.steps.into_iter();
         steps.map(|it| (it.text, it.after, it.lasts, it.has_names, it.step)).collect()
     };
-    assert_eq!(values(built), values(load(&lines).unwrap()));
+    assert_eq!(values(built), values(load(lines).unwrap()));
 }
 
 #[test]
@@ -63,7 +63,7 @@ fn an_invalid_sequence_is_rejected_as_in_a_file() {
     let mut script = builder("kill 7000");
     script.push(kill(0));
     script.push(Step::wait(Span::secs(7_200)));
-    let expected = messages(load(&argv!["kill 7000", "kill 7000", "wait 2h"]));
+    let expected = messages(load(argv!["kill 7000", "kill 7000", "wait 2h"]));
     assert_eq!(expected.len(), 2);
     assert_eq!(messages(script.finish()), expected);
 }

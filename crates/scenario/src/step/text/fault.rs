@@ -10,9 +10,6 @@ use sim_engine::world::points::{Armed, DeathKind, Point};
 use sim_engine::world::traps::{MessageMatch, Trap};
 use sim_store::time::Span;
 
-/// A path from one node to another.
-type SitePair = (NodeNo, NodeNo);
-
 /// What a step says that does all of this. It is taken from the first fault; the parser then tells whether it
 /// holds for all.
 pub(super) fn words(faults: &[Fault], roster: &Roster) -> Result<String, Unsayable> {
@@ -25,11 +22,8 @@ pub(super) fn words(faults: &[Fault], roster: &Roster) -> Result<String, Unsayab
         names(&nodes, roster)
     };
     let ways = || {
-        let ways: Result<Vec<SitePair>, Unsayable> = faults.iter().map(way).collect();
-        let sites = |ways: Vec<SitePair>| -> Vec<(Site, Site)> {
-            ways.into_iter().map(|(from, to)| (from.into(), to.into())).collect()
-        };
-        ways.map(|ways| paths(&sites(ways), roster))
+        let ways: Result<Vec<_>, Unsayable> = faults.iter().map(way).collect();
+        ways.map(|ways| paths(&ways, roster))
     };
     let all = |ends: &[(Site, Site)]| {
         let is_said = |site: Site| !matches!(site, Site::Beside(_));
@@ -86,18 +80,14 @@ fn messages(messages: MessageMatch) -> &'static str {
     }
 }
 
-fn between(from: Site, to: Site) -> Option<SitePair> {
-    Some((from.node()?, to.node()?))
-}
-
 /// The path that a fault is about. These steps know none from or to clients.
-fn way(fault: &Fault) -> Result<SitePair, Unsayable> {
+fn way(fault: &Fault) -> Result<(Site, Site), Unsayable> {
     let way = match *fault {
-        Fault::Delay(from, to, _) | Fault::Loss(from, to, _) => between(from, to),
+        Fault::Delay(from, to, _) | Fault::Loss(from, to, _) => from.node().zip(to.node()),
         Fault::Trap((from, to, _), _) | Fault::Release(from, to) => Some((from, to)),
         _ => None,
     };
-    way.ok_or_else(|| Unsayable::NoStep(fault.clone()))
+    way.map(|(from, to)| (from.into(), to.into())).ok_or_else(|| Unsayable::NoStep(fault.clone()))
 }
 
 /// `7000 7001 -> 7002 and 7002 -> 7000 7001`

@@ -3,7 +3,8 @@
 mod question;
 mod search;
 
-pub use search::{georadius, georadiusbymember, geosearch, geosearchstore};
+pub use question::GeoForm;
+pub use search::search;
 
 use crate::commands::sorted_set::{read, zadd};
 use crate::commands::{CommandError, CommandResult, Db};
@@ -18,11 +19,9 @@ use crate::text::float;
 const PRINTS_SHORTEST_COORDINATES: Since = Since::redis_only(7, 2);
 const UNITS_IGNORE_CASE: Since = Since::redis(7, 0);
 
-const NOT_A_FLOAT: CommandError = CommandError::fixed("ERR value is not a valid float");
-
 /// A longitude and a latitude.
 fn point(longitude: &[u8], latitude: &[u8]) -> Result<GeoPoint, CommandError> {
-    let number = |text| float::parse(text).ok_or(NOT_A_FLOAT);
+    let number = |text| float::parse(text).ok_or(CommandError::NOT_A_FLOAT);
     let point = GeoPoint { longitude: number(longitude)?, latitude: number(latitude)? };
     if !point.is_on_the_map() {
         return Err(CommandError::err(format_args!(

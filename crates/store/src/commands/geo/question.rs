@@ -16,7 +16,7 @@ const NAMES_MISSING_MEMBER: Since = Since::valkey(9, 0);
 
 /// The forms of the question.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum GeoForm {
+pub enum GeoForm {
     /// GEORADIUS, which may store.
     Radius,
     /// GEORADIUSBYMEMBER, which may store.

@@ -57,7 +57,12 @@ fn shown(place: FoundPlace, question: &GeoQuestion<'_>, metres: f64, release: Re
     }
 }
 
-fn search(db: &mut Db<'_>, form: GeoForm, source: usize) -> CommandResult {
+/// - `GEORADIUS key longitude latitude radius unit [option …]`, and GEORADIUS_RO, which does not store
+/// - `GEORADIUSBYMEMBER key member radius unit [option …]`, and GEORADIUSBYMEMBER_RO, which does not store
+/// - `GEOSEARCH key FROMMEMBER member|FROMLONLAT longitude latitude BYRADIUS radius unit|BYBOX width height unit [option …]`
+/// - `GEOSEARCHSTORE destination source …`, with the same words behind
+pub fn search(db: &mut Db<'_>, form: GeoForm) -> CommandResult {
+    let source = if form == GeoForm::SearchStore { 2 } else { 1 };
     let question = GeoQuestion::parse(db, form, source)?;
     let (key, release) = (db.key(source), db.release);
     let set = read(db, key)?;
@@ -86,24 +91,4 @@ fn search(db: &mut Db<'_>, form: GeoForm, source: usize) -> CommandResult {
     });
     let set = members.collect();
     store(db, Key::from(target), set)
-}
-
-/// `GEORADIUS key longitude latitude radius unit [option …]`, and GEORADIUS_RO, which does not store
-pub fn georadius(db: &mut Db<'_>) -> CommandResult {
-    search(db, GeoForm::Radius, 1)
-}
-
-/// `GEORADIUSBYMEMBER key member radius unit [option …]`, and GEORADIUSBYMEMBER_RO, which does not store
-pub fn georadiusbymember(db: &mut Db<'_>) -> CommandResult {
-    search(db, GeoForm::RadiusByMember, 1)
-}
-
-/// `GEOSEARCH key FROMMEMBER member|FROMLONLAT longitude latitude BYRADIUS radius unit|BYBOX width height unit [option …]`
-pub fn geosearch(db: &mut Db<'_>) -> CommandResult {
-    search(db, GeoForm::Search, 1)
-}
-
-/// `GEOSEARCHSTORE destination source …`, with the same words behind
-pub fn geosearchstore(db: &mut Db<'_>) -> CommandResult {
-    search(db, GeoForm::SearchStore, 2)
 }

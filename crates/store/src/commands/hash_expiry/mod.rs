@@ -2,38 +2,19 @@
 
 mod words;
 
-use crate::commands::{CommandError, CommandResult, Db, hash};
+use crate::commands::{CommandError, CommandResult, Db, TimeUnit, hash};
 use crate::keys::value::Hash;
 use crate::resp::Args;
 use crate::resp3::Reply;
 use crate::rules::{ByRelease, Since};
 use crate::time::Millis;
-use words::{Existence, FieldTime, Lifetime};
+use words::{Existence, Lifetime};
 
 /// Milliseconds added before truncating to seconds: Redis rounds up, Valkey to the nearest.
 const ROUNDING: ByRelease<i64> = ByRelease(999, &[(Since::VALKEY, 500)]);
 
-/// `HEXPIRE key seconds [NX | XX | GT | LT] FIELDS count field …`
-pub fn hexpire(db: &mut Db<'_>) -> CommandResult {
-    expire(db, FieldTime { unit: 1_000, is_absolute: false })
-}
-
-/// `HPEXPIRE key milliseconds …`
-pub fn hpexpire(db: &mut Db<'_>) -> CommandResult {
-    expire(db, FieldTime { unit: 1, is_absolute: false })
-}
-
-/// `HEXPIREAT key unix-seconds …`
-pub fn hexpireat(db: &mut Db<'_>) -> CommandResult {
-    expire(db, FieldTime { unit: 1_000, is_absolute: true })
-}
-
-/// `HPEXPIREAT key unix-milliseconds …`
-pub fn hpexpireat(db: &mut Db<'_>) -> CommandResult {
-    expire(db, FieldTime { unit: 1, is_absolute: true })
-}
-
-fn expire(db: &mut Db<'_>, time: FieldTime) -> CommandResult {
+/// `HEXPIRE|HPEXPIRE|HEXPIREAT|HPEXPIREAT key time [NX|XX|GT|LT] FIELDS count field …`
+pub fn expire(db: &mut Db<'_>, time: TimeUnit) -> CommandResult {
     let (deadline, condition, fields) = words::expire(db, time)?;
     let key = db.key(1);
     let Some(hash) = hash::write(db, key)? else { return Ok(of_each(fields, |_| -2)) };
@@ -112,37 +93,17 @@ fn of_each(fields: &[Vec<u8>], answer: impl Fn(&[u8]) -> i64) -> Reply {
     Reply::Array(fields.iter().map(|field| Reply::Int(answer(field))).collect())
 }
 
-/// `HTTL key FIELDS count field …`
-pub fn httl(db: &mut Db<'_>) -> CommandResult {
-    let (now, release) = (db.now, db.release);
-    let seconds = move |at: Millis| ((at - now).0 + ROUNDING.get(release)) / 1_000;
-    tell(db, seconds)
-}
-
-/// `HPTTL key FIELDS count field …`
-pub fn hpttl(db: &mut Db<'_>) -> CommandResult {
-    let now = db.now;
-    tell(db, move |at| (at - now).0)
-}
-
-/// `HEXPIRETIME key FIELDS count field …`
-pub fn hexpiretime(db: &mut Db<'_>) -> CommandResult {
-    let release = db.release;
-    tell(db, move |at| (at.0 + ROUNDING.get(release)) / 1_000)
-}
-
-/// `HPEXPIRETIME key FIELDS count field …`
-pub fn hpexpiretime(db: &mut Db<'_>) -> CommandResult {
-    tell(db, |at| at.0)
-}
-
-fn tell(db: &mut Db<'_>, time: impl Fn(Millis) -> i64) -> CommandResult {
+/// `HTTL|HPTTL|HEXPIRETIME|HPEXPIRETIME key FIELDS count field …`
+pub fn ttl(db: &mut Db<'_>, unit: TimeUnit) -> CommandResult {
+    let origin = unit.origin(db.now);
+    let rounding = if unit.millis == 1 { 0 } else { ROUNDING.get(db.release) };
+    let time = |at: Millis| ((at - origin).0 + rounding) / unit.millis;
     let fields = words::fields(db, CommandError::SYNTAX)?;
     let key = db.key(1);
     let hash = hash::read(db, key)?;
     Ok(of_each(fields, |field| match hash.filter(|hash| hash.fields.contains_key(field)) {
         None => -2,
-        Some(hash) => hash.deadline(field).map_or(-1, &time),
+        Some(hash) => hash.deadline(field).map_or(-1, time),
     }))
 }
 
@@ -165,7 +126,7 @@ pub fn hpersist(db: &mut Db<'_>) -> CommandResult {
 /// `HGETDEL key FIELDS count field …`
 pub fn hgetdel(db: &mut Db<'_>) -> CommandResult {
     let fields = words::fields(db, words::BAD_COUNT)?;
-    let values = values(db, fields)?;
+    let values = hash::values(db, fields)?;
     delete(db, fields);
     Ok(values)
 }
@@ -173,7 +134,7 @@ pub fn hgetdel(db: &mut Db<'_>) -> CommandResult {
 /// `HGETEX key [EX … | PX … | EXAT … | PXAT … | PERSIST] FIELDS count field …`
 pub fn hgetex(db: &mut Db<'_>) -> CommandResult {
     let (lifetime, fields) = words::get(db)?;
-    let values = values(db, fields)?;
+    let values = hash::values(db, fields)?;
     let key = db.key(1);
     let is_there = |hash: &Hash, field: &Vec<u8>| {
         let is_changed = lifetime != Lifetime::Endless || hash.deadline(field).is_some();
@@ -185,15 +146,6 @@ pub fn hgetex(db: &mut Db<'_>) -> CommandResult {
     };
     set_lifetime(db, &present, lifetime);
     Ok(values)
-}
-
-fn values(db: &mut Db<'_>, fields: &[Vec<u8>]) -> CommandResult {
-    let key = db.key(1);
-    hash::check_fields(db, fields)?;
-    let hash = hash::read(db, key)?;
-    let value = |field: &Vec<u8>| hash.and_then(|hash| hash.fields.get(field));
-    let values = fields.iter().map(|field| value(field).map_or(Reply::Nil, Reply::bulk));
-    Ok(Reply::Array(values.collect()))
 }
 
 /// `HSETEX key [FNX | FXX] [EX … | PX … | EXAT … | PXAT … | KEEPTTL] FIELDS count field value …`

@@ -3,7 +3,7 @@
 
 use crate::commands::error::{integer, text};
 use crate::commands::key::ExpireOptions;
-use crate::commands::{CommandError, Db};
+use crate::commands::{CommandError, Db, TimeUnit};
 use crate::rules::Since;
 use crate::time::Millis;
 
@@ -28,15 +28,6 @@ const REPEATED: CommandError = CommandError::fixed("ERR FIELDS keyword specified
 /// The latest time that Redis keeps for a field.
 const LATEST: i64 = (1 << 48) - 1;
 
-/// The unit and the origin of a TTL argument.
-#[derive(Debug, Clone, Copy)]
-pub(super) struct FieldTime {
-    /// How many milliseconds its unit has.
-    pub(super) unit: i64,
-    /// It is a date.
-    pub(super) is_absolute: bool,
-}
-
 /// How long fields live.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Lifetime {
@@ -59,31 +50,16 @@ fn is_keyword(word: &[u8], keyword: &str) -> bool {
     word.eq_ignore_ascii_case(keyword.as_bytes())
 }
 
-impl FieldTime {
-    fn named(word: &[u8]) -> Option<FieldTime> {
-        let (unit, is_absolute) = match word.to_ascii_lowercase().as_slice() {
-            b"ex" => (1_000, false),
-            b"px" => (1, false),
-            b"exat" => (1_000, true),
-            b"pxat" => (1, true),
-            _ => return None,
-        };
-        Some(FieldTime { unit, is_absolute })
+fn deadline(db: &Db<'_>, unit: TimeUnit, word: &[u8]) -> Parsed<Millis> {
+    let is_redis = !VALKEY_SYNTAX.is_in(db.release);
+    let time = integer(word)?;
+    if time < 0 && is_redis {
+        return Err(CommandError::fixed("ERR invalid expire time, must be >= 0"));
     }
-
-    fn deadline(self, db: &Db<'_>, word: &[u8]) -> Parsed<Millis> {
-        let is_redis = !VALKEY_SYNTAX.is_in(db.release);
-        let time = integer(word)?;
-        if time < 0 && is_redis {
-            return Err(CommandError::fixed("ERR invalid expire time, must be >= 0"));
-        }
-        let base = if self.is_absolute { 0 } else { db.now.0 };
-        let at = time.checked_mul(self.unit).and_then(|span| span.checked_add(base));
-        let at = at.filter(|at| time >= 0 && (!is_redis || *at <= LATEST));
-        let name = db.name;
-        let wrong = || CommandError::err(format_args!("invalid expire time in '{name}' command"));
-        at.map(Millis).ok_or_else(wrong)
-    }
+    let at = unit.deadline(time, db.now).filter(|at| time >= 0 && (!is_redis || at.0 <= LATEST));
+    let name = db.name;
+    let wrong = || CommandError::err(format_args!("invalid expire time in '{name}' command"));
+    at.ok_or_else(wrong)
 }
 
 /// `FIELDS count field …` behind the key. Valkey answers `wrong` to another count.
@@ -158,7 +134,7 @@ fn unknown(word: &[u8]) -> CommandError {
 /// `time [NX | XX | GT | LT] FIELDS count field …`
 pub(super) fn expire<'a>(
     db: &Db<'a>,
-    time: FieldTime,
+    time: TimeUnit,
 ) -> Parsed<(Millis, ExpireOptions, Words<'a>)> {
     /// What Redis says to what is no count.
     const NO_COUNT: CommandError =
@@ -167,9 +143,9 @@ pub(super) fn expire<'a>(
         let (options, fields) = around_fields(db, 3)?;
         let options = ExpireOptions::parse(options)?;
         let fields = counted(fields, 1, BAD_COUNT)?;
-        return Ok((time.deadline(db, db.word(2))?, options, fields));
+        return Ok((deadline(db, time, db.word(2))?, options, fields));
     }
-    let deadline = time.deadline(db, db.word(2))?;
+    let deadline = deadline(db, time, db.word(2))?;
     let is_condition =
         |word: &[u8]| ["nx", "xx", "gt", "lt"].iter().any(|name| is_keyword(word, name));
     let words = &db.args[3..];
@@ -202,7 +178,7 @@ fn lifetime(
     found: &mut Option<Lifetime>,
 ) -> Parsed<Option<usize>> {
     let is_valkey = VALKEY_SYNTAX.is_in(db.release);
-    let time = FieldTime::named(&words[0]);
+    let time = TimeUnit::named(&words[0]);
     if time.is_none() && !is_keyword(&words[0], same) {
         return Ok(None);
     }
@@ -218,7 +194,7 @@ fn lifetime(
         return Ok(Some(1));
     };
     let value = words.get(1).ok_or(CommandError::SYNTAX)?;
-    *found = Some(Lifetime::Until(time.deadline(db, value)?));
+    *found = Some(Lifetime::Until(deadline(db, time, value)?));
     Ok(Some(2))
 }
 

@@ -2,14 +2,10 @@
 
 use std::cmp::Ordering;
 
-use crate::commands::sorted_set::{changed, printed, write};
+use crate::commands::sorted_set::{printed, write, write_or_create};
 use crate::commands::{CommandError, CommandResult, Db};
-use crate::keys::keyspace::Value;
-use crate::keys::sorted_set::SortedSet;
 use crate::resp3::Reply;
 use crate::text::float;
-
-const NOT_A_FLOAT: CommandError = CommandError::fixed("ERR value is not a valid float");
 
 /// Which members ZADD touches, and what it answers.
 #[derive(Debug, Clone, Copy, Default)]
@@ -87,14 +83,12 @@ fn add(db: &mut Db<'_>, options: ZaddOptions, first: usize) -> CommandResult {
     let key = db.key(1);
     let pairs = db.args[first..].chunks_exact(2);
     let pairs = pairs.map(|pair| Some((float::parse(&pair[0])?, &pair[1])));
-    let pairs: Vec<(f64, &Vec<u8>)> = pairs.collect::<Option<_>>().ok_or(NOT_A_FLOAT)?;
-    if write(db, key)?.is_none() {
-        if options.present {
-            return Ok(if options.increments { Reply::Nil } else { Reply::Int(0) });
-        }
-        db.keys_mut().insert(key, Value::SortedSet(SortedSet::default()));
+    let pairs: Vec<(f64, &Vec<u8>)> =
+        pairs.collect::<Option<_>>().ok_or(CommandError::NOT_A_FLOAT)?;
+    if options.present && write(db, key)?.is_none() {
+        return Ok(if options.increments { Reply::Nil } else { Reply::Int(0) });
     }
-    let Some(set) = write(db, key)? else { return Ok(Reply::Nil) };
+    let set = write_or_create(db, key)?;
     let (mut added, mut updated, mut last) = (0, 0, None);
     for (given, member) in pairs {
         let before = set.score(member);
@@ -106,7 +100,7 @@ fn add(db: &mut Db<'_>, options: ZaddOptions, first: usize) -> CommandResult {
             Some(before) => updated += usize::from(before != score),
         }
     }
-    changed(db, key, added + updated);
+    db.set_changed(key, added + updated);
     if options.increments {
         let release = db.release;
         return Ok(last.map_or(Reply::Nil, |score| Reply::Double(printed(score, release))));

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::commands::error::{CommandResult, integer};
+use crate::commands::set::Combination;
 use crate::commands::sorted_set::{listed, store};
 use crate::commands::{CommandError, Db};
 use crate::keys::keyspace::Value;
@@ -12,14 +13,6 @@ use crate::rules::Since;
 use crate::text::float;
 
 const QUOTES_COMMAND_NAME: Since = Since::redis(7, 0);
-
-/// How sorted sets are put together.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Combination {
-    Union,
-    Intersection,
-    Difference,
-}
 
 /// What becomes of the scores of a member that several sets have.
 #[derive(Debug, Clone, Copy, Default)]
@@ -185,46 +178,20 @@ fn source(db: &mut Db<'_>, key: &[u8]) -> Result<Vec<ScoredMember>, CommandError
     }
 }
 
-fn show(db: &mut Db<'_>, combination: Combination) -> CommandResult {
+/// - `ZINTER|ZUNION numkeys key [key …] [WEIGHTS weight …] [AGGREGATE SUM|MIN|MAX] [WITHSCORES]`
+/// - `ZDIFF numkeys key [key …] [WITHSCORES]`
+pub fn combine_and_reply(db: &mut Db<'_>, combination: Combination) -> CommandResult {
     let question = CombineQuestion::parse(db, 1, combination, CombinePurpose::Show)?;
     let set = question.answer(db, combination)?;
     Ok(listed(set.iter(), question.with_scores.then_some(db.release)))
 }
 
-fn store_combined(db: &mut Db<'_>, combination: Combination) -> CommandResult {
+/// - `ZINTERSTORE|ZUNIONSTORE destination numkeys key [key …] [WEIGHTS weight …] [AGGREGATE SUM|MIN|MAX]`
+/// - `ZDIFFSTORE destination numkeys key [key …]`
+pub fn combine_and_store(db: &mut Db<'_>, combination: Combination) -> CommandResult {
     let question = CombineQuestion::parse(db, 2, combination, CombinePurpose::Store)?;
     let (target, set) = (db.key(1), question.answer(db, combination)?);
     store(db, target, set)
-}
-
-/// `ZUNION numkeys key [key …] [WEIGHTS weight …] [AGGREGATE SUM|MIN|MAX] [WITHSCORES]`
-pub fn zunion(db: &mut Db<'_>) -> CommandResult {
-    show(db, Combination::Union)
-}
-
-/// `ZINTER numkeys key [key …] [WEIGHTS weight …] [AGGREGATE SUM|MIN|MAX] [WITHSCORES]`
-pub fn zinter(db: &mut Db<'_>) -> CommandResult {
-    show(db, Combination::Intersection)
-}
-
-/// `ZDIFF numkeys key [key …] [WITHSCORES]`
-pub fn zdiff(db: &mut Db<'_>) -> CommandResult {
-    show(db, Combination::Difference)
-}
-
-/// `ZUNIONSTORE destination numkeys key [key …] [WEIGHTS weight …] [AGGREGATE SUM|MIN|MAX]`
-pub fn zunionstore(db: &mut Db<'_>) -> CommandResult {
-    store_combined(db, Combination::Union)
-}
-
-/// `ZINTERSTORE destination numkeys key [key …] [WEIGHTS weight …] [AGGREGATE SUM|MIN|MAX]`
-pub fn zinterstore(db: &mut Db<'_>) -> CommandResult {
-    store_combined(db, Combination::Intersection)
-}
-
-/// `ZDIFFSTORE destination numkeys key [key …]`
-pub fn zdiffstore(db: &mut Db<'_>) -> CommandResult {
-    store_combined(db, Combination::Difference)
 }
 
 /// `ZINTERCARD numkeys key [key …] [LIMIT limit]`

@@ -6,16 +6,12 @@ mod pop;
 mod range;
 
 pub use add::{zadd, zincrby};
-pub use combine::{zdiff, zdiffstore, zinter, zintercard, zinterstore, zunion, zunionstore};
-pub(crate) use pop::ScoreEnd;
-pub use pop::{bzmpop, bzpopmax, bzpopmin, serve, zmpop, zpopmax, zpopmin};
-pub use range::{
-    zcount, zlexcount, zrange, zrangebylex, zrangebyscore, zrangestore, zremrangebylex,
-    zremrangebyrank, zremrangebyscore, zrevrange, zrevrangebylex, zrevrangebyscore,
-};
+pub use combine::{combine_and_reply, combine_and_store, zintercard};
+pub use pop::{ScoreEnd, bzmpop, pop, pop_one_or_block, serve, zmpop};
+pub use range::{RangeKind, count, range, remove_range, zrangestore};
 
 use crate::commands::draw::DrawQuestion;
-use crate::commands::{CommandError, CommandResult, Db};
+use crate::commands::{CommandError, CommandResult, Db, Direction};
 use crate::keys::keyspace::{Key, Value};
 use crate::keys::sorted_set::{ScoredMember, SortedSet};
 use crate::resp3::Reply;
@@ -27,28 +23,9 @@ const PRINTS_SHORTEST_SCORES: Since = Since::redis(7, 2);
 
 accessors!(SortedSet, SortedSet);
 
-/// Counts `changes` to a sorted set, and deletes its key if nothing is left of it.
-fn changed(db: &mut Db<'_>, key: Key<'_>, changes: usize) {
-    if changes == 0 {
-        return;
-    }
-    let value = db.keys().get(key).map(|entry| &entry.value);
-    if matches!(value, Some(Value::SortedSet(set)) if set.is_empty()) {
-        db.keys_mut().remove(key);
-    }
-    db.touch(&key);
-    db.server.count_changes(changes);
-}
-
 /// Puts a sorted set in the place of what a key held, or deletes the key if the set is empty. Answers with its length.
 pub(super) fn store(db: &mut Db<'_>, target: Key<'_>, set: SortedSet) -> CommandResult {
-    let len = set.len();
-    if len == 0 {
-        db.delete(target);
-    } else {
-        db.put(target, Value::SortedSet(set))?;
-    }
-    Ok(Reply::Int(len as i64))
+    db.store(target, set.len(), Value::SortedSet(set))
 }
 
 /// A number as a server of this release prints it.
@@ -106,11 +83,12 @@ pub fn zrem(db: &mut Db<'_>) -> CommandResult {
     let (key, members) = (db.key(1), &db.args[2..]);
     let removed = write(db, key)?
         .map_or(0, |set| members.iter().filter(|member| set.remove(member).is_some()).count());
-    changed(db, key, removed);
+    db.set_changed(key, removed);
     Ok(Reply::Int(removed as i64))
 }
 
-fn rank(db: &mut Db<'_>, from_the_end: bool) -> CommandResult {
+/// `ZRANK|ZREVRANK key member [WITHSCORE]`
+pub fn rank(db: &mut Db<'_>, direction: Direction) -> CommandResult {
     let (key, member, release) = (db.key(1), db.word(2), db.release);
     let with_score = match db.args {
         [_, _, _] => false,
@@ -120,7 +98,7 @@ fn rank(db: &mut Db<'_>, from_the_end: bool) -> CommandResult {
     };
     let found = read(db, key)?.and_then(|set| {
         let rank = set.rank(member)?;
-        let rank = if from_the_end { set.len() - 1 - rank } else { rank };
+        let rank = if direction == Direction::Reverse { set.len() - 1 - rank } else { rank };
         Some((Reply::Int(rank as i64), set.score(member)?))
     });
     Ok(match found {
@@ -133,16 +111,6 @@ fn rank(db: &mut Db<'_>, from_the_end: bool) -> CommandResult {
     })
 }
 
-/// `ZRANK key member [WITHSCORE]`
-pub fn zrank(db: &mut Db<'_>) -> CommandResult {
-    rank(db, false)
-}
-
-/// `ZREVRANK key member [WITHSCORE]`
-pub fn zrevrank(db: &mut Db<'_>) -> CommandResult {
-    rank(db, true)
-}
-
 /// `ZRANDMEMBER key [count [WITHSCORES]]`: a negative count may repeat members.
 pub fn zrandmember(db: &mut Db<'_>) -> CommandResult {
     let (key, release) = (db.key(1), db.release);
@@ -151,13 +119,7 @@ pub fn zrandmember(db: &mut Db<'_>) -> CommandResult {
     let drawn = db.draw_places(len, question)?;
     let set = match db.keys().get(key).map(|entry| &entry.value) {
         Some(Value::SortedSet(set)) if len > 0 => set,
-        _ => {
-            return Ok(if question.count.is_none() {
-                Reply::Nil
-            } else {
-                Reply::Array(Vec::new())
-            });
-        }
+        _ => return Ok(question.count.map_or(Reply::Nil, |_| Reply::Array(Vec::new()))),
     };
     let mut members = drawn.into_iter().filter_map(|at| set.get(at));
     Ok(match question.count {

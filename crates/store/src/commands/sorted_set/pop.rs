@@ -2,7 +2,7 @@
 
 use crate::commands::blocking::{BlockingOutcome, BlockingResult, KeyWait, ScorePopping};
 use crate::commands::error::{self, CommandResult, integer};
-use crate::commands::sorted_set::{changed, listed, scored, write};
+use crate::commands::sorted_set::{listed, scored, write};
 use crate::commands::{CommandError, Db};
 use crate::keys::keyspace::Value;
 use crate::keys::sorted_set::{ScoredMember, SortedSet};
@@ -16,8 +16,10 @@ const REJECTS_NEGATIVE_COUNT: Since = Since::redis(7, 0);
 
 /// An end of a sorted set.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum ScoreEnd {
+pub enum ScoreEnd {
+    /// MIN
     Lowest,
+    /// MAX
     Highest,
 }
 
@@ -63,7 +65,8 @@ fn popped(key: &[u8], popped: &[ScoredMember], in_pairs: bool, release: Release)
     })
 }
 
-fn pop(db: &mut Db<'_>, end: ScoreEnd) -> CommandResult {
+/// `ZPOPMIN|ZPOPMAX key [count]`
+pub fn pop(db: &mut Db<'_>, end: ScoreEnd) -> CommandResult {
     let (key, release) = (db.key(1), db.release);
     let count = match db.args {
         [_, _] => 1,
@@ -74,7 +77,7 @@ fn pop(db: &mut Db<'_>, end: ScoreEnd) -> CommandResult {
         _ => return Err(CommandError::SYNTAX),
     };
     let members = write(db, key)?.map(|set| end.pop(set, count)).unwrap_or_default();
-    changed(db, key, members.len());
+    db.set_changed(key, members.len());
     Ok(match db.args {
         // Without a count, the pair is not nested in either protocol.
         [_, _] => Reply::Array(members.first().map(|it| scored(it, release)).unwrap_or_default()),
@@ -82,22 +85,12 @@ fn pop(db: &mut Db<'_>, end: ScoreEnd) -> CommandResult {
     })
 }
 
-/// `ZPOPMIN key [count]`
-pub fn zpopmin(db: &mut Db<'_>) -> CommandResult {
-    pop(db, ScoreEnd::Lowest)
-}
-
-/// `ZPOPMAX key [count]`
-pub fn zpopmax(db: &mut Db<'_>) -> CommandResult {
-    pop(db, ScoreEnd::Highest)
-}
-
 /// Pops from the first sorted set that has members, if there is one.
 fn pop_first(db: &mut Db<'_>, popping: &ScorePopping) -> Result<Option<Reply>, CommandError> {
     for key in &popping.keys {
         let Some(set) = write(db, key.into())? else { continue };
         let members = popping.end.pop(set, popping.count.unwrap_or(1));
-        changed(db, key.into(), members.len());
+        db.set_changed(key.into(), members.len());
         let told = popping.count.map(|_| members.len());
         db.server.propagate_instead(popping.end.propagated(key, told));
         return Ok(Some(popped(key, &members, popping.count.is_some(), db.release)));
@@ -133,20 +126,11 @@ pub fn bzmpop(db: &mut Db<'_>) -> BlockingResult {
     pop_or_block(db, popping)
 }
 
-fn pop_one_or_block(db: &mut Db<'_>, end: ScoreEnd) -> BlockingResult {
+/// `BZPOPMIN|BZPOPMAX key [key …] timeout`
+pub fn pop_one_or_block(db: &mut Db<'_>, end: ScoreEnd) -> BlockingResult {
     let last = db.args.len() - 1;
     let (until, keys) = (db.deadline_in_seconds(last)?, db.args[1..last].to_vec());
     pop_or_block(db, ScorePopping { until, keys, end, count: None })
-}
-
-/// `BZPOPMIN key [key …] timeout`
-pub fn bzpopmin(db: &mut Db<'_>) -> BlockingResult {
-    pop_one_or_block(db, ScoreEnd::Lowest)
-}
-
-/// `BZPOPMAX key [key …] timeout`
-pub fn bzpopmax(db: &mut Db<'_>) -> BlockingResult {
-    pop_one_or_block(db, ScoreEnd::Highest)
 }
 
 /// Serves a blocked client from the sorted set at `key`. Returns `None` if the client has to keep waiting.

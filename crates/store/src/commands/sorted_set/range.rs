@@ -4,17 +4,20 @@ use std::ops::Range;
 
 use crate::commands::error::{CommandResult, integer};
 use crate::commands::list::places;
-use crate::commands::sorted_set::{changed, listed, read, store, write};
-use crate::commands::{CommandError, Db};
+use crate::commands::sorted_set::{listed, read, store, write};
+use crate::commands::{CommandError, Db, Direction};
 use crate::keys::sorted_set::{IntervalEnd, ScoredMember, SortedSet};
 use crate::resp3::Reply;
 use crate::text::float;
 
 /// What the ends of a range are.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum RangeKind {
+pub enum RangeKind {
+    /// Positions.
     Ranks,
+    /// BYSCORE
     Scores,
+    /// BYLEX
     Members,
 }
 
@@ -87,10 +90,11 @@ impl RangeQuestion<'_> {
     fn parse<'a>(
         db: &Db<'a>,
         first: usize,
-        named: Option<(RangeKind, bool)>,
+        named: Option<(RangeKind, Direction)>,
         stores: bool,
     ) -> Result<RangeQuestion<'a>, CommandError> {
-        let (mut kind, mut reverse) = (named.map(|(kind, _)| kind), named.is_some_and(|it| it.1));
+        let (mut kind, mut reverse) =
+            (named.map(|(kind, _)| kind), named.is_some_and(|it| it.1 == Direction::Reverse));
         let (mut with_scores, mut skip, mut limit) = (false, 0, -1);
         let mut at = first + 2;
         while at < db.args.len() {
@@ -142,41 +146,13 @@ impl RangeQuestion<'_> {
     }
 }
 
-fn show(db: &mut Db<'_>, named: Option<(RangeKind, bool)>) -> CommandResult {
+/// `ZRANGE key start stop [BYSCORE|BYLEX] [REV] [LIMIT offset count] [WITHSCORES]`. ZREVRANGE, ZRANGEBYSCORE and the
+/// other older forms state the kind and the direction in their name, which `named` gives.
+pub fn range(db: &mut Db<'_>, named: Option<(RangeKind, Direction)>) -> CommandResult {
     let question = RangeQuestion::parse(db, 2, named, false)?;
     let (key, release) = (db.key(1), db.release);
     let found = read(db, key)?.map(|set| question.answer(set)).unwrap_or_default();
     Ok(listed(found.into_iter(), question.with_scores.then_some(release)))
-}
-
-/// `ZRANGE key start stop [BYSCORE|BYLEX] [REV] [LIMIT offset count] [WITHSCORES]`
-pub fn zrange(db: &mut Db<'_>) -> CommandResult {
-    show(db, None)
-}
-
-/// `ZREVRANGE key start stop [WITHSCORES]`
-pub fn zrevrange(db: &mut Db<'_>) -> CommandResult {
-    show(db, Some((RangeKind::Ranks, true)))
-}
-
-/// `ZRANGEBYSCORE key min max [WITHSCORES] [LIMIT offset count]`
-pub fn zrangebyscore(db: &mut Db<'_>) -> CommandResult {
-    show(db, Some((RangeKind::Scores, false)))
-}
-
-/// `ZREVRANGEBYSCORE key max min [WITHSCORES] [LIMIT offset count]`
-pub fn zrevrangebyscore(db: &mut Db<'_>) -> CommandResult {
-    show(db, Some((RangeKind::Scores, true)))
-}
-
-/// `ZRANGEBYLEX key min max [LIMIT offset count]`
-pub fn zrangebylex(db: &mut Db<'_>) -> CommandResult {
-    show(db, Some((RangeKind::Members, false)))
-}
-
-/// `ZREVRANGEBYLEX key max min [LIMIT offset count]`
-pub fn zrevrangebylex(db: &mut Db<'_>) -> CommandResult {
-    show(db, Some((RangeKind::Members, true)))
 }
 
 /// `ZRANGESTORE destination key start stop [BYSCORE|BYLEX] [REV] [LIMIT offset count]`
@@ -188,23 +164,15 @@ pub fn zrangestore(db: &mut Db<'_>) -> CommandResult {
     store(db, target, found)
 }
 
-fn count(db: &mut Db<'_>, kind: RangeKind) -> CommandResult {
+/// `ZCOUNT|ZLEXCOUNT key min max`
+pub fn count(db: &mut Db<'_>, kind: RangeKind) -> CommandResult {
     let range = SortedRange::parse(kind, db.word(2), db.word(3))?;
     let key = db.key(1);
     Ok(Reply::Int(read(db, key)?.map_or(0, |set| range.places(set, false).len()) as i64))
 }
 
-/// ZCOUNT key min max
-pub fn zcount(db: &mut Db<'_>) -> CommandResult {
-    count(db, RangeKind::Scores)
-}
-
-/// ZLEXCOUNT key min max
-pub fn zlexcount(db: &mut Db<'_>) -> CommandResult {
-    count(db, RangeKind::Members)
-}
-
-fn remove(db: &mut Db<'_>, kind: RangeKind) -> CommandResult {
+/// `ZREMRANGEBYRANK|ZREMRANGEBYSCORE|ZREMRANGEBYLEX key min max`
+pub fn remove_range(db: &mut Db<'_>, kind: RangeKind) -> CommandResult {
     let range = SortedRange::parse(kind, db.word(2), db.word(3))?;
     let key = db.key(1);
     let removed = write(db, key)?.map_or(0, |set| {
@@ -212,21 +180,6 @@ fn remove(db: &mut Db<'_>, kind: RangeKind) -> CommandResult {
         // From behind, so that the places of the others stay.
         doomed.rev().filter_map(|at| set.remove_at(at)).count()
     });
-    changed(db, key, removed);
+    db.set_changed(key, removed);
     Ok(Reply::Int(removed as i64))
-}
-
-/// ZREMRANGEBYRANK key start stop
-pub fn zremrangebyrank(db: &mut Db<'_>) -> CommandResult {
-    remove(db, RangeKind::Ranks)
-}
-
-/// ZREMRANGEBYSCORE key min max
-pub fn zremrangebyscore(db: &mut Db<'_>) -> CommandResult {
-    remove(db, RangeKind::Scores)
-}
-
-/// ZREMRANGEBYLEX key min max
-pub fn zremrangebylex(db: &mut Db<'_>) -> CommandResult {
-    remove(db, RangeKind::Members)
 }

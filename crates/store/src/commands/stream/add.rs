@@ -1,8 +1,7 @@
 //! XADD and XTRIM.
 
-use crate::commands::stream::{changed, id, write};
+use crate::commands::stream::{id, write, write_or_create};
 use crate::commands::{CommandError, CommandResult, Db};
-use crate::keys::keyspace::Value;
 use crate::keys::stream::{Stream, StreamId, StreamLimit};
 use crate::resp::Args;
 use crate::resp3::Reply;
@@ -150,14 +149,11 @@ pub fn xadd(db: &mut Db<'_>) -> CommandResult {
         return Err(CommandError::fixed("ERR The ID specified in XADD must be greater than 0-0"));
     }
     let (key, now) = (db.key(1), db.now.0.unsigned_abs());
-    if write(db, key)?.is_none() {
-        if options.only_existing {
-            return Ok(Reply::Nil);
-        }
-        db.keys_mut().insert(key, Value::Stream(Stream::default()));
+    if options.only_existing && write(db, key)?.is_none() {
+        return Ok(Reply::Nil);
     }
     let mut told = db.args.to_vec();
-    let stream = write(db, key)?.ok_or(CommandError::NO_SUCH_KEY)?;
+    let stream = write_or_create(db, key)?;
     let next = stream.next_id(now).ok_or(CommandError::fixed(
         "ERR The stream has exhausted the last possible ID, unable to add more items",
     ))?;
@@ -192,7 +188,7 @@ pub fn xtrim(db: &mut Db<'_>) -> CommandResult {
     };
     let cut = trimming.apply(stream);
     trimming.make_exact(stream, &mut told);
-    changed(db, key, cut);
+    db.changed(&key, cut);
     db.server.propagate_instead(told);
     Ok(Reply::Int(cut as i64))
 }

@@ -3,7 +3,7 @@
 use crate::commands::error::{CommandResult, integer, text};
 use crate::commands::stream::deliver::{claimed, tell};
 use crate::commands::stream::group::{group_mut, no_key_or_group};
-use crate::commands::stream::{bound, changed, id, shown, shown_id, write};
+use crate::commands::stream::{bound, id, shown, shown_id, write};
 use crate::commands::{CommandError, Db};
 use crate::keys::stream::{Stream, StreamId};
 use crate::keys::stream_group::PendingItem;
@@ -167,7 +167,7 @@ pub fn xclaim(db: &mut Db<'_>) -> CommandResult {
         }
         changes = told.len();
     }
-    changed(db, key, changes);
+    db.changed(&key, changes);
     tell(db, told);
     Ok(Reply::Array(found))
 }
@@ -211,7 +211,7 @@ pub fn xautoclaim(db: &mut Db<'_>) -> CommandResult {
             }
         }
     }
-    changed(db, key, told.len());
+    db.changed(&key, told.len());
     tell(db, told);
     let mut reply = vec![shown_id(next), Reply::Array(found)];
     reply.extend(claim.forgets_deleted.then_some(Reply::Array(deleted)));

@@ -1,10 +1,10 @@
 //! XGROUP and XACK: groups of readers.
 
 use crate::commands::error::{CommandResult, text};
-use crate::commands::stream::{changed, id, read, write};
+use crate::commands::stream::{id, read, write, write_or_create};
 use crate::commands::{CommandError, Db};
-use crate::keys::keyspace::{Key, Value};
-use crate::keys::stream::{Stream, StreamId};
+use crate::keys::keyspace::Key;
+use crate::keys::stream::StreamId;
 use crate::keys::stream_group::StreamGroup;
 use crate::resp3::Reply;
 use crate::rules::Since;
@@ -128,10 +128,7 @@ fn start(db: &mut Db<'_>, key: Key<'_>) -> Result<StreamId, CommandError> {
 fn create(db: &mut Db<'_>, options: &GroupOptions) -> CommandResult {
     let (key, name) = (db.key(2), db.word(3));
     let last_id = start(db, key)?;
-    if write(db, key)?.is_none() {
-        db.keys_mut().insert(key, Value::Stream(Stream::default()));
-    }
-    let stream = write(db, key)?.ok_or(CommandError::NO_SUCH_KEY)?;
+    let stream = write_or_create(db, key)?;
     if stream.groups.contains_key(name) {
         return Err(CommandError::fixed("BUSYGROUP Consumer Group name already exists"));
     }
@@ -144,7 +141,7 @@ fn create(db: &mut Db<'_>, options: &GroupOptions) -> CommandResult {
 fn destroy(db: &mut Db<'_>) -> CommandResult {
     let (key, group) = (db.key(2), db.word(3));
     let destroyed = write(db, key)?.and_then(|stream| stream.groups.remove(group)).is_some();
-    changed(db, key, usize::from(destroyed));
+    db.changed(&key, usize::from(destroyed));
     Ok(Reply::Int(i64::from(destroyed)))
 }
 
@@ -152,7 +149,7 @@ fn create_consumer(db: &mut Db<'_>) -> CommandResult {
     let (key, group, name, now) = (db.key(2), db.word(3), db.word(4), db.now);
     let is_new = group_mut(db, key, group)?
         .is_some_and(|group| !group.consumers.contains_key(name) && group.see(name, now));
-    changed(db, key, usize::from(is_new));
+    db.changed(&key, usize::from(is_new));
     Ok(Reply::Int(i64::from(is_new)))
 }
 
@@ -160,7 +157,7 @@ fn delete_consumer(db: &mut Db<'_>) -> CommandResult {
     let (key, group, name) = (db.key(2), db.word(3), db.word(4));
     let pending = group_mut(db, key, group)?.and_then(|group| group.delete_consumer(name));
     let counts = pending.is_some() || !SKIPS_MISSING_CONSUMER.is_in(db.release);
-    changed(db, key, usize::from(counts));
+    db.changed(&key, usize::from(counts));
     Ok(Reply::Int(pending.unwrap_or(0) as i64))
 }
 
@@ -173,6 +170,6 @@ pub fn xack(db: &mut Db<'_>) -> CommandResult {
     let ids = words.iter().map(|word| id(word, 0)).collect::<Result<Vec<_>, _>>()?;
     let done = group_mut(db, key, name)?
         .map_or(0, |group| ids.iter().filter(|id| group.acknowledge(**id)).count());
-    changed(db, key, done);
+    db.changed(&key, done);
     Ok(Reply::Int(done as i64))
 }

@@ -16,7 +16,7 @@ pub use pending::xpending;
 pub use read::{serve, xread, xreadgroup};
 
 use crate::commands::error::{CommandResult, integer};
-use crate::commands::{CommandError, Db};
+use crate::commands::{CommandError, Db, Direction};
 use crate::keys::keyspace::{Key, Value};
 use crate::keys::stream::{Item, Stream, StreamId};
 use crate::resp3::Reply;
@@ -32,14 +32,6 @@ fn id(text: &[u8], missing_seq: u64) -> Result<StreamId, CommandError> {
 }
 
 accessors!(Stream, Stream);
-
-/// Counts `changes` to a stream. An empty one stays.
-fn changed(db: &mut Db<'_>, key: Key<'_>, changes: usize) {
-    if changes > 0 {
-        db.touch(&key);
-        db.server.count_changes(changes);
-    }
-}
 
 fn shown(item: &Item) -> Reply {
     let words = item.words.iter().map(Reply::bulk);
@@ -73,7 +65,9 @@ fn bound(text: &[u8], end: bool) -> Result<StreamId, CommandError> {
     moved.ok_or(CommandError::fixed(what))
 }
 
-fn range(db: &mut Db<'_>, reverse: bool) -> CommandResult {
+/// `XRANGE key start end [COUNT count]`, or XREVRANGE with `end` before `start`
+pub fn range(db: &mut Db<'_>, direction: Direction) -> CommandResult {
+    let reverse = direction == Direction::Reverse;
     let (from, to) = if reverse { (3, 2) } else { (2, 3) };
     let (from, to) = (bound(db.word(from), false)?, bound(db.word(to), true)?);
     let count = match db.args.len() {
@@ -95,16 +89,6 @@ fn range(db: &mut Db<'_>, reverse: bool) -> CommandResult {
     }))
 }
 
-/// `XRANGE key start end [COUNT count]`
-pub fn xrange(db: &mut Db<'_>) -> CommandResult {
-    range(db, false)
-}
-
-/// `XREVRANGE key end start [COUNT count]`
-pub fn xrevrange(db: &mut Db<'_>) -> CommandResult {
-    range(db, true)
-}
-
 /// `XDEL key id [id …]`
 pub fn xdel(db: &mut Db<'_>) -> CommandResult {
     let (key, words) = (db.key(1), &db.args[2..]);
@@ -114,7 +98,7 @@ pub fn xdel(db: &mut Db<'_>) -> CommandResult {
     let ids = words.iter().map(|word| id(word, 0)).collect::<Result<Vec<_>, _>>()?;
     let deleted =
         write(db, key)?.map_or(0, |stream| ids.iter().filter(|id| stream.delete(**id)).count());
-    changed(db, key, deleted);
+    db.changed(&key, deleted);
     Ok(Reply::Int(deleted as i64))
 }
 

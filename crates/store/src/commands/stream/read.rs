@@ -34,14 +34,7 @@ pub fn xread(db: &mut Db<'_>) -> BlockingResult {
             found.extend(of_stream(stream, key, &reading, at));
         }
     }
-    if !found.is_empty() {
-        return Ok(BlockingOutcome::Done(Reply::PairedMap(found.into_flattened())));
-    }
-    Ok(if blocks {
-        db.block(KeyWait::Stream(reading), Reply::NilArray)
-    } else {
-        BlockingOutcome::Done(Reply::NilArray)
-    })
+    Ok(reply_or_block(db, found, blocks.then_some(reading)))
 }
 
 /// `XREADGROUP GROUP group consumer [COUNT count] [BLOCK milliseconds] [NOACK] STREAMS key [key …] id [id …]`
@@ -56,20 +49,12 @@ pub fn xreadgroup(db: &mut Db<'_>) -> BlockingResult {
         let (items, told) = question.answer(stream);
         found.extend(items.map(|items| of_key(key, items)));
         if !told.is_empty() {
-            db.touch(key);
-            db.server.count_changes(told.len());
+            db.server.touch(key, told.len());
             all_told.extend(told);
         }
     }
     tell(db, all_told);
-    if !found.is_empty() {
-        return Ok(BlockingOutcome::Done(Reply::PairedMap(found.into_flattened())));
-    }
-    Ok(if blocks {
-        db.block(KeyWait::Stream(reading), Reply::NilArray)
-    } else {
-        BlockingOutcome::Done(Reply::NilArray)
-    })
+    Ok(reply_or_block(db, found, blocks.then_some(reading)))
 }
 
 fn question(db: &mut Db<'_>) -> Result<StreamRead, CommandError> {
@@ -237,4 +222,13 @@ fn reserve_deliveries(db: &mut Db<'_>, reading: &Reading) -> Result<(), CommandE
         }
     }
     Ok(())
+}
+
+/// Replies with the entries found. If there are none, a command with BLOCK waits for them.
+fn reply_or_block(db: &Db<'_>, found: Vec<[Reply; 2]>, wait: Option<Reading>) -> BlockingOutcome {
+    match wait {
+        _ if !found.is_empty() => BlockingOutcome::Done(Reply::PairedMap(found.into_flattened())),
+        Some(reading) => db.block(KeyWait::Stream(reading), Reply::NilArray),
+        None => BlockingOutcome::Done(Reply::NilArray),
+    }
 }

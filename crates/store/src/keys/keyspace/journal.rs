@@ -86,12 +86,8 @@ impl Keyspace {
         }
         for (key, before) in self.journal.noted.take().unwrap_or_default() {
             self.remove(&key);
-            if let Some(StoredValue { value, expires, raw }) = before {
-                self.insert(&key, value);
-                self.set_expiry(&key, expires);
-                if raw {
-                    self.make_raw(&key);
-                }
+            if let Some(entry) = before {
+                self.insert_entry(&key, entry);
             }
         }
         self

@@ -158,6 +158,15 @@ impl Keyspace {
         }
     }
 
+    /// Sets a key with its TTL and its encoding.
+    pub(crate) fn insert_entry(&mut self, key: &[u8], entry: StoredValue) {
+        self.insert(key, entry.value);
+        self.set_expiry(key, entry.expires);
+        if entry.raw {
+            self.make_raw(key);
+        }
+    }
+
     /// Gives a key a string, into the memory of the string that was there.
     pub fn insert_string<'k>(&mut self, key: impl Into<Key<'k>>, string: &[u8]) {
         let key = key.into();

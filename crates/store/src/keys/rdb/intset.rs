@@ -29,12 +29,5 @@ pub(super) fn read(bytes: &[u8]) -> Option<BTreeSet<i64>> {
     if ![2, 4, 8].contains(&width) || content.len() != count.checked_mul(width)? {
         return None;
     }
-    let integers = content.chunks_exact(width).map(|chunk| {
-        // Signed: the last byte's highest bit goes on to the left.
-        let sign = if chunk[width - 1] & 0x80 == 0 { 0 } else { 0xff };
-        let mut wide = [sign; 8];
-        wide[..width].copy_from_slice(chunk);
-        i64::from_le_bytes(wide)
-    });
-    Some(integers.collect())
+    Some(content.chunks_exact(width).map(super::signed).collect())
 }

@@ -103,12 +103,8 @@ pub(super) fn read(bytes: &[u8]) -> Option<Vec<Vec<u8>>> {
 /// The first element, and how many bytes it has.
 fn element(bytes: &[u8]) -> Option<(Vec<u8>, usize)> {
     let first = bytes[0];
-    let integer = |len: usize| {
-        let bytes = bytes.get(1..=len)?;
-        let mut wide = [if bytes[len - 1] & 0x80 == 0 { 0 } else { 0xff }; 8];
-        wide[..len].copy_from_slice(bytes);
-        Some((i64::from_le_bytes(wide).to_string().into_bytes(), len + 1))
-    };
+    let integer =
+        |len: usize| Some((super::signed(bytes.get(1..=len)?).to_string().into_bytes(), len + 1));
     let string = |head: usize, len: usize| {
         let end = head.checked_add(len)?;
         Some((bytes.get(head..end)?.to_vec(), end))

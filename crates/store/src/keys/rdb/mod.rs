@@ -108,6 +108,14 @@ fn split_footer(bytes: &[u8], newest: u16) -> Result<&[u8], Unreadable> {
     Ok(body)
 }
 
+/// A signed number of one to eight bytes, lowest first.
+fn signed(bytes: &[u8]) -> i64 {
+    let sign = if bytes.last().is_some_and(|last| last & 0x80 != 0) { 0xff } else { 0 };
+    let mut wide = [sign; 8];
+    wide[..bytes.len()].copy_from_slice(bytes);
+    i64::from_le_bytes(wide)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

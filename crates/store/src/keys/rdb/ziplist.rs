@@ -1,5 +1,6 @@
 //! Ziplists: entries one behind the other, each with the length of the one before it.
 
+use crate::keys::rdb::signed;
 use crate::text::number;
 
 /// Bytes of a ziplist without entries: its size, the place of its last entry, their count, the end.
@@ -143,12 +144,4 @@ fn read_content(bytes: &[u8]) -> Option<(Vec<u8>, &[u8])> {
     };
     let (entry, rest) = rest.split_at_checked(length)?;
     Some((entry.to_vec(), rest))
-}
-
-/// A signed number of one to eight bytes, lowest first.
-fn signed(bytes: &[u8]) -> i64 {
-    let sign = if bytes.last().is_some_and(|last| last & 0x80 != 0) { 0xff } else { 0 };
-    let mut wide = [sign; 8];
-    wide[..bytes.len()].copy_from_slice(bytes);
-    i64::from_le_bytes(wide)
 }

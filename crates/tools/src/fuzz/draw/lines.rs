@@ -43,11 +43,11 @@ pub(super) struct PlanWriter<'a> {
     pub(super) cast: PlanNodes,
     pub(super) timeout: Span,
     pub(super) draws: &'a mut SmallStream,
-    steps: Vec<TimedStep>,
+    pub(super) steps: Vec<TimedStep>,
     /// When the last step is done.
     now: Span,
     /// When the last effect of any step is over.
-    end: Span,
+    pub(super) end: Span,
     /// The shard that the last step was about.
     pub(super) shard: u32,
     /// The nodes that are dead for good, and when they died.
@@ -66,18 +66,6 @@ pub(super) struct PlanWriter<'a> {
     pub(super) moves_slots: bool,
     /// The replicas that are told to be elected together with another one.
     pub(super) rivals: Option<Rivals>,
-}
-
-/// What a plan does.
-pub(super) struct WrittenPlan {
-    /// The steps, in chronological order.
-    pub(super) steps: Vec<TimedStep>,
-    /// When the last effect is over.
-    pub(super) end: Span,
-    /// The nodes, with those that were added.
-    pub(super) cast: PlanNodes,
-    /// The versions that the nodes are upgraded from and to.
-    pub(super) upgrade: Option<Upgrade>,
 }
 
 impl PlanWriter<'_> {
@@ -105,11 +93,6 @@ impl PlanWriter<'_> {
             moves_slots: false,
             rivals: None,
         }
-    }
-
-    pub(super) fn finish(mut self) -> WrittenPlan {
-        self.steps.sort_by_key(|step| step.after);
-        WrittenPlan { steps: self.steps, end: self.end, cast: self.cast, upgrade: self.upgrade }
     }
 
     /// Does something of one of these kinds.

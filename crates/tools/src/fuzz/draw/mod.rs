@@ -16,7 +16,7 @@ pub(super) use crate::fuzz::draw::cast::{FIRST_PORT, id as id_of_added, is_outsi
 pub(super) use crate::fuzz::draw::lines::requests_before_a_move;
 
 use crate::fuzz::draw::cast::PlanNodes;
-use crate::fuzz::draw::lines::{PlanWriter, WrittenPlan};
+use crate::fuzz::draw::lines::PlanWriter;
 use crate::fuzz::draw::moves::MoveCommand;
 use crate::fuzz::draw::restarts::Upgrade;
 use crate::fuzz::draw::rivals::Rivals;
@@ -191,7 +191,8 @@ pub(super) fn case(seed: Seed, profile: &Profile, ground: Option<&Ground>) -> Te
     for _ in 0..count {
         writer.add(&kinds);
     }
-    let WrittenPlan { mut steps, end, cast, upgrade } = writer.finish();
+    let PlanWriter { mut steps, end, cast, upgrade, .. } = writer;
+    steps.sort_by_key(|step| step.after);
     let rest = profile.rest.max(ground.timeout.times(8));
     let mut file = ground.file;
     // What a run takes beside its script is less than the rest at its end.

@@ -2,7 +2,7 @@
 
 use crate::fuzz::draw::{FIRST_PORT, id_of_added, is_outsider};
 use crate::fuzz::shrink::nodes::ClusterSize;
-use crate::fuzz::shrink::plan::{ReadPlan, ReadStep};
+use crate::fuzz::shrink::plan::ReadPlan;
 use crate::fuzz::shrink::renamed;
 use sim_engine::network::NodeNo;
 use sim_scenario::file::ScenarioFile;
@@ -71,11 +71,7 @@ fn fewer_upgraded(plan: &ReadPlan) -> Vec<ReadPlan> {
                 left.remove(gone);
                 *step = Step::Upgrade(left, *version);
             }
-            let mut steps = plan.steps.clone();
-            if let Some(fewer) = entry.and_then(|entry| ReadStep::of(entry, &plan.roster)) {
-                steps[at] = fewer;
-                all.push(plan.with_steps(steps));
-            }
+            all.extend(entry.and_then(|entry| plan.with_entry(at, entry)));
         }
     }
     all
@@ -84,6 +80,7 @@ fn fewer_upgraded(plan: &ReadPlan) -> Vec<ReadPlan> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::fuzz::shrink::plan::ReadStep;
 
     fn plan(steps: &str) -> ReadPlan {
         let text = format!(

@@ -10,7 +10,7 @@ use sim_scenario::step::Step;
 pub(super) fn without_clients(plan: &ReadPlan) -> Vec<ReadPlan> {
     let mut without = plan.clone();
     without.above.workload.clear();
-    without.steps.retain(|step| !step.step().is_some_and(is_about_a_workload));
+    without.steps.retain(|step| !step.step().is_some_and(Step::is_about_workload));
     let has_any = !plan.above.workload.is_empty();
     has_any.then_some(without).into_iter().collect()
 }
@@ -66,8 +66,4 @@ pub(super) fn simpler(plan: &ReadPlan) -> Vec<ReadPlan> {
         simpler.insert(0, simplest);
     }
     simpler
-}
-
-fn is_about_a_workload(step: &Step) -> bool {
-    matches!(step, Step::StartWorkload(_) | Step::StopWorkload(_) | Step::ExpectWorkload(..))
 }

@@ -224,12 +224,7 @@ impl ShrinkSearch<'_> {
 /// The same plan with simpler times in one of its steps.
 fn with_simpler_times(plan: &ReadPlan, at: usize) -> Vec<ReadPlan> {
     let Some(entry) = &plan.steps[at].entry else { return Vec::new() };
-    let simpler = times::simpler(entry).into_iter().filter_map(|entry| {
-        let mut steps = plan.steps.clone();
-        steps[at] = ReadStep::of(entry, &plan.roster)?;
-        Some(plan.with_steps(steps))
-    });
-    simpler.collect()
+    times::simpler(entry).into_iter().filter_map(|entry| plan.with_entry(at, entry)).collect()
 }
 
 /// The title says what is broken, and the last line expects that and nothing else.

@@ -101,6 +101,13 @@ impl ReadPlan {
         Some(ReadPlan { above, steps, roster: Arc::new(roster) })
     }
 
+    /// Returns the plan with one step replaced, unless no line can express the new step.
+    pub(super) fn with_entry(&self, at: usize, entry: Entry) -> Option<ReadPlan> {
+        let mut steps = self.steps.clone();
+        steps[at] = ReadStep::of(entry, &self.roster)?;
+        Some(self.with_steps(steps))
+    }
+
     /// The same plan with other steps.
     pub(super) fn with_steps(&self, steps: Vec<ReadStep>) -> ReadPlan {
         ReadPlan { above: self.above.clone(), steps, roster: Arc::clone(&self.roster) }

@@ -5,43 +5,25 @@ use sim_store::time::Span;
 
 /// A step with simpler times: first when it is done, then how long it lasts, the simplest first.
 pub(super) fn simpler(entry: &Entry) -> Vec<Entry> {
-    let mut all = Vec::new();
-    if let Entry::Step { after: Some(after), .. } = entry {
-        all.extend(simpler_spans(*after).into_iter().map(|after| done_after(entry, after)));
-    }
-    if let Some(lasts) = lasts(entry) {
-        all.extend(simpler_spans(lasts).into_iter().map(|lasts| lasting(entry, lasts)));
-    }
-    all
-}
-
-fn done_after(entry: &Entry, span: Span) -> Entry {
-    let mut entry = entry.clone();
-    if let Entry::Step { after, .. } = &mut entry {
-        *after = Some(span);
-    }
-    entry
-}
-
-/// How long a step lasts, or is waited.
-fn lasts(entry: &Entry) -> Option<Span> {
-    match entry {
-        Entry::Step { lasts: Some(lasts), .. } => Some(*lasts),
-        Entry::Step { step: Step::Wait(range), .. } if range.low == range.high => Some(range.low),
-        Entry::Step { step: Step::Pattern(Pattern::Flap { lasts, .. }), .. } => Some(*lasts),
-        _ => None,
-    }
-}
-
-fn lasting(entry: &Entry, span: Span) -> Entry {
-    let mut entry = entry.clone();
-    match &mut entry {
-        Entry::Step { lasts: Some(lasts), .. }
-        | Entry::Step { step: Step::Pattern(Pattern::Flap { lasts, .. }), .. } => *lasts = span,
-        Entry::Step { step: step @ Step::Wait(_), .. } => *step = Step::wait(span),
+    let Entry::Step { at, after, lasts, begin, ref step } = *entry else { return Vec::new() };
+    let with = |after, lasts, step| Entry::Step { at, after, lasts, begin, step };
+    let delays = after.into_iter().flat_map(simpler_spans);
+    let mut all: Vec<Entry> = delays.map(|after| with(Some(after), lasts, step.clone())).collect();
+    let mut propose = |time, changed: &dyn Fn(Span) -> Entry| {
+        all.extend(simpler_spans(time).into_iter().map(changed));
+    };
+    match (lasts, step) {
+        (Some(lasts), _) => propose(lasts, &|lasts| with(after, Some(lasts), step.clone())),
+        (None, Step::Wait(range)) if range.low == range.high => {
+            propose(range.low, &|time| with(after, None, Step::wait(time)));
+        }
+        (None, &Step::Pattern(Pattern::Flap { ref groups, every, lasts })) => {
+            let flap = |lasts| Pattern::Flap { groups: groups.clone(), every, lasts };
+            propose(lasts, &|lasts| with(after, None, Step::Pattern(flap(lasts))));
+        }
         _ => {}
     }
-    entry
+    all
 }
 
 /// Times that are shorter than this one and at least as round, or longer and rounder.
@@ -84,7 +66,8 @@ mod tests {
             let entry = step.entry.unwrap();
             let Entry::Step { after: read_after, .. } = &entry else { panic!("{text}") };
             assert_eq!(*read_after, after.map(Span::millis), "{text}");
-            assert_eq!(lasts(&entry), lasting_for.map(Span::millis), "{text}");
+            let times = [after, lasting_for].into_iter().flatten().map(Span::millis);
+            assert_eq!(simpler(&entry).len(), times.flat_map(simpler_spans).count(), "{text}");
             let written = ReadStep::of(entry, &plan.roster).unwrap();
             assert_eq!(written.text(), text);
         }

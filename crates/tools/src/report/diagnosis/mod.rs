@@ -8,7 +8,7 @@ use serde::Serialize;
 
 use crate::diagnosis::{Diagnosis, Finding, Remedy, Way};
 use sim_runner::report::width::Width;
-use sim_runner::report::write_json;
+use sim_runner::report::write_json_line;
 use sim_scenario::units::several;
 use sim_store::id::NodeId;
 
@@ -108,8 +108,7 @@ impl DiagnosisReport<'_> {
             hosts: self.diagnosis.hosts().len(),
             findings: findings.collect(),
         };
-        write_json(out, &record)?;
-        writeln!(out)
+        write_json_line(out, &record)
     }
 
     /// The number of an earlier finding with the same commands.

@@ -2,8 +2,8 @@
 
 use std::io;
 
-use crate::report::whatif::words::{AnswerPage, names, rough, typed, wrapped};
-use crate::report::whatif::{WhatifReport, places, share_of};
+use crate::report::whatif::words::{AnswerPage, names, rough, share, typed, wrapped};
+use crate::report::whatif::{WhatifReport, places};
 use crate::report::words::{capital, listed};
 use crate::whatif::advice::{command_to, rebalance};
 use crate::whatif::{self, Advice, Spread};
@@ -66,7 +66,7 @@ impl WhatifReport<'_> {
                 wrapped(out, "", &text)
             }
             Advice::ServeTheRest { served_after } => {
-                let others = share_of(self.answer, &self.answer.others);
+                let others = share(&self.answer.plan, &self.answer.others);
                 let after = later(served_after);
                 wrapped(
                     out,

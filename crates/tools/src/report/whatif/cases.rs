@@ -43,7 +43,7 @@ pub struct Cases<'a> {
 
 impl Answer {
     /// The masters whose slots are not served at the end.
-    fn unserved(&self) -> Vec<usize> {
+    pub(super) fn unserved(&self) -> Vec<usize> {
         let all = self.hit.iter().chain(&self.others).copied();
         all.filter(|&shard| !self.trial.always_serves(&[shard])).collect()
     }

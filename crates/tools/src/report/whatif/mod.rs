@@ -17,7 +17,7 @@ pub use crate::report::whatif::records::{csv, json};
 pub use crate::report::whatif::varied::{NODE_TIMEOUT, RULES, Varied};
 pub use crate::report::whatif::why::down_already;
 use crate::report::whatif::words::{
-    AnswerPage, names, of_keys, paragraph, rough, share, slots_of, with_verb,
+    AnswerPage, names, of_keys, paragraph, rough, slots_of, with_verb,
 };
 use crate::report::words::capital;
 use crate::whatif::{self, Answer, FaultOutcome, Spread, WhatifQuestion};
@@ -72,9 +72,7 @@ impl WhatifReport<'_> {
 
     fn verdict(&self) -> String {
         let Answer { plan, trial, hit, others, .. } = self.answer;
-        let all: Vec<usize> = hit.iter().chain(others).copied().collect();
-        let out_at_last: Vec<usize> =
-            all.iter().copied().filter(|shard| !trial.always_serves(&[*shard])).collect();
+        let out_at_last = self.answer.unserved();
         let unserved = unserved(plan, &out_at_last);
         let server = plan.version().product();
         match &self.answer.verdict {
@@ -86,10 +84,11 @@ impl WhatifReport<'_> {
             FaultOutcome::Unnoticed => format!("Clients notice nothing: {}.", self.why_unnoticed()),
             FaultOutcome::Stuck(_) => {
                 let begins = trial.begins_after(others).median();
-                let from = match out_at_last.len() == all.len() && begins > Span::secs(1) {
-                    true => format!("From {} on {unserved}", rough(begins)),
-                    false => capital(&unserved),
-                };
+                let from =
+                    match out_at_last.len() == hit.len() + others.len() && begins > Span::secs(1) {
+                        true => format!("From {} on {unserved}", rough(begins)),
+                        false => capital(&unserved),
+                    };
                 format!("{server} does NOT recover by itself. {from}, until you act.")
             }
             FaultOutcome::Sometimes(some) => {
@@ -247,8 +246,4 @@ fn unserved(plan: &Plan, shards: &[usize]) -> String {
         "all keys" => "no key is served".to_owned(),
         keys => format!("{keys} are not served"),
     }
-}
-
-pub(super) fn share_of(answer: &Answer, shards: &[usize]) -> String {
-    share(&answer.plan, shards)
 }

@@ -8,7 +8,7 @@ use crate::report::whatif::Tried;
 use crate::whatif::advice::{command_to, rebalance};
 use crate::whatif::{Advice, Answer, FaultOutcome, Reason, Spread, names};
 use sim_runner::report::json::VERSION;
-use sim_runner::report::write_json;
+use sim_runner::report::write_json_line;
 use sim_store::time::Span;
 
 /// Prints an object for each case, one line each.
@@ -34,8 +34,7 @@ pub fn json(tried: &[Tried], out: &mut dyn Write) -> io::Result<()> {
             "lost_writes": numbers(&trial.lost()),
             "advice": advice,
         });
-        write_json(out, &record)?;
-        writeln!(out)?;
+        write_json_line(out, &record)?;
     }
     Ok(())
 }

@@ -93,7 +93,7 @@ pub(super) enum Forbidden {
 }
 
 /// A user.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(super) struct AclUser {
     pub(super) is_on: bool,
     /// Every password will do.
@@ -113,17 +113,10 @@ impl AclUser {
     /// A user that may do nothing yet.
     pub(super) fn new(release: Release) -> AclUser {
         AclUser {
-            is_on: false,
-            needs_no_password: false,
             checks_payloads: NEW_USERS_SANITIZE_PAYLOADS.is_in(release)
                 && !DROPS_SANITIZE_FLAG.is_in(release),
-            passwords: Vec::new(),
-            allows_all_commands: false,
-            commands: Vec::new(),
-            allows_all_keys: false,
-            keys: Vec::new(),
             allows_all_channels: !CHANNELS_DENIED_BY_DEFAULT.is_in(release),
-            channels: Vec::new(),
+            ..AclUser::default()
         }
     }
 

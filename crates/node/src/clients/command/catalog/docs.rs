@@ -15,7 +15,7 @@ const USES_LAST_COLUMN: Since = Since::VALKEY;
 const TABLE: &str = include_str!("docs.txt");
 
 /// `COMMAND DOCS [name …]`. Names that the release does not have are left out.
-pub(super) fn docs(release: Release, wanted: &[Vec<u8>]) -> Reply {
+pub(crate) fn docs(release: Release, wanted: &[Vec<u8>]) -> Reply {
     let names = facts::names(release);
     let described: Vec<&str> = match wanted {
         [] => names.filter(|name| !name.contains('|')).collect(),

@@ -104,8 +104,3 @@ pub(super) fn cancel(call: &mut CommandCall<'_, '_>) -> CommandResult {
         false => refuse("No migrations ongoing"),
     }
 }
-
-/// `CLUSTER GETSLOTMIGRATIONS`
-pub(super) fn list(call: &mut CommandCall<'_, '_>) -> CommandResult {
-    Ok(call.node.slot_jobs(call.ctx))
-}

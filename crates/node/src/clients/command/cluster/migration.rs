@@ -4,7 +4,7 @@ use crate::clients::command::cluster::slots;
 use crate::clients::command::error::{CommandResult, text};
 use crate::clients::command::{CommandCall, CommandError};
 use sim_store::resp3::Reply;
-use sim_store::slot::{Slot, SlotSet};
+use sim_store::slot::SlotSet;
 
 const ARITY: CommandError =
     CommandError::fixed("ERR wrong number of arguments for 'cluster|migration' command");
@@ -50,12 +50,7 @@ fn ranges(words: &[Vec<u8>]) -> Result<SlotSet, CommandError> {
     }
     let mut all = SlotSet::default();
     for pair in words.chunks_exact(2) {
-        let (first, last): (Slot, Slot) = (slots::parse(&pair[0])?, slots::parse(&pair[1])?);
-        if first > last {
-            return Err(CommandError::err(format_args!(
-                "start slot number {first} is greater than end slot number {last}"
-            )));
-        }
+        let (first, last) = slots::parse_range(pair)?;
         if let Some(slot) = first.up_to(last).find(|slot| all.contains(*slot)) {
             let text = format_args!("Slot {slot} specified multiple times");
             return Err(CommandError::err(text));

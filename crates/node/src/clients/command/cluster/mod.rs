@@ -22,6 +22,7 @@ use crate::effect::Notice;
 use crate::effect::notice::Order;
 use crate::table::PeerIx;
 use sim_store::id::NodeId;
+use sim_store::resp3::Reply;
 use sim_store::rules::Since;
 
 const REPLICATE_TAKES_NO_ONE: Since = Since::valkey(9, 0);
@@ -47,9 +48,9 @@ fn carry_out(call: &mut CommandCall<'_, '_>, subcommand: &str) -> CommandResult 
         _ if call.comes_later() => Err(call.unknown_subcommand()),
         ("help", 2) => Ok(call.help()),
         ("meet", 4 | 5) => nodes::meet(call),
-        ("nodes", 2) => report::nodes(call),
-        ("myid", 2) => report::my_id(call),
-        ("myshardid", 2) => shards::my_shard_id(call),
+        ("nodes", 2) => Ok(Reply::verbatim(call.node.bus.nodes_text(call.ctx.ids))), // §10.2
+        ("myid", 2) => Ok(Reply::bulk(report::id(call, call.node.bus.myself))),      // §9.3
+        ("myshardid", 2) => Ok(Reply::bulk(shards::shard_id(call, call.node.bus.myself))),
         ("slots", 2) => report::slots(call),
         ("shards", 2) => shards::shards(call),
         ("links", 2) => report::links(call),
@@ -63,7 +64,7 @@ fn carry_out(call: &mut CommandCall<'_, '_>, subcommand: &str) -> CommandResult 
         ("delslotsrange", 4..) if words.is_multiple_of(2) => slots::delete(call, slots::ranged),
         ("setslot", 4..) => set_slot::set(call),
         ("bumpepoch", 2) => nodes::bump_epoch(call),
-        ("info", 2) => report::info(call),
+        ("info", 2) => Ok(Reply::verbatim(call.node.cluster_info_text())), // §10.1
         ("saveconfig", 2) => nodes::save_config(call),
         ("keyslot", 3) => slots::key_slot(call),
         ("countkeysinslot", 3) => slots::count_keys(call),
@@ -81,7 +82,7 @@ fn carry_out(call: &mut CommandCall<'_, '_>, subcommand: &str) -> CommandResult 
         ("reset", 2 | 3) => nodes::reset(call),
         ("migration", _) => migration::migration(call),
         ("migrateslots", 3..) => migrate_slots::migrate_slots(call),
-        ("getslotmigrations", 2) => migrate_slots::list(call),
+        ("getslotmigrations", 2) => Ok(call.node.slot_jobs(call.ctx)),
         ("cancelslotmigrations", 2) => migrate_slots::cancel(call),
         ("syncslots", 3..) => migration::sync_slots(call),
         _ => Err(call.unknown_subcommand()),

@@ -14,16 +14,6 @@ const HIDES_EMPTY_REPLICAS: Since = Since::redis(7, 0);
 const SLOTS_HAVE_METADATA: Since = Since::redis(7, 0);
 const COUNTS_EMPTY_QUEUE: Since = Since::redis(7, 2);
 
-/// CLUSTER NODES (§10.2)
-pub(super) fn nodes(call: &mut CommandCall<'_, '_>) -> CommandResult {
-    Ok(Reply::verbatim(call.node.bus.nodes_text(call.ctx.ids)))
-}
-
-/// CLUSTER INFO (§10.1)
-pub(super) fn info(call: &mut CommandCall<'_, '_>) -> CommandResult {
-    Ok(Reply::verbatim(call.node.cluster_info_text()))
-}
-
 impl Node {
     /// The text of CLUSTER INFO.
     pub(crate) fn cluster_info_text(&self) -> String {
@@ -31,11 +21,6 @@ impl Node {
         let tasks = format!("active_tasks:{}", self.slot_migration.active_tasks());
         self.bus.info_text().replace("active_tasks:0", &tasks)
     }
-}
-
-/// CLUSTER MYID (§9.3)
-pub(super) fn my_id(call: &mut CommandCall<'_, '_>) -> CommandResult {
-    Ok(Reply::bulk(id(call, call.node.bus.myself)))
 }
 
 pub(super) fn id(call: &CommandCall<'_, '_>, node: PeerIx) -> String {

@@ -7,9 +7,10 @@ use crate::bus::SlotAction;
 use crate::clients::client::{Acknowledgements, Block};
 use crate::clients::command::cluster::{find, known, slots};
 use crate::clients::command::error::{CommandResult, text};
-use crate::clients::command::{CommandCall, CommandError, CommandOutcome, wait};
+use crate::clients::command::{CommandCall, CommandError, CommandOutcome};
 use crate::effect::end::Bug;
 use crate::table::PeerIx;
+use sim_store::commands::blocking::deadline_in_millis;
 use sim_store::resp::args;
 use sim_store::resp3::Reply;
 use sim_store::rules::{ByRelease, Rule, Since};
@@ -126,7 +127,7 @@ fn time_limit(call: &CommandCall<'_, '_>, first: usize) -> Result<Option<Millis>
         if at + 1 == call.args.len() {
             return Err(CommandError::fixed("ERR Missing timeout value"));
         }
-        until = wait::limit_in_millis(call, at + 1)?;
+        until = deadline_in_millis(call.word(at + 1), call.now())?;
     }
     Ok(until)
 }

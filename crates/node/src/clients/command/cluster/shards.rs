@@ -17,12 +17,7 @@ pub(super) fn shards(call: &mut CommandCall<'_, '_>) -> CommandResult {
     Ok(Reply::Array(shards.iter().map(|nodes| shard(call, nodes)).collect()))
 }
 
-/// CLUSTER MYSHARDID
-pub(super) fn my_shard_id(call: &mut CommandCall<'_, '_>) -> CommandResult {
-    Ok(Reply::bulk(shard_id(call, call.node.bus.myself)))
-}
-
-fn shard_id(call: &CommandCall<'_, '_>, node: PeerIx) -> String {
+pub(super) fn shard_id(call: &CommandCall<'_, '_>, node: PeerIx) -> String {
     call.node.bus.shard_id(call.ctx.ids, node).id().to_string()
 }
 

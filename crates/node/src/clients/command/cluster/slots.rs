@@ -68,12 +68,7 @@ pub(super) fn ranged(
 ) -> Result<BTreeSet<Slot>, CommandError> {
     let mut slots = BTreeSet::new();
     for bounds in call.args[2..].chunks(2) {
-        let (first, last) = (parse(&bounds[0])?, parse(&bounds[1])?);
-        if first > last {
-            return Err(CommandError::err(format_args!(
-                "start slot number {first} is greater than end slot number {last}"
-            )));
-        }
+        let (first, last) = parse_range(bounds)?;
         for slot in Slot::all().filter(|slot| (first..=last).contains(slot)) {
             take(call, &mut slots, slot, assigned)?;
         }
@@ -155,4 +150,15 @@ pub(super) fn get_keys(call: &mut CommandCall<'_, '_>) -> CommandResult {
     };
     let keys = call.node.keys.keys_in_slot(slot).take(count);
     Ok(Reply::Array(keys.map(Reply::bulk).collect()))
+}
+
+/// Parses the first and the last slot of a range.
+pub(super) fn parse_range(bounds: &[Vec<u8>]) -> Result<(Slot, Slot), CommandError> {
+    let (first, last) = (parse(&bounds[0])?, parse(&bounds[1])?);
+    if first > last {
+        return Err(CommandError::err(format_args!(
+            "start slot number {first} is greater than end slot number {last}"
+        )));
+    }
+    Ok((first, last))
 }

@@ -7,8 +7,8 @@ use super::{ScriptOrder, busy, shebang};
 use crate::Node;
 use crate::clients::command::spec::Action;
 use crate::clients::command::{
-    CommandCall, CommandError, CommandOutcome, Spec, Traits, acl, call, demand, lookup, propagate,
-    unknown,
+    CommandCall, CommandError, CommandOutcome, ControlResult, Spec, Traits, acl, call, demand,
+    lookup, propagate, unknown,
 };
 use crate::clients::redirect::{self, Redirect};
 use crate::effect::{Ctx, LinkId};
@@ -59,10 +59,7 @@ const READ_ONLY: &str = "-READONLY You can't write against a read only replica."
 const NO_REPLICAS: &str = "-NOREPLICAS Not enough good replicas to write.";
 
 /// Carries out a script for a client.
-pub(super) fn run(
-    call: &mut CommandCall<'_, '_>,
-    order: &ScriptOrder,
-) -> Result<CommandOutcome, CommandError> {
+pub(super) fn run(call: &mut CommandCall<'_, '_>, order: &ScriptOrder) -> ControlResult {
     let release = call.release();
     check_flags(call, order)?;
     let random = Cell::new(match KEEPS_RANDOM_STATE.is_in(release) {

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use super::{ScriptOrder, functions_of, is_name, run, shebang};
 use crate::clients::command::error::{integer, text};
-use crate::clients::command::{CommandCall, CommandError, CommandOutcome};
+use crate::clients::command::{CommandCall, CommandError, ControlResult};
 use sim_store::keys::library::{Library, LibraryFunction};
 use sim_store::text::split_args::split_args;
 
@@ -12,11 +12,7 @@ const BAD_NAME: &str = "ERR Library names can only contain letters, numbers, or 
                         least one character long";
 
 /// `FCALL function numkeys [key …] [argument …]`
-pub(in super::super) fn fcall(call: &mut CommandCall<'_, '_>) -> CommandOutcome {
-    call_function(call).unwrap_or_else(CommandOutcome::from)
-}
-
-fn call_function(call: &mut CommandCall<'_, '_>) -> Result<CommandOutcome, CommandError> {
+pub(in super::super) fn fcall(call: &mut CommandCall<'_, '_>) -> ControlResult {
     let libraries = Arc::clone(&call.node.keys.libraries);
     let name = text(call.word(1));
     let Some((library, function)) = libraries.find(&name) else {
@@ -24,11 +20,7 @@ fn call_function(call: &mut CommandCall<'_, '_>) -> Result<CommandOutcome, Comma
     };
     let keys =
         integer(call.word(2)).map_err(|_| CommandError::err("Bad number of keys provided"))?;
-    if keys > call.args.len() as i64 - 3 {
-        return Err(CommandError::err("Number of keys can't be greater than number of args"));
-    }
-    let keys =
-        usize::try_from(keys).map_err(|_| CommandError::err("Number of keys can't be negative"))?;
+    let keys = super::key_count(call, keys)?;
     let flags = shebang::of_function(function);
     if call.spec.name.ends_with("_ro") && !flags.only_reads {
         let text = "Can not execute a script with write flag using *_ro command.";

@@ -1,7 +1,7 @@
 //! In place of the interpreter, in a build that has none.
 
 use super::ScriptOrder;
-use crate::clients::command::{CommandCall, CommandError, CommandOutcome};
+use crate::clients::command::{CommandCall, CommandError, ControlResult};
 use sim_store::keys::library::LibraryFunction;
 
 /// Nothing can be read here: no script is refused for a mistake.
@@ -21,10 +21,7 @@ pub(super) fn functions_of(
     run(call, order).map(|_| Vec::new())
 }
 
-pub(super) fn run(
-    _: &mut CommandCall<'_, '_>,
-    order: &ScriptOrder,
-) -> Result<CommandOutcome, CommandError> {
+pub(super) fn run(_: &mut CommandCall<'_, '_>, order: &ScriptOrder) -> ControlResult {
     let ScriptOrder { digest, is_function, keys, text, flags } = order;
     let _ = (digest, is_function, keys, text, flags);
     Err(CommandError::err("this build has no scripts"))
