@@ -209,6 +209,7 @@ impl Node {
     /// How often `serverCron` runs: this long after its last run, plus what the run and the event
     /// loop took (§0.1.3).
     #[must_use]
+    #[inline]
     pub fn tick_period(&self) -> Span {
         Span::millis(1_000 / u64::from(self.config.hz.max(1)))
     }

@@ -229,6 +229,7 @@ impl Dice {
 
 impl Stream {
     /// 64 random bits.
+    #[inline]
     pub fn bits(&mut self) -> u64 {
         self.0.next_u64()
     }
@@ -238,12 +239,14 @@ impl Stream {
     ///
     /// # Panics
     /// If `bound` is zero.
+    #[inline]
     pub fn below(&mut self, bound: u32) -> u32 {
         assert_ne!(bound, 0, "a draw needs at least one outcome");
         ((u64::from(self.0.next_u32()) * u64::from(bound)) >> 32) as u32
     }
 
     /// A span between `low` and `high`, both included.
+    #[inline]
     pub fn span(&mut self, low: Span, high: Span) -> Span {
         match high.0.saturating_sub(low.0) {
             0 => low,
@@ -257,6 +260,7 @@ impl Stream {
 
     /// A small stream that derives from one word of this one, for a loop of draws: no word of it
     /// depends on the one before but for a counter, so that a processor works on several at once.
+    #[inline]
     pub fn burst(&mut self) -> SmallStream {
         SmallStream(self.bits())
     }

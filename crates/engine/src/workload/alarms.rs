@@ -1,59 +1,51 @@
-//! When each client of a workload is to be looked at.
-
-use std::collections::BTreeSet;
+//! The wake-up times of a workload's clients.
 
 use sim_store::time::Time;
 
-/// An alarm for each client, or none. What a client waits for moves on with each command; its alarm
-/// may stay where it is and is then too early, which costs less than to set it anew each time.
+/// Sorts after every alarm.
+const UNSET: (Time, u32) = (Time(u64::MAX), u32::MAX);
+
+/// At most one alarm per client. A client's deadline moves with each command, but its alarm may stay and fire early,
+/// which is cheaper than resetting it each time.
 #[derive(Debug)]
 pub(crate) struct Alarms {
-    queue: BTreeSet<(Time, u32)>,
-    /// What stands in the queue for each client.
-    set: Vec<Option<Time>>,
-    /// What stands first in the queue: that is asked for whenever anything happens.
-    first: Option<(Time, u32)>,
+    /// A tournament tree. The second half holds each client's alarm, and entry `i` is the earlier of entries `2 * i` and
+    /// `2 * i + 1`, so entry 1 is the earliest.
+    tree: Vec<(Time, u32)>,
 }
 
 impl Alarms {
-    /// None for any of so many clients.
     pub(crate) fn new(clients: u32) -> Alarms {
-        Alarms { queue: BTreeSet::new(), set: vec![None; clients as usize], first: None }
+        Alarms { tree: vec![UNSET; 2 * clients.max(1) as usize] }
     }
 
-    /// The next alarm, and whose it is.
+    /// Returns the earliest alarm and its client.
     #[inline]
     pub(crate) fn first(&self) -> Option<(Time, u32)> {
-        self.first
+        Some(self.tree[1]).filter(|&first| first != UNSET)
     }
 
-    /// A client is to be looked at then, at the latest.
+    /// Like [`set`](Alarms::set), but keeps an earlier alarm.
     #[inline]
     pub(crate) fn bring_forward(&mut self, client: usize, alarm: Option<Time>) {
-        match (alarm, self.set[client]) {
-            (Some(wanted), Some(stands)) if wanted >= stands => {}
-            _ => self.set(client, alarm),
+        let current = self.tree[self.tree.len() / 2 + client];
+        if alarm.is_none_or(|time| (time, client as u32) < current) {
+            self.set(client, alarm);
         }
     }
 
-    /// A client is to be looked at then and not before.
+    /// Replaces the alarm of a client.
     pub(crate) fn set(&mut self, client: usize, alarm: Option<Time>) {
-        let old = std::mem::replace(&mut self.set[client], alarm);
-        if alarm == old {
-            return;
+        let mut at = self.tree.len() / 2 + client;
+        let mut winner = alarm.map_or(UNSET, |time| (time, client as u32));
+        while std::mem::replace(&mut self.tree[at], winner) != winner && at > 1 {
+            winner = winner.min(self.tree[at ^ 1]);
+            at /= 2;
         }
-        if let Some(old) = old {
-            self.queue.remove(&(old, client as u32));
-        }
-        self.queue.extend(alarm.map(|new| (new, client as u32)));
-        self.first = self.queue.first().copied();
     }
 
-    /// No client is to be looked at any more.
     pub(crate) fn clear(&mut self) {
-        self.queue.clear();
-        self.set.fill(None);
-        self.first = None;
+        self.tree.fill(UNSET);
     }
 }
 
@@ -79,5 +71,21 @@ mod tests {
         assert_eq!(alarms.first(), None);
         alarms.bring_forward(1, Some(Time(50)));
         assert_eq!(alarms.first(), Some((Time(50), 1)));
+    }
+
+    proptest::proptest! {
+        #[test]
+        fn the_first_alarm_is_the_minimum(
+            clients in 1..12_u32,
+            changes in proptest::collection::vec((0..12_u32, proptest::option::of(0..9_u64)), 0..60),
+        ) {
+            let (mut alarms, mut model) = (Alarms::new(clients), vec![None; clients as usize]);
+            for (client, time) in changes {
+                let client = client % clients;
+                alarms.set(client as usize, time.map(Time));
+                model[client as usize] = time.map(|time| (Time(time), client));
+                assert_eq!(alarms.first(), model.iter().flatten().min().copied());
+            }
+        }
     }
 }

@@ -34,7 +34,7 @@ impl<P: Program> World<P> {
     }
 
     /// Returns the error if the run has stopped because of its memory budget.
-    #[inline]
+    #[inline(always)]
     pub fn memory_overrun(&self) -> Option<MemoryExceeded> {
         matches!(self.overrun, OverrunPolicy::Stopped { .. }).then(|| self.out.memory.exceeded())
     }

@@ -292,12 +292,12 @@ impl Bus {
     /// Writes a line about the cluster, as my release words it, if it is wanted.
     #[inline(always)]
     pub(crate) fn log(&self, ctx: &mut BusCtx<'_>, line: BusLine<'_>) {
-        if ctx.out.log_level.is_some() {
+        if ctx.out.log_level.is_some() && ctx.logs(line.level(ctx.config.version.release())) {
             self.log_by_level(ctx, line);
         }
     }
 
-    #[inline]
+    #[cold]
     fn log_by_level(&self, ctx: &mut BusCtx<'_>, line: BusLine<'_>) {
         let release = ctx.config.version.release();
         let is_later = release.names_nodes();

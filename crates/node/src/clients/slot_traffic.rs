@@ -96,9 +96,6 @@ impl Node {
 
     /// What has passed for slots that are another node's now is forgotten.
     pub(super) fn forget_lost_slots(&mut self) {
-        if self.clients.slot_traffic.is_empty() {
-            return;
-        }
         let bus = &self.bus;
         let me = bus.slot_speaker(bus.myself).unwrap_or(bus.myself);
         self.clients.slot_traffic.retain(|slot, _| bus.slots.owner(*slot) == Some(me));

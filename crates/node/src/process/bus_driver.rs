@@ -38,12 +38,18 @@ impl Node {
 
     /// Runs the deferred work of the bus (§0.4). Queued messages wake the event loop for another pass, which runs
     /// whatever this one deferred. Without them, that work waits for the next input.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn before_sleep(&mut self, ctx: &mut Ctx<'_>) {
+        if self.bus.has_deferred_work() {
+            self.run_deferred_passes(ctx);
+        } else {
+            self.bus.take_queued();
+        }
+    }
+
+    fn run_deferred_passes(&mut self, ctx: &mut Ctx<'_>) {
         loop {
-            if self.bus.has_deferred_work() {
-                self.with_bus(ctx, Bus::run_deferred_work);
-            }
+            self.with_bus(ctx, Bus::run_deferred_work);
             if !self.bus.take_queued() || !self.bus.has_deferred_work() {
                 return;
             }

@@ -377,6 +377,10 @@ pub fn before_sleep(node: &mut Node, ctx: &mut Ctx<'_>) {
     if node.replication.acks_wanted {
         node.ask_for_acks(ctx);
     }
-    node.close_lost_channels(ctx);
-    node.forget_lost_slots();
+    if !node.clients.subscriptions.shard_channels.is_empty() {
+        node.close_lost_channels(ctx);
+    }
+    if !node.clients.slot_traffic.is_empty() {
+        node.forget_lost_slots();
+    }
 }

@@ -78,7 +78,7 @@ impl Node {
     /// Channels whose slots have left my shard lose their subscribers, and these are told so.
     pub(super) fn close_lost_channels(&mut self, ctx: &mut Ctx<'_>) {
         let channels = &self.clients.subscriptions.shard_channels;
-        if channels.is_empty() || !self.in_cluster_mode() {
+        if !self.in_cluster_mode() {
             return;
         }
         let is_lost = |channel: &&Vec<u8>| {

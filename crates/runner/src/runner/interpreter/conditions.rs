@@ -199,14 +199,19 @@ fn sees<V: ClusterView + ?Sized>(view: &V, node: NodeNo, subject: NodeNo, sight:
     if view.state_ok(node).is_none() {
         return false;
     }
-    let mut entries = entries_for(view, node, subject);
-    match sight {
-        Sight::Unknown => entries.next().is_none(),
-        Sight::ReplicaOf(master) => view.id(master).is_some_and(|id| {
-            entries.any(|peer| peer.flags.is_replica() && peer.master == Some(id))
-        }),
-        _ => entries.any(|peer| looks(&peer, sight)),
-    }
+    let matches = |peer: PeerEntry| match sight {
+        Sight::Unknown => true,
+        Sight::ReplicaOf(master) => {
+            peer.flags.is_replica() && peer.master.is_some() && peer.master == view.id(master)
+        }
+        _ => looks(&peer, sight),
+    };
+    // The usual case, which is checked after every event, needs no iterator.
+    let is_found = match view.id(subject).and_then(|id| view.find(node, id)) {
+        Some(peer) => matches(peer),
+        None => entries_for(view, node, subject).any(matches),
+    };
+    is_found != (sight == Sight::Unknown)
 }
 
 /// Returns the entries of a node's table for another node: by its ID, or else by its address, because it has a

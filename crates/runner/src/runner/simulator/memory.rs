@@ -14,7 +14,7 @@ const SMALL_TABLES: u64 = 64 << 20;
 
 impl Runner<'_> {
     /// Fails if the nodes have exceeded their memory budget.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn check_memory_budget(&self) -> RunResult {
         self.stage.world.memory_overrun().map_or(Ok(()), |cause| Err(self.out_of_memory(cause)))
     }

@@ -22,7 +22,7 @@ impl WorldView<'_> {
     }
 
     /// Inlined, so that a condition computes only the fields that it reads.
-    #[inline]
+    #[inline(always)]
     fn peer(&self, bus: &Bus, ix: PeerIx) -> PeerEntry {
         let (ids, peer) = (self.0.ids(), bus.table.peer(ix));
         let endpoint = ids.endpoint(bus.table.endpoint(ix));
@@ -94,7 +94,7 @@ impl ClusterView for WorldView<'_> {
         Some(self.peer(bus, *bus.table.order().get(index)?))
     }
 
-    #[inline]
+    #[inline(always)]
     fn find(&self, node: NodeNo, id: NodeId) -> Option<PeerEntry> {
         let bus = self.bus(node)?;
         Some(self.peer(bus, bus.table.find_id(self.0.ids(), id)?))
