@@ -92,6 +92,18 @@ fn a_module_uses_only_lower_layers() {
 }
 
 #[test]
+fn the_bus_does_not_reach_into_the_node() {
+    let files = files_below("crates/node/src/bus", "rs");
+    assert!(files.len() > 20);
+    for (file, code) in files {
+        for (line, number) in production_lines(&file, &code) {
+            let names_node = line.contains("crate::Node") || line.starts_with("impl Node ");
+            assert!(!names_node, "{}:{number}: return a `Decision` instead", file.display());
+        }
+    }
+}
+
+#[test]
 fn only_compat_has_hidden_aliases() {
     for (file, code) in common::sources() {
         let has_alias = code.contains("#[doc(hidden)]\npub use ");

@@ -4,10 +4,9 @@
 //! another node. It gets what its wall clock says with each input and decides from its own table and
 //! from the packets it got.
 //!
-//! Each room decides one thing, and says in its first lines what. Rooms use those before them, never those
-//! after them (`tests/all/layers.rs` holds this): [`text`], [`config`], [`keys`], [`wire`], [`table`],
-//! [`effect`], [`bus`], [`persistence`], [`clients`], [`replication`], `slot_migration`, [`process`]. [`Node`] is for all:
-//! each room adds the methods that belong to it.
+//! The modules are layers, lowest first: [`config`] and [`wire`], [`table`], [`effect`], [`bus`], [`persistence`],
+//! [`clients`], [`replication`], `slot_migration`, [`process`]. The bus never sees [`Node`]: it returns decisions, which
+//! `process::bus_driver` applies. Data-type commands are in [`sim_store::commands`].
 //!
 //! Rules are cited by their number (`§6.3`); `docs/rules.md` lists them.
 

@@ -8,7 +8,7 @@ use sim_store::rules::Rule;
 
 impl Node {
     /// Runs `action` on the bus, then applies everything that it decided.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn with_bus<T>(
         &mut self,
         ctx: &mut Ctx<'_>,
@@ -25,7 +25,7 @@ impl Node {
     }
 
     /// Handles a bus packet.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn receive(&mut self, ctx: &mut Ctx<'_>, end: &LinkEnd, packet: &Packet) {
         match self.with_bus(ctx, |bus, ctx| bus.receive(ctx, end, packet)) {
             Some(Publication::Global { channel, message }) => self.deliver(ctx, channel, message),

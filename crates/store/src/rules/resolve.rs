@@ -4,6 +4,7 @@ use std::cmp::Reverse;
 
 use thiserror::Error;
 
+use crate::rules::Since;
 use crate::rules::Version;
 use crate::rules::version::Release::{self, Redis, Valkey};
 
@@ -85,7 +86,9 @@ fn series(release: Release) -> (u8, u8) {
 }
 
 fn models(valkey: bool) -> impl DoubleEndedIterator<Item = (&'static str, Version)> {
-    Version::ALL.into_iter().filter(move |(_, version)| version.is_valkey() == valkey)
+    Version::ALL
+        .into_iter()
+        .filter(move |(_, version)| Since::VALKEY.is_in(version.release()) == valkey)
 }
 
 fn newest_of(valkey: bool) -> (&'static str, Version) {

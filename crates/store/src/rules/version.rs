@@ -8,6 +8,7 @@
 
 use std::fmt;
 
+use crate::rules::Since;
 use Release::{Redis, Valkey};
 
 /// A server program and the three parts of its number.
@@ -42,21 +43,21 @@ impl Release {
     /// Whether it logs as Redis 7.2 and later do: the names of nodes stand there, and fewer lines are warnings.
     #[must_use]
     pub const fn names_nodes(self) -> bool {
-        matches!(self, Redis(7, 2.., _) | Redis(8.., ..) | Valkey(..))
+        Since::redis(7, 2).is_in(self)
     }
 
     /// Whether a replica keeps what it knew of its old master, and its own replicas, until the data set of its new master
     /// has come.
     #[must_use]
     pub const fn keeps_history_while_syncing(self) -> bool {
-        !matches!(self, Redis(..=6, ..))
+        Since::redis(7, 0).is_in(self)
     }
 
     /// Whether replicas get a data set over a second connection, the "rdb channel", while the stream comes over the
     /// first.
     #[must_use]
     pub const fn has_rdb_channel(self) -> bool {
-        matches!(self, Redis(8.., ..))
+        Since::redis(8, 0).is_in(self)
     }
 }
 
@@ -455,7 +456,7 @@ impl Version {
     /// The version of Redis that it calls itself to clients: Valkey is compatible with one.
     #[must_use]
     pub fn told_to_clients(self) -> String {
-        if self.is_valkey() { "7.2.4".to_owned() } else { self.to_string() }
+        if Since::VALKEY.is_in(self.release) { "7.2.4".to_owned() } else { self.to_string() }
     }
 
     /// Whether it is Valkey.

@@ -142,7 +142,8 @@ impl ClientLine<'_> {
             };
             write!(out, " tot-mem=0 events=r cmd={last_command} user={user} redir={redirect}")?;
             if has(SHOWS_PROTOCOL) {
-                out.push_str(" resp=2");
+                let is_resp3 = client.is_some_and(|client| client.speaks_resp3);
+                out.push_str(if is_resp3 { " resp=3" } else { " resp=2" });
             }
             if has(SHOWS_LIBRARY) {
                 let name = shown(client.and_then(|client| client.library_name.as_ref()));

@@ -16,7 +16,10 @@ impl Runner<'_> {
     /// Fails if the nodes have exceeded their memory budget.
     #[inline(always)]
     pub(crate) fn check_memory_budget(&self) -> RunResult {
-        self.stage.world.memory_overrun().map_or(Ok(()), |cause| Err(self.out_of_memory(cause)))
+        match self.stage.world.memory_overrun() {
+            None => Ok(()),
+            Some(cause) => Err(self.out_of_memory(cause)),
+        }
     }
 
     #[cold]

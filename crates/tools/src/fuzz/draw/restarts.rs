@@ -4,7 +4,7 @@ use crate::fuzz::draw::lines::PlanWriter;
 use crate::fuzz::draw::pick;
 use sim_scenario::argv;
 use sim_scenario::step::ProcessAction;
-use sim_store::rules::Version;
+use sim_store::rules::{Since, Version};
 use sim_store::time::Span;
 
 /// The versions between which all nodes are upgraded, by the names that scenarios use.
@@ -14,8 +14,8 @@ pub(super) struct Upgrade {
     pub(super) to: &'static str,
 }
 
-/// The last version of Redis whose files Valkey reads.
-const LAST_COMMON: &str = "redis-7.2";
+/// Valkey cannot read the files of these releases.
+const FILES_DIVERGE_FROM_VALKEY: Since = Since::redis(7, 4);
 
 impl Upgrade {
     /// The upgrades from this version, or those to it if there is no later one.
@@ -33,7 +33,8 @@ impl Upgrade {
     fn is_possible(&self) -> bool {
         let place = |name: &str| Version::ALL.iter().position(|(known, _)| *known == name);
         let product = |name| Version::named(name).map(Version::product);
-        let is_common = place(self.from) <= place(LAST_COMMON);
+        let is_common = Version::named(self.from)
+            .is_some_and(|from| !FILES_DIVERGE_FROM_VALKEY.is_in(from.release()));
         place(self.from) < place(self.to) && (product(self.from) == product(self.to) || is_common)
     }
 }

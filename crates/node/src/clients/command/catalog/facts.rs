@@ -11,6 +11,8 @@ use sim_store::resp3::Reply;
 use sim_store::rules::version::Release;
 use sim_store::rules::{ByRelease, Since};
 
+const LISTS_NO_SUBCOMMANDS_AS_ARRAY: Since = Since::valkey(9, 0);
+
 /// The letter of the recording that a release uses.
 const RECORDING: ByRelease<char> = ByRelease(
     'a',
@@ -56,7 +58,7 @@ fn description(release: Release, name: &str, fields: &str) -> Reply {
     let is_own = |sub: &&str| sub.split_once('|').is_some_and(|(command, _)| command == name);
     let own = lines(release).filter(|(sub, _)| is_own(sub));
     let own: Vec<Reply> = own.map(|(sub, fields)| description(release, sub, fields)).collect();
-    let is_set = own.is_empty() && !Since::valkey(9, 0).is_in(release);
+    let is_set = own.is_empty() && !LISTS_NO_SUBCOMMANDS_AS_ARRAY.is_in(release);
     elements.push(if is_set { Reply::Set(own) } else { Reply::Array(own) });
     Reply::Array(elements)
 }
