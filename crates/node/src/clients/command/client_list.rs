@@ -239,6 +239,16 @@ mod tests {
     }
 
     #[test]
+    fn the_protocol_of_a_client_is_listed() {
+        let mut lab = Lab::formed(1, 0, 15_000);
+        lab.follow_version(sim_store::rules::Version::named("redis-7.0").unwrap());
+        for protocol in ["3", "2"] {
+            lab.ask(0, &format!("HELLO {protocol}"));
+            assert_eq!(field(&list(&mut lab, 0, "")[0], "resp"), protocol);
+        }
+    }
+
+    #[test]
     fn the_first_client_has_the_id_3() {
         let mut lab = Lab::alone(1);
         assert_eq!(lab.ask(0, "CLIENT ID"), Reply::Int(3));
