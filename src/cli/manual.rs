@@ -19,7 +19,8 @@ const NAMES: &str = include_str!("../../docs/names.md");
 
 /// What there is to say beyond options: the names of each page, which may be those of commands. Several pages can have
 /// a name in common: `scenario` stands for all that describe scenario files.
-const PAGES: [(&[&str], &str); 25] = [
+const PAGES: [(&[&str], &str); 26] = [
+    (&["install", "installation"], include_str!("../../docs/install.md")),
     (&["scenario"], SCENARIO),
     (&["timing", "scenario"], TIMING),
     (&["names", "scenario"], NAMES),
