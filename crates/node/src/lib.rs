@@ -146,6 +146,7 @@ impl Node {
     }
 
     /// Does what an input asks for.
+    #[inline(always)]
     fn dispatch(&mut self, input: Input<'_>, ctx: &mut Ctx<'_>) {
         match input {
             // A process that loads runs no cron (15.37).

@@ -223,6 +223,7 @@ impl Ids {
 
     /// The index of an id, if it was ever interned.
     #[must_use]
+    #[inline]
     pub fn find(&self, id: NodeId) -> Option<NodeIx> {
         self.by_id.get(&id).copied()
     }

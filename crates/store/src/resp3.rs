@@ -94,6 +94,7 @@ impl Reply {
 
     /// Lowers the reply to RESP2. Allocates only for `Pairs` and `PairedMap`, whose structure changes.
     #[must_use]
+    #[inline]
     pub fn into_resp2(self) -> resp::Reply {
         match self {
             Reply::Status(text) => resp::Reply::Status(text),

@@ -127,6 +127,7 @@ impl Workload {
         self.alarms.first().map(|(time, _)| time)
     }
 
+    #[inline(always)]
     fn set_alarm(&mut self, number: usize) {
         let alarm = self.clients[number].alarm(&self.shared);
         self.alarms.bring_forward(number, alarm);

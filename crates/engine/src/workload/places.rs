@@ -86,6 +86,7 @@ impl PlaceBook {
     }
 
     /// The node that runs at a place, or was the last to do so.
+    #[inline]
     pub(crate) fn node_at(&mut self, world: &World, place: PlaceNo) -> Option<NodeNo> {
         let KnownPlace { address, node } = &mut self.known[place.index()];
         let has_it = |node: &NodeNo| world.address(*node) == *address;

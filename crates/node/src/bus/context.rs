@@ -55,8 +55,8 @@ pub(crate) struct ReplicationStatus {
     pub(crate) is_connected: bool,
     /// Whether the dataset came from this shard, however long ago.
     pub(crate) has_synced: bool,
-    /// Seconds since the last contact with the master (§8.2.2).
-    pub(crate) silence: i64,
+    /// The Unix time of the last contact with the master (§8.2.2).
+    pub(crate) last_contact: i64,
     /// The offset of this node's own stream.
     pub(crate) offset: u64,
     /// The offset processed of the master's stream.

@@ -37,10 +37,15 @@ impl Bus {
     }
 
     /// Makes a node a master in my view (§5.7).
+    #[inline]
     pub fn set_as_master(&mut self, ix: PeerIx) {
-        if self.table.flags(ix).is_master() {
-            return;
+        if !self.table.flags(ix).is_master() {
+            self.change_to_master(ix);
         }
+    }
+
+    #[cold]
+    fn change_to_master(&mut self, ix: PeerIx) {
         if let Some(master) = self.table.peer(ix).replica_of() {
             self.remove_replica(master, ix);
             self.table.peer_mut(ix).set_replica_of(None);

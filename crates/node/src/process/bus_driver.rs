@@ -14,7 +14,7 @@ impl Node {
         ctx: &mut Ctx<'_>,
         action: impl FnOnce(&mut Bus, &mut BusCtx<'_>) -> T,
     ) -> T {
-        let replication = self.replication.status(self.unix_now());
+        let replication = self.replication.status();
         let mut bus_ctx = BusCtx::new(ctx, &self.config, self.process.cached_time, replication);
         let result = action(&mut self.bus, &mut bus_ctx);
         let steps = bus_ctx.finish();

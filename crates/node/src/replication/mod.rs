@@ -134,13 +134,13 @@ impl Replication {
 
     /// Returns the facts that the bus depends on.
     #[inline]
-    pub(crate) fn status(&self, unix_now: i64) -> ReplicationStatus {
+    pub(crate) fn status(&self) -> ReplicationStatus {
         let processed_offset = self.processed_offset();
         ReplicationStatus {
             has_master: self.master.is_some(),
             is_connected: self.upstream.is_connected(),
             has_synced: self.has_synced,
-            silence: self.silence(unix_now),
+            last_contact: self.last_contact(),
             offset: self.history.offset,
             processed_offset,
             // In every release, this offset may belong to another replication history.
@@ -161,9 +161,13 @@ impl Replication {
     /// For how long nothing was heard from the master, in seconds of the cached clock (§8.2.2).
     #[must_use]
     pub fn silence(&self, unix_now: i64) -> i64 {
+        unix_now - self.last_contact()
+    }
+
+    fn last_contact(&self) -> i64 {
         match self.upstream {
-            Upstream::Connected { last_io, .. } => unix_now - last_io,
-            _ => unix_now - self.down_since,
+            Upstream::Connected { last_io, .. } => last_io,
+            _ => self.down_since,
         }
     }
 

@@ -80,6 +80,7 @@ impl Table {
     /// The first place of the table order, from this one on, whose node should have an outbound link
     /// and has none (§3.1).
     #[must_use]
+    #[inline(always)]
     pub fn next_unlinked(&self, from: usize) -> Option<usize> {
         let unlinked = |&ix: &PeerIx| self.link(ix).is_none() && !self.flags(ix).any(HIDDEN);
         self.order()[from..].iter().position(unlinked).map(|at| from + at)

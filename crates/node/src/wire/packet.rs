@@ -209,6 +209,7 @@ impl Default for PacketPool {
 
 impl PacketPool {
     /// A packet of this type and sender, everything else blank.
+    #[inline(always)]
     pub fn take(&mut self, kind: MessageType, sender: NodeIx) -> Box<Packet> {
         let mut packet = self.free.pop().unwrap_or_else(|| {
             Box::new(Packet {

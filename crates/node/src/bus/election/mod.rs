@@ -178,7 +178,8 @@ impl Bus {
     /// How old my data is, less a node timeout, and how old it may be.
     fn data_age(&self, ctx: &BusCtx<'_>) -> (Millis, Millis) {
         let node_timeout = ctx.config.node_timeout.0;
-        let mut age = ctx.replication().silence.saturating_mul(1_000);
+        let silence = ctx.cached_time.0 / 1_000 - ctx.replication().last_contact;
+        let mut age = silence.saturating_mul(1_000);
         if age > node_timeout {
             age -= node_timeout;
         }

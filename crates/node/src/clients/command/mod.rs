@@ -82,6 +82,7 @@ pub(crate) const LOADING: &str = "LOADING Redis is loading the dataset in memory
 const READONLY: &str = "READONLY You can't write against a read only replica.";
 
 /// Carries out a client's command. The reply, if it is due now, is among the effects.
+#[inline]
 pub fn execute(node: &mut Node, client: LinkId, args: &Arc<Args>, ctx: &mut Ctx<'_>) {
     if args.is_empty() {
         return;
@@ -351,6 +352,7 @@ pub fn shutdown(node: &mut Node, ctx: &mut Ctx<'_>) {
 }
 
 /// What `serverCron` does for clients, keys and files (§0.1.4).
+#[inline]
 pub fn cron(node: &mut Node, ctx: &mut Ctx<'_>) {
     let now = ctx.now.millis();
     blocking::redirect(node, ctx);

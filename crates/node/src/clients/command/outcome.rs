@@ -96,6 +96,7 @@ fn finish(node: &mut Node, client: LinkId, asking: bool) -> bool {
     wanted
 }
 
+#[inline(always)]
 fn answer(
     node: &mut Node,
     client: LinkId,
