@@ -13,7 +13,7 @@ use sim_node::effect::{Effect, Exit, LinkId};
 use sim_node::table::PeerIx;
 use sim_node::wire::packet::Packet;
 use sim_store::id::Endpoint;
-use sim_store::resp3::{self, Frame};
+use sim_store::resp3::Frame;
 use sim_store::time::Span;
 
 /// When the first tick comes after the ports were opened (§0.1.3).
@@ -214,15 +214,9 @@ impl<P: Program> World<P> {
         }
         self.admit_reply(link, &mut frame.reply);
         let is_plain = frame.ends_command && !frame.is_resp3;
-        let stays_typed = |owner| match owner {
-            // redis-cli prints typed replies, so lowering would only have to be undone.
-            ClientOwner::Tool(_) => true,
-            ClientOwner::External(_) => !is_plain,
-            _ => false,
-        };
-        // Most replies are plain scalars, which are not worth the lookup of an owner.
-        let is_scalar = is_plain && !matches!(frame.reply, resp3::Reply::Array(_));
-        if !is_scalar && self.owner_of(link).is_some_and(stays_typed) {
+        if !is_plain
+            && let Some(ClientOwner::Tool(_) | ClientOwner::External(_)) = self.owner_of(link)
+        {
             if self.observers.wants.commands {
                 let reply = &frame.reply.clone().into_resp2();
                 self.record(What::Reply { node, client: link, reply });

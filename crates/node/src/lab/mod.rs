@@ -153,7 +153,12 @@ impl Lab {
         });
         Lab {
             ids: Ids::new(),
-            out: Outbox { log_level: Some(Level::Debug), notices: true, ..Outbox::default() },
+            out: Outbox {
+                frames: true,
+                log_level: Some(Level::Debug),
+                notices: true,
+                ..Outbox::default()
+            },
             nodes: (0..count).map(|_| None).collect(),
             now: OPENING,
             lines: Vec::new(),

@@ -147,7 +147,7 @@ impl<'a, H: Host> Session<'a, H> {
         if self.connect(If::Missing).await
             && let Some(connection) = self.connection
         {
-            let _ = self.host.call_typed(connection, args(["COMMAND"])).await;
+            let _ = self.host.call(connection, args(["COMMAND"])).await;
         }
         self.interactive = true;
         let mut input = LineInput::default();

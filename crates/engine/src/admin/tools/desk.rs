@@ -33,7 +33,9 @@ pub(super) enum Request {
 #[derive(Debug)]
 pub(super) enum RequestFate {
     Connected(Result<Connection, String>),
-    Replied(Result<resp3::Reply, Lost>),
+    Replied(Result<Reply, Lost>),
+    /// A reply on a RESP3 connection.
+    RepliedTyped(resp3::Reply),
     Woken,
     Read(InputPiece),
 }
@@ -151,7 +153,11 @@ impl Host for DeskHost {
     }
 
     async fn call(&mut self, connection: Connection, command: Args) -> Result<Reply, Lost> {
-        self.call_typed(connection, command).await.map(resp3::Reply::into_resp2)
+        match self.ask(Request::Call(connection, command)).await {
+            RequestFate::Replied(outcome) => outcome,
+            RequestFate::RepliedTyped(reply) => Ok(reply.into_resp2()),
+            other => unreachable!("a reply was asked for, not {other:?}"),
+        }
     }
 
     async fn call_typed(
@@ -160,7 +166,8 @@ impl Host for DeskHost {
         command: Args,
     ) -> Result<resp3::Reply, Lost> {
         match self.ask(Request::Call(connection, command)).await {
-            RequestFate::Replied(outcome) => outcome,
+            RequestFate::Replied(outcome) => outcome.map(Into::into),
+            RequestFate::RepliedTyped(reply) => Ok(reply),
             other => unreachable!("a reply was asked for, not {other:?}"),
         }
     }

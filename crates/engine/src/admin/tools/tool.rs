@@ -237,23 +237,25 @@ impl Tool {
             Suspension::Reply(connection, client) => {
                 let reply = loop {
                     match read(&mut self.unread, client, world)? {
-                        ClientEvent::Reply(reply) => break Some(reply.into()),
-                        ClientEvent::Frame(frame) if frame.ends_command => break Some(frame.reply),
+                        ClientEvent::Reply(reply) => break Some(RequestFate::Replied(Ok(reply))),
+                        ClientEvent::Frame(frame) if frame.ends_command => {
+                            break Some(RequestFate::RepliedTyped(frame.reply));
+                        }
                         // redis-cli discards pushes unless it shows them.
                         ClientEvent::Frame(_) => {}
                         _ => break None,
                     }
                 };
-                RequestFate::Replied(match (reply, self.open.get_mut(&connection)) {
+                match (reply, self.open.get_mut(&connection)) {
                     (Some(reply), Some(open)) => {
                         open.watch = Keepalive::heard(world.now());
-                        Ok(reply)
+                        reply
                     }
                     _ => {
                         self.open.remove(&connection);
-                        Err(Lost)
+                        RequestFate::Replied(Err(Lost))
                     }
-                })
+                }
             }
             Suspension::Nobody => RequestFate::Replied(Err(Lost)),
             Suspension::Sleep(until) => {
