@@ -37,6 +37,8 @@ mod slot_migration;
 pub mod table;
 pub mod wire;
 
+use std::mem::ManuallyDrop;
+
 pub use self::slot_migration::Milestone;
 use crate::bus::Bus;
 use crate::clients::client::Clients;
@@ -98,21 +100,29 @@ impl Node {
     pub fn handle(&mut self, input: Input<'_>, ctx: &mut Ctx<'_>) {
         self.disturb(&input);
         let sent_before = ctx.out.effects.len();
-        let reads_on = match input {
+        let mut reads_on = false;
+        // The frequent inputs own nothing, and a call to their destructor would cost 1 % of a run.
+        let input = ManuallyDrop::new(input);
+        match *input {
             Input::BootStep => return self.boot_step(ctx),
             Input::Packet(end, packet) => {
                 self.receive(ctx, &end, packet);
                 // What is sent waits for what is saved, so a save cannot be put off, unless nothing was sent.
                 let can_wait = packet.kind == MessageType::Fail
                     && self.config.version.has(Rule::FailureActsAtOnce);
-                ctx.out.reads_on && (can_wait || !self.bus.must_save())
+                reads_on = ctx.out.reads_on && (can_wait || !self.bus.must_save());
             }
-            input => {
+            // A process that loads runs no cron (15.37).
+            Input::Tick if self.is_loading() || self.clients.scripts.are_busy() => {}
+            Input::Tick => self.server_cron(ctx),
+            Input::LinkLost(end, loss) => {
+                self.with_bus(ctx, |bus, ctx| bus.link_lost(ctx, &end, loss))
+            }
+            _ => {
                 self.count_input(ctx, &input);
-                self.dispatch(input, ctx);
-                false
+                self.dispatch(ManuallyDrop::into_inner(input), ctx);
             }
-        };
+        }
         if self.process.stage == BootStage::Ended {
             Node::cut_off(ctx);
         } else if reads_on {
@@ -145,20 +155,18 @@ impl Node {
         }
     }
 
-    /// Does what an input asks for.
+    /// Handles the less frequent inputs.
     #[inline(always)]
     fn dispatch(&mut self, input: Input<'_>, ctx: &mut Ctx<'_>) {
         match input {
-            // A process that loads runs no cron (15.37).
-            Input::Tick if self.is_loading() || self.clients.scripts.are_busy() => {}
-            Input::Tick => self.server_cron(ctx),
-            Input::BootStep | Input::Packet(..) | Input::PassEnds => {}
+            Input::BootStep
+            | Input::Packet(..)
+            | Input::Tick
+            | Input::LinkLost(..)
+            | Input::PassEnds => {}
             Input::LoadStep => self.load_step(ctx),
             Input::ReadTimeout => self.read_timeout(ctx),
             Input::LinkUp(end) => self.with_bus(ctx, |bus, ctx| bus.link_up(ctx, &end)),
-            Input::LinkLost(end, loss) => {
-                self.with_bus(ctx, |bus, ctx| bus.link_lost(ctx, &end, loss))
-            }
             Input::Accepted(end) => self.with_bus(ctx, |bus, ctx| bus.link_accepted(ctx, &end)),
             Input::ReplUp(_)
             | Input::ReplLost(..)

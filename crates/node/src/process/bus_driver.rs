@@ -18,8 +18,10 @@ impl Node {
         let mut bus_ctx = BusCtx::new(ctx, &self.config, self.process.cached_time, replication);
         let result = action(&mut self.bus, &mut bus_ctx);
         let steps = bus_ctx.finish();
-        if !steps.is_empty() {
-            self.run_bus_steps(ctx, steps);
+        match steps.is_empty() {
+            // Nothing was allocated, and this saves a call to the destructor for every input.
+            true => std::mem::forget(steps),
+            false => self.run_bus_steps(ctx, steps),
         }
         result
     }

@@ -133,7 +133,7 @@ impl Replication {
     }
 
     /// Returns the facts that the bus depends on.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn status(&self) -> ReplicationStatus {
         let processed_offset = self.processed_offset();
         ReplicationStatus {

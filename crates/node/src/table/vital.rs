@@ -71,7 +71,7 @@ impl Vitals {
     }
 
     /// Changes a peer's traits and finds out whether it is plain then.
-    #[inline]
+    #[inline(always)]
     fn change(&mut self, ix: PeerIx, change: impl FnOnce(&mut Trait)) {
         let at = ix.index();
         let own = &mut self.traits[at];
@@ -142,6 +142,7 @@ impl Vitals {
         });
     }
 
+    #[inline]
     pub(super) fn set_fit(&mut self, ix: PeerIx, fit: bool) {
         self.change(ix, |own| own.set(FIT, fit));
     }
