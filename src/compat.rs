@@ -7,12 +7,17 @@
 
 mod typed;
 
+#[doc(hidden)]
 pub use sim_engine::{cluster, stage};
+#[doc(hidden)]
 pub use sim_runner::runner;
+#[doc(hidden)]
 pub use sim_store::{id, resp3, rng, time};
 #[cfg(not(target_family = "wasm"))]
+#[doc(hidden)]
 pub use sim_tools::diagnosis;
 #[cfg(all(feature = "terminal", unix))]
+#[doc(hidden)]
 pub use sim_tools::{real, verify};
 
 /// Declares a module that has every item of `$source`, followed by the items in braces.

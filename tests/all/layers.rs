@@ -107,7 +107,8 @@ fn the_bus_does_not_reach_into_the_node() {
 fn only_compat_has_hidden_aliases() {
     for (file, code) in common::sources() {
         let has_alias = code.contains("#[doc(hidden)]\npub use ");
-        assert_eq!(has_alias, file == common::path("src/lib.rs"), "{}", file.display());
+        let is_compat = ["src/lib.rs", "src/compat.rs"].map(common::path).contains(&file);
+        assert_eq!(has_alias, is_compat, "{}", file.display());
     }
 }
 

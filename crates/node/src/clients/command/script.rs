@@ -76,6 +76,7 @@ impl Footprint for ScriptCache {
     }
 }
 
+#[cfg_attr(not(feature = "scripts"), allow(clippy::derivable_impls))]
 impl Default for ScriptCache {
     fn default() -> ScriptCache {
         ScriptCache {
