@@ -16,7 +16,7 @@ const LOGS_SLOT_RANGES: Since = Since::valkey(9, 0);
 /// Where the number of slots stands in the record of a node.
 const OFFSET_OF_NUMSLOTS: u64 = 0x848;
 
-/// What a claim took from its former owners.
+/// The slots that a claim reassigned.
 #[derive(Debug, Default)]
 struct Rebound {
     /// How many slots were taken from me, or from my master if I am a replica. If the master is unknown, unassigned

@@ -203,7 +203,7 @@ impl<'a> Db<'a> {
         self.server.touch(key, 0);
     }
 
-    /// Propagates these words in place of the running command.
+    /// Propagates this command in place of the running one.
     pub fn propagate_instead<W: AsRef<[u8]>>(&mut self, words: impl IntoIterator<Item = W>) {
         self.server.propagate_instead(args(words));
     }
