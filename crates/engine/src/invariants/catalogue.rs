@@ -119,53 +119,53 @@ impl Invariant {
         match self {
             Invariant::OneVotePerEpoch => (
                 "one-vote-per-epoch",
-                "a master votes for one replica in an epoch, and remembers it when it is restarted",
+                "a master votes at most once per epoch, even across restarts",
             ),
             Invariant::ElectedByMajority => (
                 "elected-by-majority",
-                "the winner of an election has the votes of more than half of the masters with slots",
+                "an election winner has the votes of a majority of the masters that own slots",
             ),
             Invariant::OneWinnerPerEpoch => {
-                ("one-winner-per-epoch", "in one epoch at most one replica wins an election")
+                ("one-winner-per-epoch", "at most one replica wins an election in each epoch")
             }
             Invariant::WinnerIsNewest => (
                 "winner-is-newest",
-                "a new master's epoch is greater than any under which its slots were owned before",
+                "a promoted replica has a higher config epoch than every previous owner of its slots",
             ),
             Invariant::OwnEpochsNeverFall => (
                 "own-epochs-never-fall",
-                "the epochs that a node has for itself never fall, nor when it is restarted",
+                "a node's own epochs never decrease, even across restarts",
             ),
             Invariant::KnownEpochsNeverFall => (
                 "known-epochs-never-fall",
-                "the epoch that a node knows of another one never falls",
+                "the config epoch that a node records for a peer never decreases",
             ),
             Invariant::OnlyMastersOwnSlots => {
-                ("only-masters-own-slots", "for every node, the owner of a slot is a master")
+                ("only-masters-own-slots", "in every node's view, slots are owned only by masters")
             }
             Invariant::NewerClaimsWin => (
                 "newer-claims-win",
-                "a slot changes its owner only for a node with a greater epoch, or by order",
+                "a slot changes owner only through a claim with a higher config epoch or an admin command",
             ),
             Invariant::OwnedSlotsStayAssigned => (
                 "owned-slots-stay-assigned",
-                "a slot whose owner lives stays assigned for every node that knew the owner",
+                "a node never unassigns a slot that a live master still owns",
             ),
             Invariant::ReplicasFollowMasters => (
                 "replicas-follow-masters",
-                "every replica follows a master that owns slots, not another replica",
+                "every replica follows a master that owns slots, never another replica",
             ),
             Invariant::FailNeedsAMajority => (
                 "fail-needs-a-majority",
-                "a node is in FAIL only if more than half of the masters have reported it",
+                "a node is marked as FAIL only after a majority of masters has reported it",
             ),
             Invariant::MinoritiesStopServing => (
                 "minorities-stop-serving",
-                "a node that does not reach most masters refuses commands after 1.5 node timeouts",
+                "a master that cannot reach a majority of masters stops serving after 1.5 node timeouts",
             ),
             Invariant::RejoiningMastersWait => (
                 "rejoining-masters-wait",
-                "a master that comes back from a minority waits before it serves again",
+                "a master that rejoins the majority waits before it serves clients again",
             ),
             Invariant::ManualFailoversLoseNothing => (
                 "manual-failovers-lose-nothing",
@@ -173,66 +173,66 @@ impl Invariant {
             ),
             Invariant::StrangersStayOut => (
                 "strangers-stay-out",
-                "a node knows only nodes that it has met, or heard of from a known node",
+                "a node adds a peer only through CLUSTER MEET or gossip from a known node",
             ),
             Invariant::ForgottenNodesStayAway => (
                 "forgotten-nodes-stay-away",
-                "a node that was forgotten is not back in the table for a minute",
+                "a forgotten node is not added back for one minute",
             ),
             Invariant::ReplicatedWritesSurvive => (
                 "replicated-writes-survive",
-                "an acknowledged write that all replicas have is not lost while one of them lives",
+                "an acknowledged write that reached all replicas survives as long as one of them does",
             ),
             Invariant::BestReplicaWins => (
                 "best-replica-wins",
-                "of the replicas that could be elected, the one with the most data is",
+                "the eligible replica with the most data wins the election",
             ),
             Invariant::SavedBeforeSaid => (
                 "saved-before-said",
-                "a node writes its epochs and votes to disk before it tells others about them",
+                "a node persists its epochs and votes before it sends them to other nodes",
             ),
             Invariant::OneCopyOfEachKey => (
                 "one-copy-of-each-key",
-                "while a slot moves, each of its keys is with one of the two masters",
+                "during a slot migration, no key exists on both the source and the target",
             ),
             Invariant::DeadNodesAreDetected => (
                 "dead-nodes-are-detected",
-                "a node that has died is in FAIL for every node that reaches most masters",
+                "every node that can reach a majority of masters eventually marks a dead node as FAIL",
             ),
             Invariant::ShardsGetNewMasters => (
                 "shards-get-new-masters",
-                "a replica takes over from a dead master if most masters can vote",
+                "a replica replaces a dead master if a majority of masters can vote",
             ),
             Invariant::NodesComeToAgree => (
                 "nodes-come-to-agree",
-                "after the last fault all nodes agree on the owner of every slot",
+                "once faults stop, all nodes agree on the owner of every slot",
             ),
             Invariant::ClustersComeBack => (
                 "clusters-come-back",
-                "after the last fault every node says ok if all slots have living owners",
+                "once faults stop, every node reports cluster_state:ok if all slots have a live owner",
             ),
             Invariant::OldMastersBecomeReplicas => (
                 "old-masters-become-replicas",
-                "a master that was replaced while it was away comes back as a replica",
+                "a master that was replaced during an outage rejoins as a replica",
             ),
             Invariant::EpochsComeToDiffer => (
                 "epochs-come-to-differ",
-                "after the last fault no two masters with slots have the same epoch",
+                "once faults stop, no two masters with slots share a config epoch",
             ),
             Invariant::OrphansGetReplicas => (
                 "orphans-get-replicas",
-                "a master whose replicas are gone gets one from a master that has one to spare",
+                "an orphaned master gets a replica from a master that has one to spare",
             ),
             Invariant::FailIsCleared => (
                 "fail-is-cleared",
-                "after the last fault no living node is in FAIL for another one",
+                "once faults stop, no live node remains marked as FAIL",
             ),
             Invariant::MembershipIsMutual => (
                 "membership-is-mutual",
-                "after the last fault, if a node knows another one, it is known by it",
+                "once faults stop, if node A knows node B, then B knows A",
             ),
             Invariant::MovedSlotsStayMoved => {
-                ("moved-slots-stay-moved", "a slot whose move was confirmed does not go back")
+                ("moved-slots-stay-moved", "a confirmed slot migration or failover is never reverted")
             }
         }
     }
