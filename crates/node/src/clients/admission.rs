@@ -1,7 +1,7 @@
-//! Admission of clients and replicas, until there are as many connections as `maxclients` allows (§1.2).
+//! Enforces `maxclients` for new client and replica connections (§1.2).
 //!
-//! The links of the cluster bus count as well, two for each other node that is known, whether they are there or not;
-//! but the bus refuses no link.
+//! The cluster bus counts towards the limit with two links per known peer, whether or not they are
+//! connected. Bus links themselves are never rejected.
 
 use crate::Node;
 use crate::clients::command;
@@ -10,14 +10,13 @@ use crate::wire::replication::ReplMessage;
 use sim_store::resp3::Reply;
 use sim_store::text::log::Level;
 
-/// What a client is told for which there is no place.
+/// The error sent to a client that exceeds `maxclients` in cluster mode.
 const FULL: &str = "ERR max number of clients + cluster connections reached";
-/// The same where nothing else counts.
+/// The `maxclients` error in standalone mode.
 const FULL_OF_CLIENTS: &str = "ERR max number of clients reached";
 
 impl Node {
-    /// How many connections of clients there are: replicas count, and so does my master once I follow
-    /// the stream.
+    /// Returns the number of client connections, including replicas and the link to the master.
     fn client_connections(&self) -> usize {
         let replication = &self.replication;
         let replicas = replication.replicas.iter().filter(|replica| !replica.is_client).count();
@@ -25,17 +24,18 @@ impl Node {
         self.clients.len() + replication.callers.len() + replicas + master
     }
 
-    /// How many of them are not those of replicas.
+    /// Returns the number of client connections, excluding replicas.
     pub(crate) fn connected_clients(&self) -> usize {
         self.client_connections() - self.replication.replicas.len()
     }
 
-    /// How many connections of the bus are counted.
+    /// Returns the number of bus links that count towards `maxclients`.
     pub(crate) fn cluster_connections(&self) -> usize {
         2 * self.bus.table.len().saturating_sub(1)
     }
 
-    /// Whether there is a place for one more. If not, that is counted.
+    /// Returns true if another connection fits under `maxclients`, and updates the connection
+    /// statistics.
     fn admits_another(&mut self) -> bool {
         let taken = self.client_connections() + self.cluster_connections();
         let admits = taken < self.config.maxclients as usize;
@@ -48,7 +48,6 @@ impl Node {
         if self.in_cluster_mode() { FULL } else { FULL_OF_CLIENTS }
     }
 
-    /// A client opened a connection.
     pub(crate) fn client_accepted(&mut self, ctx: &mut Ctx<'_>, client: LinkId) {
         if self.logs(ctx, Level::Verbose) {
             let address = command::client_address(self, client);
@@ -62,7 +61,7 @@ impl Node {
         }
     }
 
-    /// A node that may become a replica has opened a connection.
+    /// Accepts or rejects an incoming replication connection.
     pub(crate) fn replica_accepted(&mut self, ctx: &mut Ctx<'_>, end: LinkEnd) {
         let text = format_args!("Accepted {}:{}", end.remote_ip, command::ephemeral_port(end.id));
         self.log(ctx, Level::Verbose, text);
@@ -84,7 +83,6 @@ mod tests {
     use sim_store::resp::Reply;
     use sim_store::text::log::Level;
 
-    /// Another client than [`CLIENT`].
     const OTHER: LinkId = LinkId(1_000_011);
 
     fn accept(lab: &mut Lab, client: LinkId) -> Vec<Option<Reply>> {
@@ -113,7 +111,7 @@ mod tests {
         let mut lab = Lab::formed(3, 0, 15_000);
         lab.ask(0, "CONFIG SET maxclients 5");
         assert_eq!(lab.node(0).cluster_connections(), 4);
-        assert_eq!(accept(&mut lab, OTHER).len(), 2, "four links and the one who asks");
+        assert_eq!(accept(&mut lab, OTHER).len(), 2, "four bus links and one client reach the limit");
         lab.ask(0, "CONFIG SET maxclients 1");
         lab.kill(1);
         lab.boot(1);

@@ -1,4 +1,4 @@
-//! What a node remembers of each client between commands.
+//! Per-client connection state, and the registry of all clients on a node.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -20,66 +20,61 @@ use sim_store::time::Millis;
 const INTERNAL_CLIENTS: ByRelease<u64> =
     ByRelease(2, &[(Since::redis(8, 0), 3), (Since::VALKEY, 1), (Since::valkey(9, 0), 2)]);
 
-/// All clients, and what several of them have to do with.
+/// All clients of a node, plus the state they share.
 #[derive(Debug, Clone, Default)]
 pub struct Clients {
     by_link: BTreeMap<LinkId, Client>,
-    /// The client whose command was the last to be carried out.
+    /// The client whose command was executed most recently.
     pub(crate) speaks: Option<LinkId>,
-    /// How many ids were given away, those of replicas, masters and clients inside the server included.
+    /// The number of client IDs allocated, including those of replicas, masters and internal
+    /// clients.
     ids_given: u64,
-    /// The clients that watch each key (WATCH).
+    /// The clients watching each key (WATCH).
     watchers: BTreeMap<Vec<u8>, Vec<LinkId>>,
-    /// The subscribers of each channel.
     pub(crate) subscriptions: Subscriptions,
-    /// Which commands are held back now, if any (§8.5.3).
+    /// The active client pause, if any (§8.5.3).
     pub(crate) pause: Option<Pause>,
-    /// Whether writes wait until slots have been handed over (atomic migration of slots).
+    /// True while writes are paused for the final step of an atomic slot migration.
     pub(crate) hands_over: bool,
-    /// When the last pause ends. A pause that was lifted leaves it as it is (fixed in 6.2.8), so that
-    /// a later, shorter pause lasts as long as the earlier one would have.
+    /// The end time of the latest pause. Unpausing does not reset it (fixed in Redis 6.2.8), so a
+    /// later, shorter pause lasts until the earlier deadline.
     pause_end: Millis,
-    /// What has passed for each slot.
     pub(crate) slot_traffic: SlotTraffics,
-    /// Users with their passwords.
     pub(crate) acl: AclUsers,
-    /// The ports of clients from outside of the simulation.
+    /// The source ports of real clients connected from outside the simulation.
     pub(crate) ports: BTreeMap<LinkId, u16>,
-    /// The clients that are shown all commands.
+    /// The clients in MONITOR mode.
     pub(crate) monitors: Vec<LinkId>,
-    /// The keys that clients keep in their own memory.
+    /// The invalidation table for client-side caching.
     pub(crate) tracked: TrackedKeys,
-    /// The scripts that clients have sent.
     pub(crate) scripts: ScriptCache,
-    /// Clients that wait, in the order in which they began to.
+    /// Blocked clients, in the order they blocked.
     pub(crate) waiting: Vec<LinkId>,
-    /// The clients that wait for each key, in the order in which they began to.
+    /// The clients blocked on each key, in the order they blocked.
     blocked: BTreeMap<Vec<u8>, Vec<LinkId>>,
-    /// Keys that clients wait for and that were changed by the command that is carried out.
+    /// Keys with blocked clients that the current command has modified.
     pub(crate) ready: Vec<Vec<u8>>,
-    /// The client that the cron looked at last, by its number.
+    /// The ID of the last client that the cron visited.
     pub(crate) last_looked_at: u64,
-    /// The command that waits for another server's answer (MIGRATE).
+    /// The MIGRATE command that is waiting for a reply from its target.
     pub(crate) awaited: Option<Box<PendingMigrate>>,
 }
 
-/// What a pause holds back.
+/// The commands affected by a client pause.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Pause {
-    /// Commands that write or may write.
+    /// Commands that may modify the dataset.
     Writes,
-    /// All commands.
     All,
 }
 
-/// What CLIENT LIST tells of any connection, be it that of a client, a replica or the master.
+/// The CLIENT LIST fields common to client, replica and master connections.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Registration {
-    /// CLIENT ID: in the order of arrival.
+    /// The client ID, assigned in connection order.
     pub id: u64,
-    /// When it came, in Unix seconds.
+    /// The connection time, in Unix seconds.
     pub since: i64,
-    /// Its last command.
     pub last_command: &'static str,
 }
 
@@ -96,133 +91,121 @@ impl Default for Registration {
     }
 }
 
-/// The state of one client's connection.
+/// The state of a client connection.
 #[derive(Debug, Clone, Default)]
 pub struct Client {
-    /// Its id, and what belongs to that.
     pub registration: Registration,
-    /// The user that it is, unless it has still to say that.
+    /// The authenticated ACL user, or `None` before authentication.
     pub(crate) user: Option<Vec<u8>>,
-    /// The name it gave itself.
     pub name: Option<Vec<u8>>,
-    /// What it says of the library that it uses (CLIENT SETINFO).
+    /// The library name set with CLIENT SETINFO.
     pub library_name: Option<Vec<u8>>,
-    /// The version of that.
     pub library_version: Option<Vec<u8>>,
-    /// It was told `HELLO 3`: what it listens to comes beside the replies.
+    /// True after `HELLO 3`. Pub/sub messages are then sent as push replies.
     pub speaks_resp3: bool,
-    /// It is not to be disconnected when memory is short (CLIENT NO-EVICT).
+    /// Set by CLIENT NO-EVICT.
     pub no_evict: bool,
-    /// It does not want to count as a user of the keys that it reads (CLIENT NO-TOUCH).
+    /// Set by CLIENT NO-TOUCH.
     pub no_touch: bool,
-    /// It can go to another server if a plain one sends it there (CLIENT CAPA).
+    /// Set by CLIENT CAPA REDIRECT. A standalone replica may then redirect the client to its
+    /// master.
     pub follows_redirects: bool,
-    /// When it last said anything, in Unix seconds.
+    /// The time of the last command, in Unix seconds.
     pub last_seen: i64,
-    /// How far the replication stream had come after its last command.
+    /// The replication offset after the client's last command.
     pub written: u64,
-    /// ASKING was said: holds for the next command (§11.11).
+    /// Set by ASKING, and valid for the next command only (§11.11).
     pub asking: bool,
-    /// READONLY was said (§11.7).
+    /// Set by READONLY (§11.7).
     pub readonly: bool,
-    /// Its transaction, after MULTI.
+    /// The open transaction, between MULTI and EXEC.
     pub transaction: Option<Transaction>,
-    /// What it wants to hear of keys that it has read (CLIENT TRACKING).
     pub(crate) tracking: Option<ClientTracking>,
-    /// It is shown what others say (MONITOR).
+    /// True if the client is in MONITOR mode.
     pub(crate) monitors: bool,
-    /// The keys that it watches.
     pub watched: Vec<Vec<u8>>,
-    /// Whether one of them was touched.
+    /// True if a watched key has been modified, which makes EXEC fail.
     pub touched: bool,
-    /// Why it gets no answer at the moment.
+    /// The reason the client is blocked, if it is.
     pub block: Option<Block>,
-    /// Replicas have acknowledged the command for which it has waited.
+    /// True once replicas have acknowledged the command that the client was blocked on.
     pub(crate) is_acknowledged: bool,
-    /// The length of the command that waits, if the traffic of slots is counted.
+    /// The size of the blocked command in bytes, for per-slot statistics.
     pub(crate) waiting_bytes: u64,
-    /// What it sent in the meantime.
+    /// Commands received while the client was blocked.
     pub pending: VecDeque<Arc<Args>>,
-    /// The channels it listens to.
     pub channels: BTreeSet<Vec<u8>>,
-    /// The patterns of channels it listens to, in the order of subscription.
+    /// Subscribed patterns, in subscription order.
     pub patterns: Vec<Vec<u8>>,
-    /// The channels of this node's shard that it listens to.
+    /// Channels subscribed with SSUBSCRIBE.
     pub shard_channels: BTreeSet<Vec<u8>>,
-    /// Whether it wants replies.
     pub replies: ReplyMode,
 }
 
-/// What of a client's state decides whether its command is carried out.
+/// The client flags needed to decide whether a command may run.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct Standing {
-    /// ASKING was said.
     pub(crate) asking: bool,
-    /// READONLY was said.
     pub(crate) readonly: bool,
-    /// It listens to channels.
+    /// True for a RESP2 client in subscriber mode.
     pub(crate) listens: bool,
-    /// It has said MULTI.
     pub(crate) in_transaction: bool,
 }
 
-/// CLIENT REPLY.
+/// The mode set by CLIENT REPLY.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum ReplyMode {
-    /// It wants them.
     #[default]
     On,
-    /// It wants none.
     Off,
-    /// It does not want the next one.
+    /// Suppress the reply to the next command.
     SkipNext,
-    /// It does not want this one.
+    /// Suppress the reply to the current command.
     Skip,
 }
 
-/// The commands between MULTI and EXEC.
+/// The commands queued between MULTI and EXEC.
 #[derive(Debug, Clone, Default)]
 pub struct Transaction {
-    /// What was queued.
     pub queue: Vec<Arc<Args>>,
-    /// Whether a command could not be queued, so that EXEC will refuse.
+    /// True if a command failed to queue, so EXEC will return EXECABORT.
     pub aborted: bool,
 }
 
-/// Why a client waits.
+/// The reason a client is blocked.
 #[derive(Debug, Clone)]
 pub enum Block {
-    /// Its command was held back by a pause.
+    /// The command was postponed by a client pause.
     Paused(Arc<Args>),
-    /// WAIT: for acknowledgements of replicas.
+    /// WAIT is waiting for replica acknowledgements.
     Wait {
-        /// Until when at most. `None` is for ever.
+        /// The deadline, or `None` to wait forever.
         until: Option<Millis>,
-        /// What must be acknowledged.
+        /// The replication offset that replicas must acknowledge.
         offset: u64,
-        /// By how many.
+        /// The number of acknowledgements required.
         replicas: i64,
     },
-    /// CLUSTER SETSLOT with these words: for acknowledgements of replicas. Then it is carried out.
+    /// CLUSTER SETSLOT is waiting for replica acknowledgements before it executes.
     SetSlot(Acknowledgements, Arc<Args>),
-    /// EVAL and the like: for the end of a script that does not end by itself.
+    /// The client's script is still running.
     Script,
-    /// BLPOP and the like: for an element of a list.
+    /// A blocking list command, such as BLPOP.
     List(Popping),
-    /// BZPOPMIN and the like: for members of a sorted set.
+    /// A blocking sorted set command, such as BZPOPMIN.
     SortedSet(ScorePopping),
-    /// XREAD: for items of streams.
+    /// A blocking stream read, such as XREAD.
     Stream(Reading),
 }
 
-/// What a master waits to hear from its replicas.
+/// The replica acknowledgements that a blocked client is waiting for.
 #[derive(Debug, Clone, Copy)]
 pub struct Acknowledgements {
-    /// Until when at most. `None` is for ever.
+    /// The deadline, or `None` to wait forever.
     pub until: Option<Millis>,
-    /// What must be acknowledged.
+    /// The replication offset that replicas must acknowledge.
     pub offset: u64,
-    /// By how many.
+    /// The number of acknowledgements required.
     pub replicas: i64,
 }
 
@@ -237,7 +220,7 @@ impl From<KeyWait> for Block {
 }
 
 impl Block {
-    /// The keys that it waits for.
+    /// Returns the keys that the client is blocked on.
     pub(crate) fn keys(&self) -> &[Vec<u8>] {
         match self {
             Block::List(popping) => &popping.keys,
@@ -247,43 +230,40 @@ impl Block {
         }
     }
 
-    /// Whether it ends with the end of a pause alone.
+    /// Returns true if the client is only waiting for a pause to end.
     pub(crate) fn is_pause(&self) -> bool {
         matches!(self, Block::Paused(_))
     }
 }
 
 impl Clients {
-    /// No clients.
     #[must_use]
     pub fn new() -> Clients {
         Clients::default()
     }
 
-    /// How many there are.
     #[must_use]
     pub fn len(&self) -> usize {
         self.by_link.len()
     }
 
-    /// No clients yet, but those that a server of this release has inside. They have the first ids.
+    /// Creates an empty registry. The first IDs are reserved for the release's internal clients.
     pub(crate) fn of(release: Release, password: &str) -> Clients {
         let own = INTERNAL_CLIENTS.get(release);
         Clients { ids_given: own, acl: AclUsers::new(release, password), ..Clients::default() }
     }
 
-    /// Whether there are none.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.by_link.is_empty()
     }
 
-    /// Gives an id to a new connection that is no client's.
+    /// Allocates a client ID for a replication connection.
     pub(crate) fn register(&mut self, now: i64) -> Registration {
         Registration::next(&mut self.ids_given, now)
     }
 
-    /// The state of a client, which is new if it has just connected.
+    /// Returns the state of a client, creating it for a new connection.
     pub(crate) fn enter(&mut self, link: LinkId, now: i64) -> &mut Client {
         let (ids_given, acl) = (&mut self.ids_given, &self.acl);
         self.by_link.entry(link).or_insert_with(|| {
@@ -293,28 +273,25 @@ impl Clients {
         })
     }
 
-    /// The user that a client is which has said nothing yet, if it may be one.
+    /// Returns the user that a new connection starts as, or `None` if it must authenticate first.
     pub(crate) fn first_user(&self) -> Option<Vec<u8>> {
         self.acl.is_open().then(|| DEFAULT_USER.to_vec())
     }
 
-    /// The state of a client, if it is still there.
     #[must_use]
     pub fn get(&self, link: LinkId) -> Option<&Client> {
         self.by_link.get(&link)
     }
 
-    /// The state of a client, to be changed.
     pub fn get_mut(&mut self, link: LinkId) -> Option<&mut Client> {
         self.by_link.get_mut(&link)
     }
 
-    /// All clients, in the order of their connections' numbers.
+    /// Iterates over the clients in link ID order.
     pub fn iter(&self) -> impl Iterator<Item = (LinkId, &Client)> {
         self.by_link.iter().map(|(link, client)| (*link, client))
     }
 
-    /// Forgets a client.
     pub(crate) fn leave(&mut self, link: LinkId) {
         self.ports.remove(&link);
         self.stop_watching(link);
@@ -325,7 +302,7 @@ impl Clients {
         }
     }
 
-    /// A client hears no more of what others do.
+    /// Turns off tracking and MONITOR mode for a client.
     pub(crate) fn stop_watching(&mut self, link: LinkId) {
         let Some(client) = self.by_link.get_mut(&link) else { return };
         if client.tracking.take().is_some() {
@@ -336,7 +313,6 @@ impl Clients {
         }
     }
 
-    /// Watches a key for a client.
     pub(crate) fn watch(&mut self, link: LinkId, key: &[u8]) {
         let Some(client) = self.by_link.get_mut(&link) else { return };
         if client.watched.iter().any(|watched| watched == key) {
@@ -346,7 +322,7 @@ impl Clients {
         self.watchers.entry(key.to_vec()).or_default().push(link);
     }
 
-    /// Takes back all that a client watches.
+    /// Unwatches all of a client's keys.
     pub(crate) fn unwatch(&mut self, link: LinkId) {
         let Some(client) = self.by_link.get_mut(&link) else { return };
         client.touched = false;
@@ -355,7 +331,8 @@ impl Clients {
         }
     }
 
-    /// A key was changed: the transactions of the clients that watch it will fail.
+    /// Signals that a key was modified. This invalidates tracking clients, fails transactions that
+    /// watch the key, and marks it ready for blocked clients.
     #[inline]
     pub(crate) fn touch(&mut self, key: &[u8]) {
         if self.tracked.is_used() {
@@ -378,7 +355,6 @@ impl Clients {
         }
     }
 
-    /// Lets a client wait.
     pub(crate) fn block(&mut self, link: LinkId, block: Block) {
         let Some(client) = self.by_link.get_mut(&link) else { return };
         for key in block.keys() {
@@ -391,7 +367,7 @@ impl Clients {
         self.waiting.push(link);
     }
 
-    /// Lets a client wait no more, and says what it waited for.
+    /// Unblocks a client and returns the reason it was blocked.
     pub(crate) fn unblock(&mut self, link: LinkId) -> Option<Block> {
         let block = self.by_link.get_mut(&link)?.block.take()?;
         for key in block.keys() {
@@ -400,44 +376,44 @@ impl Clients {
         Some(block)
     }
 
-    /// The clients that wait for a key, in the order in which they began to.
+    /// Returns the clients blocked on `key`, in the order they blocked.
     pub(crate) fn blocked_on(&self, key: &[u8]) -> Vec<LinkId> {
         self.blocked.get(key).cloned().unwrap_or_default()
     }
 
-    /// Whether any client waits for any key.
+    /// Returns true if any client is blocked on a key.
     pub(crate) fn wait_for_keys(&self) -> bool {
         !self.blocked.is_empty()
     }
 
-    /// The keys that are watched.
     pub(crate) fn watched_keys(&self) -> Vec<Vec<u8>> {
         self.watchers.keys().cloned().collect()
     }
 
-    /// Holds commands back until a time; a pause is never weakened nor shortened by another (§8.5.3).
+    /// Pauses clients until the given time. A new pause never weakens or shortens an existing one
+    /// (§8.5.3).
     pub(crate) fn pause(&mut self, until: Millis, what: Pause) {
         self.pause = self.pause.max(Some(what));
         self.pause_end = self.pause_end.max(until);
     }
 
-    /// Whether there is nothing to be done for any client until one sends something.
+    /// Returns true if no client is blocked and no pause is active.
     pub(crate) fn are_quiet(&self) -> bool {
         self.held_back().is_none() && self.waiting.is_empty() && !self.wait_for_keys()
     }
 
-    /// Which commands are held back now, if any.
+    /// Returns the pause in effect, including one caused by a slot migration.
     pub(crate) fn held_back(&self) -> Option<Pause> {
         self.pause.max(self.hands_over.then_some(Pause::Writes))
     }
 
-    /// Lifts a pause before its time.
+    /// Ends the pause early and resets its deadline.
     pub(crate) fn end_pause(&mut self) {
         self.pause = None;
         self.pause_end = Millis::NEVER;
     }
 
-    /// Whether a pause is on. One that has expired is lifted by asking (§8.5.4).
+    /// Returns true if clients are paused. Clears an expired pause as a side effect (§8.5.4).
     pub(crate) fn is_paused(&mut self, now: Millis) -> bool {
         if self.pause_end < now {
             self.pause = None;
@@ -456,13 +432,13 @@ impl Client {
         }
     }
 
-    /// Whether it listens to any channel.
+    /// Returns true if the client has any subscription.
     #[must_use]
     pub fn listens(&self) -> bool {
         self.subscriptions() > 0 || !self.shard_channels.is_empty()
     }
 
-    /// To how many channels and patterns it listens, other than those of a shard.
+    /// Returns the number of subscribed channels and patterns, excluding shard channels.
     #[must_use]
     pub fn subscriptions(&self) -> usize {
         self.channels.len() + self.patterns.len()

@@ -1,8 +1,8 @@
-//! Clients and their commands.
+//! Client connections and command processing.
 //!
-//! What is decided here: which clients may connect, whether a command is carried out, sent elsewhere or held back,
-//! what it does, and what it is answered. One file of `command` for each family of commands. What must not be known
-//! here: how the cluster comes to agree on the owner of a slot.
+//! This module admits clients, decides whether each command is executed, redirected or blocked, and
+//! produces the reply. `command` has one file per command family. Nothing here depends on how the
+//! cluster agrees on slot ownership.
 
 mod admission;
 pub mod client;

@@ -1,20 +1,20 @@
-//! Wrong rules that a node can be told to follow: what if Redis did not …?
+//! Defects that can be injected into a node to show why a protocol rule is needed.
 //!
-//! Each is a rule of the protocol that is easily forgotten or misunderstood; many were, in early versions of Redis.
-//! The table here says what they are called and what they say. What they bring about stands beside the right rule,
-//! where the node decides: search for the name. `docs/defects.md` tells where they come from.
+//! Each defect breaks a rule that is easy to overlook, and many were real bugs in early Redis
+//! releases. This file only holds the names and descriptions. To find the implementation of a
+//! defect, search for its variant. See `docs/invariants.md` for background.
 
-/// One table for all that is to be known of them.
+/// Generates [`Defect`] from a table of variants, names and descriptions.
 macro_rules! defects {
     ($($defect:ident = $name:literal, $sentence:literal;)+) => {
-        /// A wrong rule of the protocol.
+        /// A deliberate protocol bug that can be injected into a node.
         #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
         pub enum Defect {
             $(#[doc = concat!("`", $name, "`: ", $sentence)] $defect,)+
         }
 
         impl Defect {
-            /// All of them, in the order of the manual.
+            /// Every defect, in the order used by the manual.
             pub const ALL: &[Defect] = &[$(Defect::$defect),+];
 
             const fn facts(self) -> (&'static str, &'static str) {
@@ -28,101 +28,100 @@ macro_rules! defects {
 
 defects! {
     HalfIsAMajority = "half-is-a-majority",
-        "half of the masters count as a majority";
+        "exactly half of the masters is enough for a quorum";
     MinoritiesServe = "minorities-serve",
-        "a node goes on serving although it does not reach most masters";
+        "a node keeps serving clients when it cannot reach a majority of masters";
     RejoiningMastersServeAtOnce = "rejoining-masters-serve-at-once",
-        "a master that comes back from a minority serves before it has heard what has changed";
+        "a master that rejoins from a minority partition serves clients without waiting for \
+            configuration updates";
     RestartedMastersServeAtOnce = "restarted-masters-serve-at-once",
-        "a master that has just been started serves before it has heard what has changed";
+        "a restarted master serves clients without waiting for configuration updates";
 
     PfailIsFail = "pfail-is-fail",
-        "a node that one other node cannot reach has failed for all";
+        "a node marks a peer as FAIL as soon as it flags it as PFAIL, without a quorum";
     ReportsNeverExpire = "reports-never-expire",
-        "a master's report of a failure counts for ever, until that master takes it back";
+        "failure reports never expire, and count until the reporting master retracts them";
     ReplicasReportFailures = "replicas-report-failures",
-        "failure reports of replicas count like those of masters";
+        "failure reports from replicas count towards the quorum";
     FailIsNotTold = "fail-is-not-told",
-        "a node that finds out about a failure does not tell the others";
+        "a node that marks a peer as FAIL does not broadcast a FAIL message";
     FailNeverEnds = "fail-never-ends",
-        "a master with slots stays in FAIL although it answers again";
+        "the FAIL flag of a master with slots is never cleared, even when it is reachable again";
 
     ElectionsKeepTheEpoch = "elections-keep-the-epoch",
-        "a replica asks for votes in the present epoch, not in a new one";
+        "a replica requests votes without incrementing the current epoch";
     ElectionsAreNotSaved = "elections-are-not-saved",
-        "a replica begins an epoch with its election and does not write it down";
+        "a replica does not persist the epoch that it increments for its election";
     NoRanks = "no-ranks",
-        "a replica that has less of the data than others does not let them go first";
+        "replicas ignore their rank, so the most up-to-date replica gets no head start";
     VotesAreNotSaved = "votes-are-not-saved",
-        "a master sends its vote and does not write it down";
+        "a master grants its vote without persisting it to nodes.conf";
     TwoVotesInAnEpoch = "two-votes-in-an-epoch",
-        "a master votes for every replica that asks, also twice in an epoch";
+        "a master can vote more than once in the same epoch";
 
     EpochsAreNotLearned = "epochs-are-not-learned",
-        "a node does not take over the epoch that others are in";
+        "a node does not adopt a higher current epoch from its peers";
     AssignedEpochsAreForgotten = "assigned-epochs-are-forgotten",
-        "an epoch that SET-CONFIG-EPOCH has assigned does not count when the next one is chosen";
+        "SET-CONFIG-EPOCH does not raise the current epoch, so the assigned epoch can be reused";
     BumpsAreNotSaved = "bumps-are-not-saved",
-        "a node takes a new epoch without asking and does not write it down";
+        "a node that bumps its config epoch without consensus does not persist it";
     ImportsKeepTheEpoch = "imports-keep-the-epoch",
-        "a master that has imported a slot owns it in its old epoch";
+        "a master does not bump its config epoch after importing a slot";
     OldEpochsAreBelieved = "old-epochs-are-believed",
-        "a node takes over every epoch that it hears of another node, also an older one";
+        "a node accepts any config epoch that a peer announces, even one lower than the known epoch";
     CollisionsStay = "collisions-stay",
-        "two masters that have the same epoch keep it";
+        "config epoch collisions between masters are never resolved";
     ClaimsIgnoreEpochs = "claims-ignore-epochs",
-        "a slot belongs to the node that claimed it last, however old its epoch is";
+        "the most recent claim to a slot wins, regardless of its config epoch";
     ReplicasClaimSlots = "replicas-claim-slots",
-        "a replica that speaks of its master's slots gets them";
+        "a replica that advertises its master's slots is recorded as their owner";
 
     OldMastersStayMasters = "old-masters-stay-masters",
-        "a master that has lost all its slots to another one does not follow it";
+        "a master that loses all its slots does not become a replica of the new owner";
     ManualFailoversDoNotWait = "manual-failovers-do-not-wait",
-        "a replica takes over by order before it has all that its master has written";
+        "in a manual failover, the replica does not wait to catch up with its master's offset";
 
     MeetingsAreOneSided = "meetings-are-one-sided",
-        "a node that is met answers, and does not meet the other one in turn";
+        "a node replies to MEET but does not add the sender to its node table";
     ForgottenNodesReturn = "forgotten-nodes-return",
-        "a forgotten node is added again as soon as another node mentions it";
+        "CLUSTER FORGET does not blacklist the node, so gossip adds it back immediately";
     PingsIntroduce = "pings-introduce",
-        "a node adds every node that sends it a PING, not only those that send a MEET";
+        "a node adds an unknown sender on PING, not only on MEET";
 }
 
 impl Defect {
-    /// What it is called.
     #[must_use]
     pub const fn name(self) -> &'static str {
         self.facts().0
     }
 
-    /// What a node does that has it, for a student.
+    /// Returns a one-line description for the manual.
     #[must_use]
     pub const fn sentence(self) -> &'static str {
         self.facts().1
     }
 
-    /// The one of this name.
+    /// Looks up a defect by name.
     #[must_use]
     pub fn named(name: &str) -> Option<Defect> {
         Defect::ALL.iter().copied().find(|defect| defect.name() == name)
     }
 }
 
-/// The wrong rules that a node follows: none, as a rule.
+/// A set of injected defects. Empty by default.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Defects(u64);
 
 const _: () = assert!(Defect::ALL.len() <= u64::BITS as usize);
 
 impl Defects {
-    /// Whether this is one of them.
     #[must_use]
     #[inline]
     pub const fn has(self, defect: Defect) -> bool {
         self.0 & 1 << defect as u32 != 0
     }
 
-    /// These and some more.
+    /// Returns the union of the two sets.
     #[must_use]
     pub const fn and(self, more: Defects) -> Defects {
         Defects(self.0 | more.0)
@@ -142,7 +141,7 @@ mod tests {
     #[test]
     fn a_set_has_what_was_put_into_it() {
         for &defect in Defect::ALL {
-            assert_eq!(Defect::named(defect.name()), Some(defect), "no name is given twice");
+            assert_eq!(Defect::named(defect.name()), Some(defect), "duplicate name");
             let alone: Defects = [defect].into_iter().collect();
             assert!(Defect::ALL.iter().all(|&other| alone.has(other) == (other == defect)));
             assert!(!Defects::default().has(defect));

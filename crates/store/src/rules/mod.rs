@@ -1,9 +1,9 @@
-//! The rules that nodes follow: the numbers of the protocol, what versions of the server do otherwise, and wrong rules
-//! that a node can be told to follow.
+//! Protocol parameters, version differences and injected defects.
 //!
-//! *Architecture invariant:* whatever judges or explains nodes reads the numbers here, and never asks a node. They
-//! depend on the [version](Version) of a node. A [defect](Defect) changes what a node does and not these numbers, so it
-//! is found out.
+//! *Architecture invariant:* code that checks or explains node behaviour takes protocol constants
+//! from this module, never from a node. The constants depend on the [version](Version) only. An
+//! injected [defect](Defect) changes what a node does but not these constants, which is why the
+//! checks can detect it.
 
 pub mod defects;
 mod resolve;
@@ -18,11 +18,9 @@ pub use crate::rules::since::{ByRelease, Since};
 pub use crate::rules::timing::{Timing, majority};
 pub use crate::rules::version::{Rule, Version};
 
-/// All rules that a node follows.
+/// The version rules and injected defects in effect on a node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Rules {
-    /// The right ones, as its version has them.
     pub version: Version,
-    /// The wrong ones.
     pub defects: Defects,
 }

@@ -15,24 +15,24 @@ const FIRST_VALKEY: u8 = 7;
 /// No major release has come near this many minor releases.
 const MINOR_MAX: u8 = 40;
 
-/// The modelled version that a user's text selects.
+/// The result of resolving a version string.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ResolvedVersion {
     /// The canonical name, one of [`Version::ALL`].
     pub name: &'static str,
-    /// The modelled version.
     pub version: Version,
-    /// A sentence that names the model for the user. `None` if the text is the canonical name.
+    /// A note that tells the user which model was chosen. `None` if the input was already the
+    /// canonical name.
     pub note: Option<String>,
 }
 
-/// A text that names no release with Redis Cluster.
+/// The error for a version string that does not match any release with cluster support.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum UnknownVersion {
-    /// Not a version number, or one that no release has.
+    /// The input is not a version number, or no such release exists.
     #[error("unknown version `{0}`")]
     NoSuchRelease(String),
-    /// A release from before Redis Cluster.
+    /// The release predates Redis Cluster.
     #[error("version `{0}` has no cluster mode: Redis Cluster first shipped in Redis 3.0")]
     BeforeCluster(String),
 }
@@ -42,7 +42,7 @@ impl UnknownVersion {
     #[must_use]
     pub fn hint(&self) -> String {
         let names = Version::ALL.map(|(name, _)| name).join(", ");
-        format!("write a release such as `7.2` or `valkey-8.0.2`; the models are {names}")
+        format!("use a release such as `7.2` or `valkey-8.0.2`; the modelled versions are {names}")
     }
 }
 
@@ -68,7 +68,7 @@ impl Version {
         with_same_rules(release).unwrap_or_else(|| nearest_by_number(release))
     }
 
-    /// The name of the newest version of Redis.
+    /// Returns the name of the newest modelled Redis version.
     #[must_use]
     pub fn newest() -> &'static str {
         newest_of(false).0
@@ -79,7 +79,7 @@ fn is_valkey(release: Release) -> bool {
     matches!(release, Valkey(..))
 }
 
-/// The major and minor number. Patch releases do not change the cluster protocol.
+/// Returns the major and minor version. Patch releases do not change the cluster protocol.
 fn series(release: Release) -> (u8, u8) {
     let (major, minor, _) = release.number();
     (major, minor)
@@ -99,7 +99,7 @@ fn is_newer_than_models(release: Release) -> bool {
     series(release) > series(newest_of(is_valkey(release)).1.release())
 }
 
-/// A tie goes to the newer model.
+/// Returns the model with the closest version number, preferring the newer one on a tie.
 fn nearest_by_number(release: Release) -> (&'static str, Version) {
     let (major, minor) = series(release);
     // Valkey 7.2 is Redis 7.2 under another name.
@@ -116,7 +116,8 @@ fn nearest_by_number(release: Release) -> (&'static str, Version) {
     nearest.unwrap_or(Version::ALL[0])
 }
 
-/// The rules of releases after the newest model are unknown, so no model matches those.
+/// Returns a model with exactly the same cluster rules as `release`. Releases newer than every
+/// model never match, because their rules are unknown.
 fn with_same_rules(release: Release) -> Option<(&'static str, Version)> {
     let has_same_rules = |(_, model): &(&str, Version)| model.has_rules_of(release);
     let mut candidates = std::iter::once(nearest_by_number(release)).chain(Version::ALL);
@@ -129,7 +130,7 @@ fn parse(text: &str) -> Result<Release, UnknownVersion> {
     let digits = lowercase.find(|c: char| c.is_ascii_digit()).ok_or_else(unknown)?;
     let (product, number) = lowercase.split_at(digits);
     let product = product.strip_suffix('v').unwrap_or(product);
-    // A suffix names a build of the same release: `7.2.4-alpine`, `8.0-rc1`.
+    // Ignore build suffixes, as in `7.2.4-alpine` or `8.0-rc1`.
     let number = number.split_once('-').map_or(number, |(number, _)| number);
     let number = number.strip_suffix(".x").unwrap_or(number);
     let parts: Result<Vec<u8>, _> = number.split('.').map(str::parse).collect();
@@ -155,7 +156,7 @@ fn parse(text: &str) -> Result<Release, UnknownVersion> {
     }
     let first_major = if valkey { FIRST_VALKEY } else { FIRST_REDIS };
     let minor = minor.or_else(|| of_major(valkey).next_back().map(|it| it.1)).unwrap_or(0);
-    // The next major release may be out by the time that this program runs.
+    // Accept the next major version too, since it may have been released after this build.
     if !(first_major..=newest_major(valkey) + 1).contains(&major) || minor > MINOR_MAX {
         return Err(unknown());
     }

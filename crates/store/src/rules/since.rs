@@ -7,7 +7,6 @@ use std::fmt;
 
 use crate::rules::version::Release;
 
-/// A major and a minor version.
 type Number = (u8, u8);
 
 /// Valkey was forked from Redis 7.2.
@@ -82,7 +81,7 @@ impl<T: Copy> ByRelease<T> {
     }
 }
 
-/// `in Redis 7.4 and Valkey 9.0 and later`
+/// Formats as, for example, `in Redis 7.4 and Valkey 9.0 and later`.
 impl fmt::Display for Since {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let number = |(major, minor): Number| format!("{major}.{minor}");

@@ -1,8 +1,8 @@
-//! Which server a node is, and by which rules it differs from Redis 6.2.3.
+//! Server versions and the rules in which they differ from Redis 6.2.3.
 //!
-//! The code follows the rules of Redis 6.2.3. A rule that another version changed is a line in the table here, and a
-//! condition beside the old rule, where the node decides: search for the name. Times are in [`Timing`], what the
-//! cluster bus logs is in `crates/node/src/bus/lines.rs`. `docs/versions.md` tells users of all of them.
+//! Redis 6.2.3 is the baseline. Each difference has a row in the table below and a condition in the
+//! node code; search for the variant to find it. Timeouts are in [`Timing`], and cluster bus log
+//! messages are in `crates/node/src/bus/lines.rs`. `docs/versions.md` documents every rule.
 //!
 //! [`Timing`]: crate::rules::Timing
 
@@ -11,70 +11,69 @@ use std::fmt;
 use crate::rules::Since;
 use Release::{Redis, Valkey};
 
-/// A server program and the three parts of its number.
+/// A server product with its major, minor and patch version.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Release {
-    /// Redis
     Redis(u8, u8, u8),
-    /// Valkey, which began as Redis 7.2.4.
+    /// Valkey was forked from Redis 7.2.4.
     Valkey(u8, u8, u8),
 }
 
 impl Release {
-    /// Whether it is older than Redis 7, which changed the words of many errors.
+    /// Returns true for releases before Redis 7.0, which reworded many error messages.
     #[must_use]
     pub const fn is_before_7(self) -> bool {
         matches!(self, Redis(..7, ..))
     }
 
-    /// Whether it is older than Redis 7.2, with which Valkey began.
+    /// Returns true for releases before Redis 7.2, the version Valkey was forked from.
     #[must_use]
     pub const fn is_before_7_2(self) -> bool {
         matches!(self, Redis(..7, ..) | Redis(7, ..2, _))
     }
 
-    /// Its number.
     #[must_use]
     pub const fn number(self) -> (u8, u8, u8) {
         let (Redis(major, minor, patch) | Valkey(major, minor, patch)) = self;
         (major, minor, patch)
     }
 
-    /// Whether it logs as Redis 7.2 and later do: the names of nodes stand there, and fewer lines are warnings.
+    /// Returns true if logs use the Redis 7.2 format, which includes node names and demotes many
+    /// warnings to notices.
     #[must_use]
     pub const fn names_nodes(self) -> bool {
         Since::redis(7, 2).is_in(self)
     }
 
-    /// Whether a replica keeps what it knew of its old master, and its own replicas, until the data set of its new master
-    /// has come.
+    /// Returns true if a replica keeps its cached master and its sub-replicas until the RDB from
+    /// the new master arrives.
     #[must_use]
     pub const fn keeps_history_while_syncing(self) -> bool {
         Since::redis(7, 0).is_in(self)
     }
 
-    /// Whether replicas get a data set over a second connection, the "rdb channel", while the stream comes over the
-    /// first.
+    /// Returns true if a full resync sends the RDB over a separate connection (the RDB channel), in
+    /// parallel with the replication stream.
     #[must_use]
     pub const fn has_rdb_channel(self) -> bool {
         Since::redis(8, 0).is_in(self)
     }
 }
 
-/// What has a rule that no release has: one that would end a weakness.
+/// Placeholder release for proposed fixes that no real release implements.
 const NO_RELEASE: Release = Redis(0, 0, 0);
 
-/// One table for all that is to be known of them: a name, the releases that have it, a sentence.
+/// Generates [`Rule`] from a table of variants, names, release patterns and descriptions.
 macro_rules! rules {
     ($($rule:ident = $name:literal, $releases:pat, $sentence:literal;)+) => {
-        /// A rule that another version has, and Redis 6.2.3 has not.
+        /// A named difference in behaviour from Redis 6.2.3.
         #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
         pub enum Rule {
             $(#[doc = concat!("`", $name, "`: ", $sentence)] $rule,)+
         }
 
         impl Rule {
-            /// All of them, in the order of the manual.
+            /// Every rule, in the order used by the manual.
             pub const ALL: &[Rule] = &[$(Rule::$rule),+];
 
             const fn facts(self) -> (&'static str, &'static str) {
@@ -83,7 +82,7 @@ macro_rules! rules {
                 }
             }
 
-            /// Whether a release has it.
+            /// Returns true if `release` implements this rule.
             #[must_use]
             pub const fn is_in(self, release: Release) -> bool {
                 match self {
@@ -97,194 +96,234 @@ macro_rules! rules {
 rules! {
     // Failure detection (§6).
     SoleMasterDecides = "sole-master-decides", Redis(7, 2.., _) | Redis(8.., ..) | Valkey(..),
-        "the only master of a cluster marks a silent replica as failing";
+        "the only master in a cluster marks an unreachable replica as FAIL on its own";
     SlotOwnersReport = "slot-owners-report", Valkey(8.., ..),
-        "only masters that own slots report failures and count as reporters";
+        "only masters that own slots send failure reports and count towards the quorum";
     SuspicionDecides = "suspicion-decides", Valkey(8.., ..),
-        "a master with slots looks for a majority as soon as it suspects a node, not only when gossip arrives";
+        "a master with slots checks for a quorum as soon as it flags a node as PFAIL, not only \
+            when gossip arrives";
     ReportsInSeconds = "reports-in-seconds", Valkey(9.., ..),
-        "the time of a failure report is rounded up to the next full second";
+        "failure report timestamps are rounded up to the next second";
     OtherIdMeansFail = "other-id-means-fail", Valkey(8, 1.., _) | Valkey(9.., ..),
-        "a node at whose address another node answers is marked as failing";
+        "a node is marked as FAIL when a node with a different ID answers at its address";
     LostPingsAreGivenUp = "lost-pings-are-given-up", NO_RELEASE,
-        "a connection is made anew if a ping on it got no answer for a node timeout, even if the other node sends pings of its own";
+        "a bus link is reconnected when a ping goes unanswered for the node timeout, even if \
+            the peer's own pings still arrive";
     ClocksAreSteady = "clocks-are-steady", NO_RELEASE,
-        "a node measures time with a clock that cannot be set";
+        "timeouts use a monotonic clock instead of the wall clock";
     MinoritiesDecideNothing = "minorities-decide-nothing", NO_RELEASE,
-        "a node that was in a minority or stood still less than half a node timeout ago marks no other node as failing, and reports none";
+        "for half a node timeout after being in a minority or stalled, a node neither marks \
+            peers as FAIL nor sends failure reports";
     NewcomersDecideNothing = "newcomers-decide-nothing", NO_RELEASE,
-        "a node marks no other node as failing before it has counted the masters and knows the owners of all slots";
+        "a node does not mark peers as FAIL until it has computed the cluster size and knows \
+            the owner of every slot";
 
     // Elections (§8.1 to §8.3).
     FailureActsAtOnce = "failure-acts-at-once", Valkey(9.., ..),
-        "a replica reacts to the failure of its master at once, not at the next cron";
+        "a replica starts failover handling as soon as its master is marked as FAIL, not at \
+            the next cron tick";
     DelaysAreShort = "delays-are-short", Valkey(9.., ..),
-        "the delays before an election are multiples of a thirtieth of the node timeout, not of half a second";
+        "election delays are multiples of 1/30 of the node timeout (at most 500 ms) instead of a fixed 500 ms";
     ShardsTakeTurns = "shards-take-turns", Valkey(8, 1.., _) | Valkey(9.., ..),
-        "if several shards have failed, each waits for those whose shard id is smaller";
+        "when several masters fail at once, their elections are staggered in order of shard ID";
     TiesGoById = "ties-go-by-id", Valkey(8, 1.., _) | Valkey(9.., ..),
-        "of two replicas that have as much of the data, the one with the smaller id goes first";
+        "of two replicas with the same replication offset, the one with the lower node ID ranks first";
     BestReplicaAsksAtOnce = "best-replica-asks-at-once", Valkey(9, 1.., _),
-        "the replica with the most data does not wait if all replicas of its master say that the master has failed";
+        "the best-ranked replica skips the election delay if every replica of its master \
+            reports the master as failed";
     BestReplicaForcesVotes = "best-replica-forces-votes", Valkey(9, 1.., _),
-        "such a replica gets the votes of masters that still reach its master, too";
+        "if every replica reports the master as failed, the best-ranked one also gets votes \
+            from masters that have not marked it as FAIL";
     FailureMarksEnd = "failure-marks-end", NO_RELEASE,
-        "a replica says that its master has failed only until it has another master";
+        "a replica stops reporting its master as failed once it switches to another master";
     ElectionsRestart = "elections-restart", Valkey(8, 1.., _) | Valkey(9.., ..),
-        "a replica forgets an election that is won, or that it cannot win any more, and may begin another one at once";
+        "a replica resets an election that it has won or can no longer win, so a new one can \
+            start immediately";
     VotesNeedARequest = "votes-need-a-request", NO_RELEASE,
-        "a replica counts no votes before it has asked for them: those of an election that it has given up are void";
+        "a replica ignores votes until it has requested them, so votes from an abandoned \
+            election do not count";
     RequestsAreRepeated = "requests-are-repeated", NO_RELEASE,
-        "a replica asks the masters that have not voted for it again every half second until its election is over";
+        "a candidate resends its vote request every 500 ms to masters that have not voted for \
+            it, until the election ends";
     OrderedElectionsAreRepeated = "ordered-elections-are-repeated", NO_RELEASE,
-        "a replica that was told to take over asks for votes again in a new epoch if it lacks them after half a second, and masters may vote for it at once";
+        "in a manual failover, a replica without a quorum after 500 ms retries in a new epoch, \
+            and masters may vote for it again immediately";
     CandidatesHaveVoted = "candidates-have-voted", NO_RELEASE,
-        "a replica that asks for votes has used its own in that epoch: when it has won, it votes for no rival";
+        "a candidate counts as having voted in its election epoch, so after winning it cannot \
+            vote for a rival in that epoch";
     EmptyMastersAreReplaced = "empty-masters-are-replaced", Valkey(8.., ..),
-        "a replica takes over from a failed master that owns no slots, too";
+        "a replica also fails over a master that owns no slots";
     OldMastersHaveFreshData = "old-masters-have-fresh-data", NO_RELEASE,
-        "the data of a master that becomes a replica count as up to date at that moment";
+        "when a master becomes a replica, its data counts as fresh for the replica validity check";
     OldOffsetsDoNotCount = "old-offsets-do-not-count", NO_RELEASE,
-        "a replica that has got another master says that its offset is 0 until it is in sync with that master";
+        "a replica that switches masters reports offset 0 until it has synced with the new master";
     EmptyReplicasWait = "empty-replicas-wait", NO_RELEASE,
-        "a replica that has got no data of its master since its start does not take over, not even by order";
+        "a replica that has not synced with its master since startup cannot be promoted, even \
+            by a manual failover";
 
     // Votes (§8.4).
     VotesAreNotSpaced = "votes-are-not-spaced", Valkey(8, 1.., _) | Valkey(9.., ..),
-        "a master may vote for two replicas of the same master one right after the other";
+        "a master may vote for two replicas of the same master without waiting in between";
     RefusalsExplain = "refusals-explain", Valkey(8, 1.., _) | Valkey(9.., ..),
-        "a replica that is refused a vote because its epoch is old is told the newer one";
+        "a master that denies a vote because of a stale config epoch sends the replica an UPDATE";
     TakeoversHaveNoVote = "takeovers-have-no-vote", NO_RELEASE,
-        "a master that was told to take over does not vote until the old master replicates it";
+        "a master promoted by CLUSTER FAILOVER TAKEOVER does not vote until the old master has \
+            become its replica";
     ClaimedSlotsAreHandedOver = "claimed-slots-are-handed-over", NO_RELEASE,
-        "with `slots-are-handed-over` the new master gets only those slots that the old one says it has";
+        "with `slots-are-handed-over`, the new master receives only the slots that the old \
+            master still advertises";
     FailedOwnersAreGossiped = "failed-owners-are-gossiped", NO_RELEASE,
-        "each heartbeat speaks of all failed masters that own slots, also of those without an address";
+        "every heartbeat gossips about all failed masters that own slots, including those without an address";
     MinoritiesDoNotVote = "minorities-do-not-vote", NO_RELEASE,
-        "a master that was in a minority or stood still less than half a node timeout ago does not vote: it may have been replaced";
+        "a master does not vote for half a node timeout after being in a minority or stalled, \
+            because it may have been replaced";
     RestartedMastersDoNotVote = "restarted-masters-do-not-vote", Valkey(9, 1.., _),
-        "a master does not vote in the two seconds after its start in which it does not serve";
+        "a master does not vote during the two seconds after startup in which it does not serve clients";
 
     // Manual failovers and replication (§8.5).
     PlannedFailoversNeedALink = "planned-failovers-need-a-link", NO_RELEASE,
-        "in a manual failover a replica compares its offset with that of its master only while it gets the stream of that master";
+        "in a manual failover, a replica compares its offset with its master's only while the \
+            replication link is up";
     WinnersTellLater = "winners-tell-later", Redis(8, 4.., _) | Valkey(8, 1.., _) | Valkey(9.., ..),
-        "the winner of a manual failover ends it before it tells the others, so its message does not say that writes are paused";
+        "the winner of a manual failover resets the failover state before broadcasting, so its \
+            message does not carry the PAUSED flag";
     FailoverPauseEnds = "failover-pause-ends", Redis(7.., ..) | Valkey(..),
-        "after a manual failover writes go on at once, not when ten seconds are over";
+        "the write pause ends as soon as a manual failover finishes, instead of after ten seconds";
     FullSyncsWait = "full-syncs-wait", Redis(7.., ..) | Valkey(..),
-        "a full sync begins five seconds after a replica has asked for it: `repl-diskless-sync` is `yes` by default";
+        "a full resync starts five seconds after the replica requests it, because \
+            `repl-diskless-sync` defaults to `yes`";
 
     // Epochs, slots and roles (§2.8, §5.6 to §5.11, §9.9).
     ElectionsComeFirst = "elections-come-first", NO_RELEASE,
-        "a master whose own replica asks for votes takes no new epoch by itself until the election is over and the replica has been heard again, and the replica leaps as with `successors-leap`";
+        "a master does not bump its config epoch while its own replica's election is running, \
+            or until it next hears from that replica; implies `successors-leap`";
     SuccessorsLeap = "successors-leap", NO_RELEASE,
-        "a replica that takes over chooses an epoch that is greater than any which it may have missed";
+        "a replica that is failing over skips ahead to an epoch higher than any it may have missed";
     DeadOwnersAreToldOf = "dead-owners-are-told-of", NO_RELEASE,
-        "a master that claims slots with the epoch of their failed owner is told so, and takes a new epoch";
+        "a master that claims slots with the same config epoch as their failed owner receives \
+            an UPDATE and bumps its epoch";
     EpochsAreTold = "epochs-are-told", Redis(8, 4.., _) | Valkey(8, 1.., _) | Valkey(9.., ..),
-        "a node that takes a new epoch tells all others at once";
+        "a node broadcasts its new config epoch immediately after bumping it";
     FollowersTellAll = "followers-tell-all", Redis(8, 4.., _) | Valkey(8, 1.., _) | Valkey(9.., ..),
-        "a node that follows a new master tells all others at once";
+        "a node broadcasts its new role immediately after switching to a new master";
     SlotsAreHandedOver = "slots-are-handed-over", Redis(7, 4.., _) | Redis(8.., ..) | Valkey(9.., ..),
-        "when a master says that it replicates another node of its shard, its slots belong to that node at once";
+        "when a master announces that it is now a replica within the same shard, its slots \
+            move to its new master immediately";
     SlotsWaitForTheirOwner = "slots-wait-for-their-owner", Valkey(8, ..),
-        "when a master says that it replicates another node of its shard, its slots stay with it until that node claims them";
+        "when a master announces that it is now a replica within the same shard, it keeps its \
+            slots until its new master claims them";
     LeftSlotsWait = "left-slots-wait", NO_RELEASE,
-        "when a master says that it replicates a node of another shard, its slots stay with it until another node claims them";
+        "when a master announces that it is now a replica in another shard, it keeps its slots \
+            until another node claims them";
     ReplacedHeirsGetNothing = "replaced-heirs-get-nothing", NO_RELEASE,
-        "slots are not handed over to a node that has been replaced itself since";
+        "slots are not handed over to a node that has itself been replaced in the meantime";
     OldRolesAreDropped = "old-roles-are-dropped", Valkey(8.., ..),
-        "the message of a master that steps down is ignored if its epoch is older than what is known";
+        "a master's announcement that it is now a replica is ignored if its config epoch is stale";
     OldConnectionsEnd = "old-connections-end", Redis(7.., ..) | Valkey(..),
-        "if a node connects anew, its connection from before is closed, with all that was still on the way";
+        "when a peer reconnects, its previous inbound link is closed and any messages in \
+            flight on it are dropped";
     UnsentMessagesAreLost = "unsent-messages-are-lost", NO_RELEASE,
-        "what a node could not deliver on a connection is lost when it closes that, and does not arrive after a partition";
+        "closing a bus link discards undelivered data, so it cannot arrive after a partition heals";
     OldMessagesAreDropped = "old-messages-are-dropped", NO_RELEASE,
-        "a message is ignored if its sender, or a replica of that one, has said something newer since";
+        "a message is ignored if a newer one has already arrived from its sender or from one \
+            of the sender's replicas";
     ReplicasClaimNothing = "replicas-claim-nothing", Valkey(8.., ..),
-        "what a replica says of its master's slots and epoch is compared with nothing";
+        "the slots and config epoch that a replica advertises for its master are ignored";
     UnclaimedSlotsAreFree = "unclaimed-slots-are-free", Redis(7.., ..) | Valkey(..),
-        "a slot that its owner does not claim any more goes to the next node that claims it, whatever the epochs are";
+        "a slot that its owner no longer claims goes to the next node that claims it, \
+            regardless of config epochs";
     SlotsGoToMasters = "slots-go-to-masters", Redis(7.., ..) | Valkey(..),
-        "SETSLOT refuses to give a slot to a replica";
+        "CLUSTER SETSLOT refuses to assign a slot to a replica";
     ReplicasChangeNoSlots = "replicas-change-no-slots", NO_RELEASE,
-        "a replica refuses ADDSLOTS and DELSLOTS";
+        "a replica rejects CLUSTER ADDSLOTS and DELSLOTS";
     NewOwnersTakeAnEpoch = "new-owners-take-an-epoch", NO_RELEASE,
-        "a master that is given a slot by SETSLOT takes a new epoch, also if it has not imported the slot: one that is greater than any which it may have missed";
+        "a master assigned a slot by SETSLOT bumps its config epoch past any it may have \
+            missed, even if it was not importing the slot";
     LastSlotMakesAReplica = "last-slot-makes-a-replica", Redis(7.., ..) | Valkey(..),
-        "a master that gives its last slot away by SETSLOT becomes a replica of the new owner in the same command";
+        "a master that gives away its last slot with SETSLOT immediately becomes a replica of the new owner";
     ReplicasFollowMasters = "replicas-follow-masters", Redis(7.., ..) | Valkey(..),
-        "a replica of a replica goes over to the master of that one";
+        "a replica of a replica reconfigures itself to replicate the master directly";
     ReplicasFollowAtOnce = "replicas-follow-at-once", Valkey(8.., ..),
-        "a replica goes over to the new master as soon as its own says that it is a replica now";
+        "a replica switches to the new master as soon as its own master announces that it has \
+            become a replica";
     ReplicasLoadNoEpoch = "replicas-load-no-epoch", Redis(7.., ..) | Valkey(..),
-        "a replica that is started does not take the epoch of its master in nodes.conf for its own";
+        "at startup, a replica does not load its master's config epoch from nodes.conf as its own";
     ReplicasKnowOpenSlots = "replicas-know-open-slots", Valkey(8.., ..),
-        "SETSLOT goes to the replicas, too, and waits while writes are paused: open slots survive a failover, and come with a full sync";
+        "SETSLOT is replicated and blocks while writes are paused, so migrating and importing \
+            states survive a failover and are included in a full resync";
     SetslotWaitsForReplicas = "setslot-waits-for-replicas", Valkey(8.., ..),
-        "with `replicas-know-open-slots` a master carries SETSLOT out only when its replicas have acknowledged it, and answers NOREPLICAS after 2 s";
+        "with `replicas-know-open-slots`, a master executes SETSLOT only after its replicas \
+            acknowledge it, and replies NOREPLICAS after 2 s";
     SplitKeysWait = "split-keys-wait", Redis(7.., ..) | Valkey(..),
-        "a command with several keys, of which some have moved already, is answered with TRYAGAIN and not with ASK";
+        "a multi-key command gets TRYAGAIN instead of ASK if only some of its keys have been migrated";
     ImportsFollowFailovers = "imports-follow-failovers", Valkey(8.., ..),
-        "a node that imports a slot believes that the slot has a new owner";
+        "a node that is importing a slot accepts a new owner for it, so a migration survives a failover";
     MovedSlotsAreSynced = "moved-slots-are-synced", NO_RELEASE,
-        "SETSLOT is answered when the new owner of the slot is safe on the disk, and a node that starts syncs its nodes.conf";
+        "SETSLOT replies only after the new slot owner has been fsynced to nodes.conf, and a \
+            node fsyncs that file at startup";
     MovesNeedAMajority = "moves-need-a-majority", NO_RELEASE,
-        "SETSLOT gives a slot to a node only while most masters answer";
+        "SETSLOT assigns a slot only while a majority of masters is reachable";
     OpenSlotsAreNotClaimed = "open-slots-are-not-claimed", NO_RELEASE,
-        "a master does not claim slots that it is giving away";
+        "a master does not claim slots that it is migrating away";
     ImportsAreDefended = "imports-are-defended", NO_RELEASE,
-        "a master that has just imported a slot keeps it against old news and the orders of another reshard, and takes a new epoch";
+        "a master that has just imported a slot keeps it despite stale claims or commands from \
+            a concurrent reshard, and bumps its config epoch";
     ImportsComeFromOwners = "imports-come-from-owners", NO_RELEASE,
-        "a node that gets slots with all their keys begins again if the sender has been replaced meanwhile";
+        "an atomic slot import fails and must be restarted if its source has been replaced in the meantime";
     DeadReplicasDoNotMigrate = "dead-replicas-do-not-migrate", NO_RELEASE,
-        "if the replica whose turn it is to go to a master without replicas does not go, the next one does";
+        "if the replica chosen to migrate to an orphaned master does not move, the next candidate does";
     DisconnectedReplicasStay = "disconnected-replicas-stay", NO_RELEASE,
-        "a replica goes to a master without replicas only when it has a connection to its own master, and has just heard from it";
+        "a replica migrates to an orphaned master only while it is connected to its own master \
+            and has heard from it recently";
     RestartedMastersGiveWay = "restarted-masters-give-way", NO_RELEASE,
-        "a master with replicas waits at its start until one of them had the time to take over";
+        "a restarted master with replicas waits long enough for one of them to fail over";
     MeetingsIntroduceOthers = "meetings-introduce-others", Valkey(8, 1.., _) | Valkey(9.., ..),
-        "a node that gets a MEET adds the nodes that it tells of at once, failed ones, too";
+        "a node that receives a MEET immediately adds the nodes in its gossip section, including failed ones";
     MeetingsAreRepeated = "meetings-are-repeated", Valkey(8, 1.., _) | Valkey(9.., ..),
-        "a node that reaches another one and is not pinged by it sends MEET again: that one makes its connection anew, and a forgotten node that runs comes and goes for a minute, and stays then";
+        "a node resends MEET to a reachable peer that does not ping it, and the peer \
+            reconnects; as a result, a forgotten node that is still running flaps for a minute \
+            and then rejoins";
     OwnMessagesAreDropped = "own-messages-are-dropped", NO_RELEASE,
-        "a node that reaches itself at the address of another node does not believe what it says of itself";
+        "a node ignores its own messages when another node's address leads back to itself";
     ReplicasKnowTheirMaster = "replicas-know-their-master", NO_RELEASE,
-        "a replica asks for data by the id of its master: another node at that address refuses";
+        "a replica sends its master's node ID when it syncs, and a different node at that address refuses";
     MovedMastersAreFollowed = "moved-masters-are-followed", Valkey(8, 1.., _) | Valkey(9.., ..),
-        "a replica follows its master to an address that it hears of from others";
+        "a replica follows its master to a new address learned through gossip";
     ForgetTravels = "forget-travels", Redis(7, 2.., _) | Redis(8.., ..) | Valkey(..),
-        "one CLUSTER FORGET is enough: nodes tell each other what they have forgotten";
+        "CLUSTER FORGET propagates through gossip, so it only has to be sent to one node";
     OwnersAreNotForgotten = "owners-are-not-forgotten", NO_RELEASE,
-        "a node that owns slots is not forgotten: CLUSTER FORGET refuses, also while most masters are silent, and news of others are ignored, also about a replica that was just voted for";
+        "CLUSTER FORGET is refused for a node that owns slots and while a majority of masters \
+            is unreachable; a gossiped FORGET is ignored for slot owners and for a replica that \
+            was just voted for";
     RestartedNodesAddNone = "restarted-nodes-add-none", NO_RELEASE,
-        "a node that was started with a nodes.conf adds no other node by hearsay for a minute, and CLUSTER FORGET is synced";
+        "for a minute after starting from an existing nodes.conf, a node does not add nodes \
+            from gossip, and CLUSTER FORGET is fsynced";
     NodesHaveShards = "nodes-have-shards", Redis(7, 2.., _) | Redis(8.., ..) | Valkey(..),
-        "a node belongs to a shard, takes over that of its master, and tells the others";
+        "every node has a shard ID, which replicas inherit from their master and which is \
+            announced on the bus";
     OtherShardsStartEmpty = "other-shards-start-empty", Valkey(8.., ..),
-        "a replica that comes from another shard counts as empty until it has all data of its new master";
+        "a replica that moves from another shard counts as empty until it has fully synced \
+            with its new master";
     LoneNodesClaimNoSlots = "lone-nodes-claim-no-slots", NO_RELEASE,
-        "a node that starts and knows no other one takes no slots because it has keys of them";
+        "a node that starts with no known peers does not claim slots just because it has keys in them";
     ForeignKeysAreDeleted = "foreign-keys-are-deleted", Redis(8, 4.., _) | Valkey(8, 1.., _) | Valkey(9.., ..),
-        "a master that starts deletes keys of slots that belong to another node";
+        "at startup, a master deletes keys in slots that another node owns";
 }
 
 impl Rule {
-    /// What it is called.
     #[must_use]
     pub const fn name(self) -> &'static str {
         self.facts().0
     }
 
-    /// What a node does that has it.
+    /// Returns a one-line description for `sim versions` and the manual.
     #[must_use]
     pub const fn sentence(self) -> &'static str {
         self.facts().1
     }
 
-    /// Whether it says when something is done. What ends with such a rule may only have lost a race less often, and may lose it
-    /// again.
+    /// Returns true if the rule only affects timing. Such a rule may hide a failure by making a
+    /// race less likely, without fixing it.
     #[must_use]
     pub const fn is_about_time(self) -> bool {
         matches!(
@@ -298,19 +337,19 @@ impl Rule {
                 | Rule::FollowersTellAll
                 | Rule::NodesHaveShards
                 | Rule::SetslotWaitsForReplicas
-                // Without it no step of a reshard waits for replicas.
+                // Without this rule, no resharding step waits for replicas.
                 | Rule::ReplicasKnowOpenSlots
         )
     }
 
-    /// The names of the versions that have it.
+    /// Returns the names of the modelled versions that have this rule.
     #[must_use]
     pub fn versions(self) -> Vec<&'static str> {
         let having = Version::ALL.iter().filter(|(_, version)| version.has(self));
         having.map(|(name, _)| *name).collect()
     }
 
-    /// The same in words: `redis-8.10, valkey-9.1`.
+    /// Returns those version names as a comma-separated list, such as `redis-8.10, valkey-9.1`.
     #[must_use]
     pub fn versions_text(self) -> String {
         match self.versions()[..] {
@@ -319,13 +358,13 @@ impl Rule {
         }
     }
 
-    /// The one of this name.
+    /// Looks up a rule by name.
     #[must_use]
     pub fn named(name: &str) -> Option<Rule> {
         Rule::ALL.iter().copied().find(|rule| rule.name() == name)
     }
 
-    /// The rule that excludes this one: a node cannot do what both say.
+    /// Returns the rule that is mutually exclusive with this one, if any.
     #[must_use]
     pub const fn rival(self) -> Option<Rule> {
         match self {
@@ -340,18 +379,17 @@ impl Rule {
     }
 }
 
-/// The version of a node: a release, and single rules more or less than it has.
+/// The version of a node: a release, optionally with individual rules added or removed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Version {
     release: Release,
-    /// A bit for each rule.
     rules: u128,
 }
 
 const _: () = assert!(Rule::ALL.len() <= u128::BITS as usize);
 
 impl Version {
-    /// The versions that can be chosen, and their names.
+    /// The modelled versions and their canonical names.
     pub const ALL: [(&str, Version); 7] = [
         ("6.2.3", Version::new(Redis(6, 2, 3))),
         ("redis-7.0", Version::new(Redis(7, 0, 15))),
@@ -374,7 +412,7 @@ impl Version {
         version
     }
 
-    /// The one of this name.
+    /// Looks up a version by its canonical name.
     #[must_use]
     pub fn named(name: &str) -> Option<Version> {
         Version::ALL.iter().find(|(known, _)| *known == name).map(|(_, version)| *version)
@@ -385,33 +423,33 @@ impl Version {
         self.rules == Version::new(release).rules
     }
 
-    /// This version, with one rule more.
+    /// Returns this version with `rule` enabled.
     #[must_use]
     pub const fn with(self, rule: Rule) -> Version {
         Version { rules: self.rules | rule.bit(), ..self }
     }
 
-    /// This version, with the rule of Redis 6.2.3 in the place of this one.
+    /// Returns this version with `rule` disabled, restoring the Redis 6.2.3 behaviour.
     #[must_use]
     pub const fn without(self, rule: Rule) -> Version {
         Version { rules: self.rules & !rule.bit(), ..self }
     }
 
-    /// Whether it has this rule, and not the one of Redis 6.2.3.
+    /// Returns true if `rule` is enabled.
     #[must_use]
     #[inline]
     pub const fn has(self, rule: Rule) -> bool {
         self.rules & rule.bit() != 0
     }
 
-    /// Two rules that it has and that exclude each other.
+    /// Returns a pair of enabled rules that are mutually exclusive, if there is one.
     #[must_use]
     pub fn contradiction(self) -> Option<(Rule, Rule)> {
         let mut pairs = Rule::ALL.iter().filter_map(|&one| Some((one, one.rival()?)));
         pairs.find(|&(one, other)| self.has(one) && self.has(other))
     }
 
-    /// Whether its nodes know which of them belong together: there are rules that need that.
+    /// Returns true if any enabled rule requires nodes to track shard IDs.
     #[must_use]
     pub const fn has_shards(self) -> bool {
         const NEED_IT: u128 = Rule::NodesHaveShards.bit()
@@ -423,13 +461,13 @@ impl Version {
         self.rules & NEED_IT != 0
     }
 
-    /// The release whose name and number it has.
     #[must_use]
     pub const fn release(self) -> Release {
         self.release
     }
 
-    /// The single rules that it has beside those of its release, and those that it lacks.
+    /// Returns the rules that differ from the base release, with `true` for added and `false` for
+    /// removed.
     pub fn changes(self) -> impl Iterator<Item = (Rule, bool)> {
         let usual = Version::new(self.release);
         let differs = move |rule: &Rule| self.has(*rule) != usual.has(*rule);
@@ -444,7 +482,7 @@ impl Default for Version {
     }
 }
 
-/// Its number, as INFO has it.
+/// Formats the version number as INFO reports it.
 impl fmt::Display for Version {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (major, minor, patch) = self.release.number();
@@ -453,19 +491,17 @@ impl fmt::Display for Version {
 }
 
 impl Version {
-    /// The version of Redis that it calls itself to clients: Valkey is compatible with one.
+    /// Returns the `redis_version` reported to clients. Valkey reports 7.2.4 for compatibility.
     #[must_use]
     pub fn told_to_clients(self) -> String {
         if Since::VALKEY.is_in(self.release) { "7.2.4".to_owned() } else { self.to_string() }
     }
 
-    /// Whether it is Valkey.
     #[must_use]
     pub const fn is_valkey(self) -> bool {
         matches!(self.release, Valkey(..))
     }
 
-    /// The name of the program.
     #[must_use]
     pub const fn product(self) -> &'static str {
         match self.release {
@@ -474,7 +510,8 @@ impl Version {
         }
     }
 
-    /// Its release in words, and single rules that are not as there: `Valkey 9.1.2 -delays-are-short`.
+    /// Returns the product, version and any rule overrides, such as
+    /// `Valkey 9.1.2 -delays-are-short`.
     #[must_use]
     pub fn title(self) -> String {
         let changes = self.changes().map(|(rule, has)| {
@@ -498,7 +535,7 @@ mod tests {
         );
         for &rule in Rule::ALL {
             assert!(!version.has(rule), "{}", rule.name());
-            assert_eq!(Rule::named(rule.name()), Some(rule), "no name is given twice");
+            assert_eq!(Rule::named(rule.name()), Some(rule), "duplicate name");
             let mixed = version.with(rule);
             assert_eq!((mixed.has(rule), mixed.release()), (true, version.release()));
             assert_eq!(mixed.changes().collect::<Vec<_>>(), [(rule, true)]);

@@ -1,12 +1,13 @@
-//! What a release logs otherwise than Redis 6.2.3, where both log the same event.
+//! Differences in log wording between releases.
 //!
-//! The code logs the words of Redis 6.2.3, and here they become those of the release. Lines about the cluster have a
-//! table of their own, `crates/node/src/bus/lines.rs`.
+//! The node code logs Redis 6.2.3 messages, and this module rewrites them for the node's release.
+//! Cluster bus messages have their own table in `crates/node/src/bus/lines.rs`.
 
 use crate::rules::version::Release::{self, Redis, Valkey};
 use crate::text::log::Level;
 
-/// One table for all lines: the releases, a part of a line in Redis 6.2.3, and what takes its place.
+/// Generates `reword` from a table of release patterns, Redis 6.2.3 substrings and their
+/// replacements.
 macro_rules! rewordings {
     ($($releases:pat => $old:literal, $new:expr;)+) => {
         fn reword(release: Release, mut line: String) -> String {
@@ -42,7 +43,7 @@ rewordings! {
     Valkey(..) => "Redis needs", "Valkey needs";
 }
 
-/// How lines begin that are warnings in Redis 6.2.3 and notices from Redis 7.2 on.
+/// Prefixes of messages that Redis 7.2 demoted from warning to notice.
 const NOTICES: [&str; 10] = [
     "oO0OoO0OoO0Oo",
     "Redis version=",
@@ -57,7 +58,7 @@ const NOTICES: [&str; 10] = [
 ];
 
 impl Release {
-    /// What Redis 6.2.3 logs at this level, as this release logs it.
+    /// Converts a Redis 6.2.3 log message and level to the form this release uses.
     #[must_use]
     pub fn words(self, level: Level, line: String) -> (Level, String) {
         let is_notice = self.names_nodes() && NOTICES.iter().any(|begin| line.starts_with(begin));

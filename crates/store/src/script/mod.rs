@@ -1,7 +1,7 @@
-//! The interpreter of scripts.
+//! The Lua interpreter for scripts and functions.
 //!
-//! Each run gets a new one, so nothing of an earlier run can change a later one. What scripts can see does not depend on
-//! the machine: there are no clocks, files and addresses.
+//! Every call gets a fresh interpreter, so no state leaks between calls. Scripts have no access to
+//! clocks, files or memory addresses, which keeps them deterministic.
 
 mod bits;
 mod budget;
@@ -49,9 +49,9 @@ const STRUCTURED_ERRORS: Since = Since::redis(7, 0);
 /// Errors omit the digest, and name the command that killed the script.
 const REWORDED_ERRORS: Since = Since::valkey(9, 0);
 
-/// What a script asks the server for.
+/// The server interface available to a running script.
 pub trait ScriptHost {
-    /// Carries out a command. An error says why the script must not do that.
+    /// Executes a command. Returns an error if the script is not allowed to run it.
     fn call(&mut self, command: Args) -> Result<Reply, String>;
     /// Returns an estimate of the bytes that commands have scanned or allocated since the last call.
     fn take_processed_bytes(&mut self) -> u64;
@@ -59,37 +59,32 @@ pub trait ScriptHost {
     fn heap_allowance(&mut self, heap: u64) -> u64;
     /// Returns true if the memory budget has refused a command of this script.
     fn is_out_of_memory(&self) -> bool;
-    /// Whether the client may say this command.
+    /// Returns true if the client's ACL user may run `command`.
     fn allows(&self, command: &Args) -> Result<bool, String>;
-    /// Writes a line into the log.
     fn log(&mut self, level: Level, text: &[u8]);
-    /// What follows goes to the replicas, or does not.
+    /// Enables or disables replication of the script's subsequent writes.
     fn set_replication(&mut self, goes: bool);
 }
 
-/// What is to be done with a text.
+/// How a piece of Lua source is executed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum TextUse {
-    /// It is a script that is carried out.
+    /// Run it as an EVAL script.
     Script,
-    /// It is a library, whose functions are of interest.
+    /// Load it as a library and collect the functions it registers.
     Library,
-    /// It is a library, of which a function is called.
+    /// Load it as a library and call one of its functions.
     Function,
 }
 
-/// A script with what it is given.
+/// A script invocation with its keys and arguments.
 #[derive(Debug, Clone, Copy)]
 pub struct ScriptCall<'a> {
-    /// How the text is used.
     pub goal: TextUse,
-    /// The Lua source.
     pub text: &'a [u8],
-    /// Its digest, by which errors name it; or the name of the function that is called.
+    /// The SHA1 digest shown in error messages, or the function name for FCALL.
     pub digest: &'a str,
-    /// KEYS
     pub keys: &'a [Vec<u8>],
-    /// ARGV
     pub arguments: &'a [Vec<u8>],
     /// The release whose API and errors are modelled.
     pub release: Release,
@@ -97,14 +92,14 @@ pub struct ScriptCall<'a> {
     pub work: u64,
 }
 
-/// How a script has ended.
+/// The way a script terminated.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ScriptEnding {
-    /// It returned a value or raised an error.
+    /// The script returned a value or raised an error.
     Finished,
-    /// It spent its work budget. The reply is that of a killed script.
+    /// The script exhausted its work budget. The client gets the same reply as for a killed script.
     Endless,
-    /// It exceeded the memory budget of the run.
+    /// The script exceeded the simulation's memory budget.
     OutOfMemory,
 }
 
@@ -114,19 +109,19 @@ const STACK_BYTES: usize = 32 << 20;
 static METERED: SandboxChunk = SandboxChunk::new(include_str!("metered.lua"));
 static SANDBOX: SandboxChunk = SandboxChunk::new(include_str!("sandbox.lua"));
 
-/// A run of a script, as the functions of the server see it.
+/// The state of a running script, shared with the `redis.*` callbacks.
 struct ScriptRun<'a> {
     call: ScriptCall<'a>,
     host: RefCell<&'a mut dyn ScriptHost>,
     random: &'a Cell<ScriptRandom>,
-    /// Replies have the types of RESP3.
+    /// True if the script has switched to RESP3 replies.
     has_types: Cell<bool>,
     budget: Rc<ScriptBudget>,
-    /// The tables that no script can change.
+    /// Addresses of the read-only tables.
     protected: RefCell<BTreeSet<usize>>,
-    /// The functions that a library has registered.
+    /// The functions registered by the library being loaded.
     registered: RefCell<Vec<LibraryFunction>>,
-    /// Why the library is refused although nothing in it has failed.
+    /// The reason for rejecting a library that loaded without a Lua error.
     refusal: RefCell<Option<String>>,
 }
 
@@ -300,7 +295,7 @@ impl ScriptRun<'_> {
         }
     }
 
-    /// `string.rep(text, times)`, which can take long with a single instruction.
+    /// Implements `string.rep`, which must be metered because one call can do unbounded work.
     fn repeat(&self, lua: &Lua, (text, times): (LuaString, f64)) -> mlua::Result<LuaString> {
         let times = usize::try_from(numbers::truncated(times)).unwrap_or_default();
         let length = text.as_bytes().len().saturating_mul(times);
@@ -310,7 +305,7 @@ impl ScriptRun<'_> {
         lua.create_string(text.as_bytes().repeat(times))
     }
 
-    /// What depends on the release, and what the script is given.
+    /// Passes the release-specific settings and the call's arguments to the sandbox.
     fn set_words(&self, lua: &Lua, native: &Table) -> mlua::Result<()> {
         let release = self.call.release;
         let mut removed = vec!["dofile", "loadfile", "require", "module", "package"];
@@ -325,7 +320,7 @@ impl ScriptRun<'_> {
         native.raw_set("null", Value::NULL)
     }
 
-    /// `math.random([from,] [to])`
+    /// Implements `math.random([from,] [to])`.
     fn random(&self, lua: &Lua, args: &mlua::Variadic<f64>) -> mlua::Result<f64> {
         self.budget.spend(CALL_COST * (1 + args.len()))?;
         let mut random = self.random.get();
@@ -343,7 +338,7 @@ impl ScriptRun<'_> {
         }
     }
 
-    /// What a script gets that has caught an error.
+    /// Converts an error to the value that `pcall` returns to the script.
     fn caught(&self, lua: &Lua, error: Value) -> mlua::Result<Value> {
         let error = match (ScriptError::of(&error), &error) {
             (Some(error), _) => {
@@ -396,7 +391,7 @@ impl ScriptRun<'_> {
         Ok(table)
     }
 
-    /// What a client is told of an error that the script has not caught.
+    /// Formats an uncaught script error for the client.
     fn describe(&self, lua: &Lua, error: &Value) -> String {
         let place = stack::error_place(lua);
         let text = match (ScriptError::of(error), error) {
@@ -431,7 +426,7 @@ impl ScriptRun<'_> {
         format!("{code}{} script: {script}on {place}.", text.text)
     }
 
-    /// An error that is no text.
+    /// Formats an error value that is not a string.
     fn describe_value(&self, error: &Value) -> ScriptError {
         if !STRUCTURED_ERRORS.is_in(self.call.release) {
             let kind = error.type_name();
@@ -449,7 +444,7 @@ impl ScriptRun<'_> {
     }
 }
 
-/// Where Redis 6.2 itself stumbles over errors that are no text.
+/// The location in Redis 6.2's own error handler, which fails on non-string errors.
 const HANDLER: &str = "@err_handler_def:9";
 
 /// Wraps Lua's library functions so that they charge the budget, and returns the meters for instrumented code.
@@ -474,7 +469,7 @@ fn install_meters(lua: &Lua, native: &Table) -> mlua::Result<OperandMeters> {
     Ok(meters)
 }
 
-/// A library that is made when a script asks for it.
+/// Builds a library (`bit`, `cjson`, `cmsgpack` or `struct`) on first use.
 fn library(lua: &Lua, name: Value) -> mlua::Result<Option<Table>> {
     let Value::String(name) = name else { return Ok(None) };
     let make = match &*name.as_bytes() {

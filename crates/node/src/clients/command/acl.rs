@@ -1,4 +1,4 @@
-//! Users and passwords: ACL, and whether a client may say a command.
+//! Authentication, permission checks and the ACL command.
 
 mod log;
 mod user;
@@ -23,17 +23,16 @@ const JOINS_PATTERNS: Since = Since::redis(7, 0);
 const HAS_SELECTORS: Since = Since::redis(7, 0);
 const HAS_DATABASE_RULES: Since = Since::valkey(9, 1);
 
-/// The user that each client is at first.
+/// The name of the user that new connections start as.
 pub(crate) const DEFAULT: &[u8] = b"default";
 
-/// All users of a node.
 #[derive(Debug, Clone)]
 pub(crate) struct AclUsers {
     users: BTreeMap<Vec<u8>, AclUser>,
-    /// There is no other user than the first, and that may do all without a password.
+    /// True if `default` is the only user and is unrestricted, so ACL checks can be skipped.
     are_free: bool,
     log: AclLog,
-    /// How many passwords ACL GENPASS has made.
+    /// The number of hashes generated for ACL GENPASS.
     passwords_made: u64,
 }
 
@@ -44,7 +43,7 @@ impl Default for AclUsers {
 }
 
 impl AclUsers {
-    /// The first user with this password, or with none.
+    /// Creates the default user. An empty password means that none is required.
     pub(crate) fn new(release: Release, password: &str) -> AclUsers {
         let users = BTreeMap::from([(DEFAULT.to_vec(), AclUser::first(release))]);
         let mut all = AclUsers { users, are_free: true, log: AclLog::default(), passwords_made: 0 };
@@ -52,7 +51,7 @@ impl AclUsers {
         all
     }
 
-    /// CONFIG SET requirepass
+    /// Sets the default user's password, as `CONFIG SET requirepass` does.
     pub(crate) fn set_password(&mut self, password: &str) {
         if let Some(first) = self.users.get_mut(DEFAULT) {
             first.set_password(password);
@@ -64,29 +63,28 @@ impl AclUsers {
         self.are_free = self.is_open() && self.users.len() == 1 && self.users[DEFAULT].may_do_all();
     }
 
-    /// Whether clients need no password.
+    /// Returns true if clients can connect without authenticating.
     pub(crate) fn is_open(&self) -> bool {
         self.users.get(DEFAULT).is_some_and(|first| first.is_on && first.needs_no_password)
     }
 
-    /// Whether there is a user of this name.
     pub(super) fn has(&self, name: &[u8]) -> bool {
         self.users.contains_key(name)
     }
 
-    /// Whether this is the password of a user.
+    /// Returns true if the user is enabled and accepts `password`.
     pub(crate) fn know(&self, name: &[u8], password: &[u8]) -> bool {
         self.users.get(name).is_some_and(|user| user.knows(password))
     }
 }
 
-/// Whether a client has still to log in.
+/// Returns true if the client must authenticate before running commands.
 pub(super) fn is_unknown(node: &Node, client: LinkId) -> bool {
     let user = node.clients.get(client).and_then(|client| client.user.as_ref());
     user.is_none() && !node.clients.acl.is_open()
 }
 
-/// Whether a client may say a command, before anything else is looked at.
+/// Checks that the client is authenticated and has permission to run the command.
 #[inline]
 pub(super) fn check(
     node: &mut Node,
@@ -113,7 +111,7 @@ pub(super) fn check(
     Err(CommandError::coded(format_args!("NOPERM {error}")))
 }
 
-/// Why the user of a client may not say a command in a script.
+/// Checks ACL permissions for a command called from a script.
 #[cfg(feature = "scripts")]
 pub(super) fn check_in_script(
     node: &Node,
@@ -180,7 +178,7 @@ fn describe(
     }
 }
 
-/// A command with its subcommand, if the release has names for those.
+/// Returns the command name for ACL errors, including the subcommand in releases that report it.
 fn called(spec: &Spec, args: &[Vec<u8>], release: Release) -> &'static str {
     match SUBCOMMANDS_ARE_COMMANDS.is_in(release) {
         true => spec.subcommand(args, release).unwrap_or(spec.name),
@@ -207,7 +205,7 @@ fn note(
     node.clients.acl.log.note(reason, &object, user, line, ctx.now.millis());
 }
 
-/// A client logs in. Its password may be wrong.
+/// Authenticates a client, recording a failed attempt in the ACL log.
 pub(super) fn log_in(
     call: &mut CommandCall<'_, '_>,
     user: &[u8],
@@ -241,7 +239,7 @@ pub(super) fn auth(call: &mut CommandCall<'_, '_>) -> CommandResult {
     Ok(Reply::ok())
 }
 
-/// There is no file for users. Valkey 9 does not name Redis.
+/// The error for ACL SAVE and ACL LOAD. Valkey 9 no longer mentions Redis in it.
 const NO_FILE: ByRelease<&str> = ByRelease(
     "ERR This Redis instance is not configured to use an ACL file. You may want to specify users via the ACL SETUSER \
      command and then issue a CONFIG REWRITE (assuming you have a Redis configuration file set) in order to store \
@@ -286,7 +284,7 @@ pub(super) fn acl(call: &mut CommandCall<'_, '_>) -> CommandResult {
 
 fn fields(user: &AclUser, release: Release) -> Reply {
     let bulks = |texts: &[String]| Reply::Array(texts.iter().map(Reply::bulk).collect());
-    // Later releases answer with one text, of which each pattern keeps its sign.
+    // Since Redis 7.0, patterns are returned as a single string and keep their prefixes.
     let patterns = |patterns: Vec<String>| match JOINS_PATTERNS.is_in(release) {
         true => Reply::bulk(patterns.join(" ")),
         false => Reply::Array(patterns.iter().map(|pattern| Reply::bulk(&pattern[1..])).collect()),
@@ -365,7 +363,7 @@ fn categories(call: &CommandCall<'_, '_>) -> CommandResult {
     Ok(Reply::Array(specs.map(|spec| Reply::bulk(spec.name)).collect()))
 }
 
-/// `ACL GENPASS [bits]`: no two are the same, and a run repeats itself.
+/// Implements `ACL GENPASS [bits]`. Passwords are unique but deterministic.
 fn generate(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let bits = call.args.get(2).map_or(Ok(256), |bits| integer(bits))?;
     if !(1..=4096).contains(&bits) {

@@ -1,8 +1,8 @@
 //! Serving and redirecting clients that are blocked on keys.
 //!
-//! Clients that wait are served right after the command that gave the list an element, in the order in which they
-//! began to wait, and what they take goes to the replicas as a pop of its own. In a cluster a wait can become
-//! pointless: the slot moves, or the cluster fails. That is noticed by a cron, about a second later at most (§11.13).
+//! Blocked clients are served in FIFO order right after the command that adds data, and each pop is
+//! replicated as a separate command. If the key's slot moves or the cluster goes down, the cron
+//! unblocks the client with an error within about a second (§11.13).
 
 use crate::Node;
 use crate::clients::client::{Block, Client};
@@ -13,10 +13,10 @@ use crate::effect::{Ctx, LinkId};
 use sim_store::commands::{list_pop, sorted_set, stream};
 use sim_store::resp3::Reply;
 
-/// So many clients at least are looked at by each cron.
+/// The minimum number of clients visited per cron tick.
 const LOOKED_AT: usize = 5;
 
-/// Serves the clients that wait for what a command has changed, if there is anything.
+/// Serves clients blocked on keys that the last command modified.
 #[inline]
 pub(crate) fn serve(node: &mut Node, ctx: &mut Ctx<'_>) {
     if !node.clients.ready.is_empty() {
@@ -67,8 +67,8 @@ fn serve_one(node: &mut Node, client: LinkId, key: &[u8], ctx: &mut Ctx<'_>) {
     }
 }
 
-/// Looks at some clients, as `clientsCron` does: one that waits for a key that is not served here any more must go
-/// elsewhere (§11.13).
+/// Redirects blocked clients whose key is no longer served by this node. Like `clientsCron`, it
+/// checks only some of the clients on each tick (§11.13).
 pub(super) fn redirect(node: &mut Node, ctx: &mut Ctx<'_>) {
     if !node.clients.wait_for_keys() {
         return;
@@ -85,7 +85,7 @@ pub(super) fn redirect(node: &mut Node, ctx: &mut Ctx<'_>) {
     }
 }
 
-/// The clients whose turn it is: each is looked at about once a second, the newest first.
+/// Returns the clients to check on this tick, newest first. Each is visited about once per second.
 fn looked_at(node: &mut Node) -> Vec<LinkId> {
     let number = |(link, client): (LinkId, &Client)| (client.registration.id, link);
     let mut clients: Vec<(u64, LinkId)> = node.clients.iter().map(number).collect();
@@ -109,7 +109,8 @@ mod tests {
     const FIRST: LinkId = LinkId(2_000_001);
     const SECOND: LinkId = LinkId(2_000_003);
 
-    /// Three masters and a replica of the first. Keys in `{b}` (3300) belong to the first.
+    /// Returns a cluster of three masters and one replica. Node 0 owns `{b}` (slot 3300) and has
+    /// the replica.
     fn formed() -> Lab {
         let mut lab = Lab::formed(3, 1, 5_000);
         lab.run(3_000);
@@ -147,12 +148,12 @@ mod tests {
         assert!(info.text().unwrap().contains("blocked_clients:2\r\n"));
         lab.replies.clear();
         say(&mut lab, CLIENT, "RPUSH {b}2 x y z");
-        assert_eq!(told(&lab, CLIENT), [Reply::Int(3)], "what was pushed counts");
+        assert_eq!(told(&lab, CLIENT), [Reply::Int(3)], "RPUSH reports the length before any pop");
         assert_eq!(told(&lab, FIRST), [pair("{b}2", "x")]);
         let pong = Reply::Status("PONG".to_owned());
         assert_eq!(told(&lab, SECOND), [pair("{b}2", "z"), pong]);
         assert_eq!(lab.ask(0, "LRANGE {b}2 0 -1"), Reply::Array(vec![Reply::bulk("y")]));
-        assert!(same_keys(&mut lab), "the replica has popped, too");
+        assert!(same_keys(&mut lab), "the pops are replicated");
     }
 
     #[test]
@@ -202,7 +203,7 @@ mod tests {
         assert_eq!(told(&lab, FIRST), [Reply::NilArray]);
         lab.replies.clear();
         say(&mut lab, FIRST, "CLIENT ID");
-        let [Reply::Int(number)] = told(&lab, FIRST)[..] else { panic!("a number") };
+        let [Reply::Int(number)] = told(&lab, FIRST)[..] else { panic!("expected an integer reply") };
         lab.replies.clear();
         say(&mut lab, FIRST, "BLPOP {b} 0");
         assert_eq!(lab.ask(0, &format!("CLIENT UNBLOCK {number}")), Reply::Int(1));
@@ -235,7 +236,7 @@ mod tests {
         lab.run(1_100);
         assert_eq!(told(&lab, FIRST), [Reply::Error("MOVED 3300 10.0.0.2:7000".to_owned())]);
         say(&mut lab, FIRST, "CLUSTER COUNTKEYSINSLOT 3300");
-        assert_eq!(told(&lab, FIRST)[1], Reply::Int(0), "it is no longer blocked");
+        assert_eq!(told(&lab, FIRST)[1], Reply::Int(0), "the client is no longer blocked");
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! The context of a command that needs the node, and lazy expiry.
+//! The execution context for commands that need node state, and lazy key expiry.
 
 use crate::Node;
 use crate::clients::command::error::{self, CommandError};
@@ -12,18 +12,16 @@ use sim_store::rules::version::Release;
 use sim_store::slot::Slot;
 use sim_store::time::Millis;
 
-/// A running command.
 pub(crate) struct CommandCall<'a, 'c> {
     pub(crate) node: &'a mut Node,
     pub(crate) ctx: &'a mut Ctx<'c>,
-    /// The sender.
     pub(crate) client: LinkId,
-    /// The arguments, starting with the name.
+    /// The arguments, starting with the command name.
     pub(crate) args: &'a [Vec<u8>],
     pub(crate) spec: &'static Spec,
-    /// The slot of all keys, if it is known.
+    /// The slot of the command's keys, if known.
     pub(crate) slot: Option<Slot>,
-    /// The command runs inside a transaction or a script.
+    /// True inside a transaction or a script.
     pub(crate) in_exec: bool,
     /// The commands to propagate in place of this one.
     pub(crate) instead: Vec<Args>,
@@ -80,14 +78,14 @@ impl<'a> CommandCall<'a, '_> {
         help::reply(self.spec.name, self.release())
     }
 
-    /// Counts changes for save points. A command that counts none is not propagated.
+    /// Increments the dirty counter. A command that leaves it unchanged is not propagated.
     pub(crate) fn also_changed(&mut self, times: usize) {
         self.node.server.storage.dirty += times as u64;
     }
 }
 
 impl Node {
-    /// Looks a key up for a command that reads. Counts as a hit or a miss.
+    /// Looks up a key for reading and records a keyspace hit or miss.
     pub(crate) fn look_up<'k>(
         &mut self,
         ctx: &mut Ctx<'_>,

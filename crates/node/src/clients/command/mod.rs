@@ -1,7 +1,8 @@
-//! Client commands: the checks before a command, in Redis's order, and its execution.
+//! Command dispatch, modelled on `processCommand` and `call`.
 //!
-//! `table` lists every command. The handlers of the data types are in [`sim_store::commands`]; those that need the node
-//! are here. Replies leave as [effects](crate::effect::Effect::Reply).
+//! `table` lists every command. Data type commands are implemented in [`sim_store::commands`], and
+//! commands that need node state are implemented here. Replies are emitted as
+//! [effects](crate::effect::Effect::Reply).
 
 mod acl;
 mod blocking;
@@ -75,13 +76,13 @@ use sim_store::text::log::Level;
 const AUTH_PRECEDES_LOOKUP: Since = Since::valkey(9, 0);
 const SUBSCRIBE_PREFIXES: ByRelease<&str> = ByRelease("P", &[(Since::redis(7, 0), "P|S")]);
 
-/// What a process says that is loading its data set (§9.0.2).
+/// The error returned while the dataset is loading (§9.0.2).
 pub(crate) const LOADING: &str = "LOADING Redis is loading the dataset in memory";
 
-/// What a replica says to whatever would change its data set.
 const READONLY: &str = "READONLY You can't write against a read only replica.";
 
-/// Carries out a client's command. The reply, if it is due now, is among the effects.
+/// Executes a client command, or queues it if the client is blocked. The reply is emitted as an
+/// effect.
 #[inline]
 pub fn execute(node: &mut Node, client: LinkId, args: &Arc<Args>, ctx: &mut Ctx<'_>) {
     if args.is_empty() {
@@ -96,7 +97,7 @@ pub fn execute(node: &mut Node, client: LinkId, args: &Arc<Args>, ctx: &mut Ctx<
     process(node, client, args, ctx);
 }
 
-/// A client closed its connection.
+/// Cleans up after a client disconnects.
 pub fn client_gone(node: &mut Node, client: LinkId, ctx: &mut Ctx<'_>) {
     if node.clients.get(client).is_some() {
         node.log(ctx, Level::Verbose, format_args!("Client closed connection"));
@@ -105,7 +106,8 @@ pub fn client_gone(node: &mut Node, client: LinkId, ctx: &mut Ctx<'_>) {
     node.replica_gone(ctx, client);
 }
 
-/// Carries out a command of a client that does not wait, and answers.
+/// Executes a command for an unblocked client, sends the reply, and serves any clients it
+/// unblocked.
 fn process(node: &mut Node, client: LinkId, args: &Arc<Args>, ctx: &mut Ctx<'_>) {
     let outcome = dispatch(node, client, args, ctx);
     let asking = args[0].eq_ignore_ascii_case(b"asking");
@@ -113,7 +115,7 @@ fn process(node: &mut Node, client: LinkId, args: &Arc<Args>, ctx: &mut Ctx<'_>)
     blocking::serve(node, ctx);
 }
 
-/// The checks before a command, in Redis's order, then the command itself.
+/// Looks up and checks a command, then executes it or queues it in the open transaction.
 fn dispatch(
     node: &mut Node,
     client: LinkId,
@@ -169,8 +171,8 @@ fn dispatch(
     outcome
 }
 
-/// Whether a command may be carried out now, or queued; then the slot of its keys, if it has any. If
-/// not, what to answer instead.
+/// Runs the pre-execution checks in the same order as Redis. Returns the slot of the command's
+/// keys, or the outcome to use if the command is rejected or postponed.
 fn check(
     node: &mut Node,
     client: LinkId,
@@ -204,7 +206,7 @@ fn check(
     if let Some(error) = script::refusal(node, spec, args) {
         return Err(reject(node, client, Some(spec), error));
     }
-    // SETSLOT goes to the replicas, too, where `replicas-know-open-slots` is a rule (§8.5.3).
+    // With `replicas-know-open-slots`, SETSLOT is replicated, so a write pause blocks it (§8.5.3).
     let is_told_on = || {
         node.config.version.has(Rule::ReplicasKnowOpenSlots)
             && spec.subcommand(args, release) == Some("cluster|setslot")
@@ -217,8 +219,7 @@ fn check(
     Ok(slot)
 }
 
-/// Checks that have to do with the node being a master or a replica, and with the client listening
-/// to channels.
+/// Applies the checks that depend on replication state, loading and subscriber mode.
 fn check_role(
     node: &Node,
     client: LinkId,
@@ -258,7 +259,7 @@ fn check_role(
     Ok(())
 }
 
-/// Carries a command out.
+/// Executes a command, then handles propagation, statistics, MONITOR and the slow log.
 fn call(
     node: &mut Node,
     client: LinkId,
@@ -292,7 +293,7 @@ fn call(
         }
         Action::InCluster(_) => Err(CommandError::NO_CLUSTER),
         Action::Control(command) => command(&mut call),
-        // Refused before, by `check`.
+        // Already rejected by `check`.
         Action::NotModelled | Action::NameOnly => Ok(CommandOutcome::Replies(Vec::new())),
     });
     let mut outcome = result.unwrap_or_else(CommandOutcome::from);
@@ -305,7 +306,7 @@ fn call(
     if !script::is_run_by(spec) {
         monitor::show(node, source, spec, args, ctx);
     }
-    // What EXEC and scripts changed was propagated command by command.
+    // EXEC and scripts propagate each of their commands individually.
     let is_done = spec.name == "exec" || script::is_run_by(spec);
     if node.server.storage.dirty > dirty && !is_done {
         propagate::changed(node, ctx, slot, args, instead);
@@ -325,8 +326,7 @@ fn call(
     outcome
 }
 
-/// Refuses a command before it is carried out: a transaction that it was meant for will fail, and
-/// EXEC itself fails.
+/// Rejects a command without executing it, and aborts the client's open transaction.
 fn reject(
     node: &mut Node,
     client: LinkId,
@@ -336,22 +336,22 @@ fn reject(
     CommandOutcome::Reply(transaction::rejected(node, client, spec, error).into())
 }
 
-/// A client's state. It is there while its command is carried out.
+/// Returns the state of the client that sent the current command.
 fn state<'n>(node: &'n mut Node, client: LinkId, ctx: &Ctx<'_>) -> &'n mut Client {
     node.clients.enter(client, ctx.now.secs())
 }
 
-/// Ends the process as SIGTERM asked (Appendix B.1).
+/// Shuts the server down in response to SIGTERM (Appendix B.1).
 pub fn shutdown(node: &mut Node, ctx: &mut Ctx<'_>) {
     if node.hands_over_at_sigterm() {
-        // It may have to wait, and goes on in the meantime.
+        // The failover may take a while, and the server keeps running until it finishes.
         node.process.terminating = false;
         return node.hand_over_and_exit(ctx, WhatToSave::Configured);
     }
     node.terminate(ctx);
 }
 
-/// What `serverCron` does for clients, keys and files (§0.1.4).
+/// Runs the parts of `serverCron` that handle clients, key expiry and persistence (§0.1.4).
 #[inline]
 pub fn cron(node: &mut Node, ctx: &mut Ctx<'_>) {
     let now = ctx.now.millis();
@@ -362,13 +362,14 @@ pub fn cron(node: &mut Node, ctx: &mut Ctx<'_>) {
     node.exit_if_ready(ctx);
 }
 
-/// What is due before the process sleeps: clients whose wait is over are answered, and the commands
-/// that a pause held back are carried out (§0.2).
+/// Runs the client part of `beforeSleep`: replies to unblocked clients and executes commands
+/// postponed by a pause (§0.2).
 #[inline]
 pub fn before_sleep(node: &mut Node, ctx: &mut Ctx<'_>) {
     if !node.clients.waiting.is_empty() {
         wait::release(node, ctx);
-        // In all releases nodes.conf is saved before this, so what these commands change is saved in the next pass.
+        // Every real release saves nodes.conf before this point, so changes made by these commands
+        // are not saved until the next event loop iteration.
         if node.config.version.has(Rule::MovedSlotsAreSynced) {
             node.before_sleep(ctx);
         }

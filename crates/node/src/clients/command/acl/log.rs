@@ -1,4 +1,4 @@
-//! ACL LOG: what users were not allowed to do.
+//! The log of denied requests shown by ACL LOG.
 
 use std::collections::VecDeque;
 
@@ -9,7 +9,6 @@ use sim_store::time::Millis;
 
 const HAS_ENTRY_IDS: Since = Since::redis(7, 2);
 
-/// What a client lacked.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum DenialReason {
     Auth,
@@ -36,13 +35,13 @@ struct AclLogEntry {
     reason: DenialReason,
     object: Vec<u8>,
     user: Vec<u8>,
-    /// The client as CLIENT LIST shows it.
+    /// The client's CLIENT LIST line.
     client: String,
     created: Millis,
     updated: Millis,
 }
 
-/// The latest entries, the newest first.
+/// The most recent denials, newest first.
 #[derive(Debug, Clone, Default)]
 pub(super) struct AclLog {
     entries: VecDeque<AclLogEntry>,
@@ -50,9 +49,9 @@ pub(super) struct AclLog {
 }
 
 impl AclLog {
-    /// `acllog-max-len`
+    /// The default value of `acllog-max-len`.
     const LENGTH: usize = 128;
-    /// What happens again within this time is counted in the same entry.
+    /// Identical denials within this many milliseconds are merged into one entry.
     const SAME_MS: i64 = 60_000;
 
     pub(super) fn clear(&mut self) {

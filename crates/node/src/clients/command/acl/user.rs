@@ -1,4 +1,4 @@
-//! A user: passwords, and what it may do.
+//! ACL users and their passwords and permissions.
 
 use std::fmt::Write as _;
 
@@ -18,17 +18,17 @@ const HAS_KEY_PERMISSIONS: Since = Since::redis(7, 0);
 const OMITS_ALL_FLAGS: Since = Since::redis(7, 0);
 const DROPS_SANITIZE_FLAG: Since = Since::valkey(9, 0);
 
-/// A password as it is kept.
+/// Returns the SHA-256 hash of a password in hex.
 pub(super) fn hash(password: &[u8]) -> String {
     let mut hash = String::new();
     for byte in Sha256::digest(password) {
-        // Writing into a text cannot fail.
+        // Writing to a `String` cannot fail.
         let _ = write!(hash, "{byte:02x}");
     }
     hash
 }
 
-/// Which commands a rule is about.
+/// The commands that an ACL rule applies to.
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum RuledCommands {
     Category(String),
@@ -36,7 +36,6 @@ enum RuledCommands {
     Subcommand(&'static str, String),
 }
 
-/// A rule that allows commands, or forbids them.
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct CommandRule {
     allows: bool,
@@ -65,7 +64,7 @@ impl CommandRule {
     }
 }
 
-/// Keys that a user may use.
+/// A key pattern with its read and write permissions.
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct KeyRule {
     reads: bool,
@@ -84,7 +83,7 @@ impl KeyRule {
     }
 }
 
-/// Why a user may not do something.
+/// The permission that a user lacks.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Forbidden {
     Command,
@@ -92,13 +91,12 @@ pub(super) enum Forbidden {
     Channel(Vec<u8>),
 }
 
-/// A user.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(super) struct AclUser {
     pub(super) is_on: bool,
-    /// Every password will do.
+    /// The `nopass` flag: any password is accepted.
     pub(super) needs_no_password: bool,
-    /// Said of what RESTORE gets. Nothing here depends on it.
+    /// The `sanitize-payload` flag. It is reported but has no effect.
     checks_payloads: bool,
     passwords: Vec<String>,
     allows_all_commands: bool,
@@ -110,7 +108,7 @@ pub(super) struct AclUser {
 }
 
 impl AclUser {
-    /// A user that may do nothing yet.
+    /// Creates a disabled user with no command or key permissions.
     pub(super) fn new(release: Release) -> AclUser {
         AclUser {
             checks_payloads: NEW_USERS_SANITIZE_PAYLOADS.is_in(release)
@@ -120,7 +118,7 @@ impl AclUser {
         }
     }
 
-    /// The user that each client is at first.
+    /// Creates the `default` user, which has all permissions.
     pub(super) fn first(release: Release) -> AclUser {
         AclUser {
             is_on: true,
@@ -132,7 +130,7 @@ impl AclUser {
         }
     }
 
-    /// What `requirepass` asks for.
+    /// Replaces all passwords, as `requirepass` does. An empty password sets `nopass`.
     pub(super) fn set_password(&mut self, password: &str) {
         self.needs_no_password = password.is_empty();
         self.passwords =
@@ -150,7 +148,7 @@ impl AclUser {
         self.is_on && (self.needs_no_password || self.passwords.contains(&hash(password)))
     }
 
-    /// Whether the user may say a command.
+    /// Checks the user's command, key and channel permissions.
     pub(super) fn check(&self, spec: &Spec, args: &[Vec<u8>]) -> Result<(), Forbidden> {
         let rule = self.commands.iter().rfind(|rule| rule.is_about(spec, args));
         if !rule.map_or(self.allows_all_commands, |rule| rule.allows)
@@ -184,7 +182,7 @@ impl AclUser {
         let fits = |channel: &Vec<u8>| {
             let own = &mut self.channels.iter();
             match are_patterns {
-                // A pattern is allowed if it is the same.
+                // PSUBSCRIBE patterns must match an allowed pattern literally.
                 true => own.any(|pattern| pattern == channel),
                 false => own.any(|pattern| glob::matches(pattern, channel)),
             }
@@ -195,7 +193,7 @@ impl AclUser {
         }
     }
 
-    /// Changes the user by a word of ACL SETUSER. An error says what is wrong with it.
+    /// Applies one ACL SETUSER modifier.
     pub(super) fn change(&mut self, word: &[u8], release: Release) -> Result<(), &'static str> {
         let lower = text(word).to_ascii_lowercase();
         match (lower.as_str(), word) {
@@ -311,7 +309,7 @@ impl AclUser {
         Ok(())
     }
 
-    /// The rules for commands, as they were said.
+    /// Formats the command rules in the order they were added.
     pub(super) fn commands(&self) -> String {
         let base = if self.allows_all_commands { "+@all" } else { "-@all" };
         let rules = self.commands.iter().map(|rule| format!(" {}", rule.text()));
@@ -350,7 +348,7 @@ impl AclUser {
         flags.into_iter().filter(|(is_set, _)| *is_set).map(|(_, name)| name).collect()
     }
 
-    /// The user as a line of a configuration file.
+    /// Formats the user as a line of ACL LIST output.
     pub(super) fn line(&self, name: &[u8]) -> String {
         let mut words = vec![format!("user {}", text(name))];
         words.push(if self.is_on { "on" } else { "off" }.to_owned());
@@ -373,7 +371,7 @@ impl AclUser {
 
 const SYNTAX: &str = "Syntax error";
 
-/// A hash as the user gives it.
+/// Validates a password hash given to ACL SETUSER.
 fn a_hash(text: &[u8]) -> Result<String, &'static str> {
     let is_digit = |byte: &u8| matches!(byte, b'0'..=b'9' | b'a'..=b'f');
     match text.len() == 64 && text.iter().all(is_digit) {
