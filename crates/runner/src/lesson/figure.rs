@@ -1,4 +1,4 @@
-//! Figures of a lesson: what comes out of many runs, as a part of a sentence.
+//! Statistics that a lesson measures over many seeds and inserts into a sentence.
 
 use thiserror::Error;
 
@@ -11,24 +11,21 @@ use sim_scenario::plan::Plan;
 use sim_scenario::plan::lesson::Figure;
 use sim_scenario::{load, parse};
 
-/// A figure that is ready to be measured: run the plan under many seeds, then [say](Measured::sentence) what has come
-/// out.
+/// A lesson statistic that is ready to be measured. Run the plan with many seeds, then format the
+/// results with [`Measured::sentence`].
 #[derive(Debug)]
 pub struct Measured {
-    /// What is run.
     pub plan: Plan,
-    /// What is measured: one thing, or nothing where runs are only counted.
+    /// At most one measure. If empty, the figure counts the runs that complete.
     pub measures: Vec<Measure>,
     says: String,
 }
 
-/// Why there is no figure.
+/// An error in the definition of a lesson statistic.
 #[derive(Debug, Error)]
 pub enum NoFigure {
-    /// The scenario with its changes is none.
     #[error("{}", .0.diagnostics.first().map_or("", |mistake| &mistake.message))]
     Rejected(Box<Rejected>),
-    /// This cannot be measured.
     #[error("{0}")]
     Measure(#[from] BadMeasure),
 }
@@ -39,10 +36,11 @@ impl From<Box<Rejected>> for NoFigure {
     }
 }
 
-/// Prepares a figure of the lesson in a file.
+/// Prepares one of a lesson's figures for measurement.
 ///
 /// # Errors
-/// If the scenario is none with what is different about it, or if that cannot be measured.
+/// Returns an error if the figure's overrides make the scenario invalid, or if its measure is
+/// invalid.
 pub fn measured(figure: &Figure, name: &str, bytes: &[u8]) -> Result<Measured, NoFigure> {
     let mut file = parse(name, bytes, &figure.set)?;
     if !figure.steps.is_empty() {
@@ -56,7 +54,7 @@ pub fn measured(figure: &Figure, name: &str, bytes: &[u8]) -> Result<Measured, N
 }
 
 impl Measured {
-    /// What a run has come to, if it has happened in it.
+    /// Returns the value measured in a run, or `None` if the event did not occur.
     #[must_use]
     pub fn value(&self, run: &Run) -> Option<u64> {
         match run.values.first() {
@@ -65,14 +63,14 @@ impl Measured {
         }
     }
 
-    /// The sentence with what some runs have come to.
+    /// Fills in the sentence template with the results of the runs.
     #[must_use]
     pub fn sentence(&self, runs: &[Option<u64>]) -> String {
         let mut values: Vec<u64> = runs.iter().copied().flatten().collect();
         values.sort_unstable();
         let seconds = self.measures.first().map_or(1e6, |measure| match measure.unit() {
             Unit::Time => 1e6,
-            // Counts of milliseconds say so in their names.
+            // Other measures that are shown as a time count milliseconds.
             _ => 1e3,
         });
         let time = spread(&values, |value| format!("{:.1}", value as f64 / seconds), " s");
@@ -82,7 +80,7 @@ impl Measured {
     }
 }
 
-/// From the smallest to the largest value, with the one in the middle. `values` are in order.
+/// Formats the range and median of `values`, which must be sorted.
 fn spread(values: &[u64], text: impl Fn(u64) -> String, unit: &str) -> String {
     let (Some(&min), Some(&max)) = (values.first(), values.last()) else { return "–".to_owned() };
     let (low, middle, high) = (text(min), text(values[(values.len() - 1) / 2]), text(max));

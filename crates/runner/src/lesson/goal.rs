@@ -1,4 +1,4 @@
-//! Whether a learner has brought about what a lesson asks for.
+//! Checks a learner's scenario against the goal of a lesson.
 
 use crate::lesson::{line, written};
 use crate::runner::record::{Ending, Silence};
@@ -10,24 +10,23 @@ use sim_scenario::plan::lesson::Goal;
 use sim_scenario::step::canonical_verb;
 use sim_scenario::{load, parse};
 
-/// What is said of a learner's script.
+/// The result of checking a learner's script.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum GoalResult {
-    /// It has reached the goal.
     Reached,
-    /// It has not, for this reason.
+    /// The goal was not reached, for the given reason.
     NotYet(String),
-    /// It has this step, and is to do without such ones.
+    /// The script contains this step, which the goal forbids.
     NotThisWay(String),
 }
 
-/// Runs a learner's scenario and says whether it reaches a goal.
+/// Runs a learner's scenario and checks whether it reaches the goal.
 ///
 /// # Errors
-/// If it is no scenario.
+/// Returns an error if the file is not a valid scenario.
 pub fn judge(goal: &Goal, name: &str, bytes: &[u8]) -> Result<GoalResult, Box<Rejected>> {
     let mut file = parse(name, bytes, &[])?;
-    // What is wrong with it is said about the learner's own text.
+    // Validate the unmodified file first, so that diagnostics point into the learner's text.
     load(name, bytes, &[])?;
     let steps = &mut file.script.value.steps;
     let is_refused = |text: &str| {
@@ -52,17 +51,18 @@ pub fn judge(goal: &Goal, name: &str, bytes: &[u8]) -> Result<GoalResult, Box<Re
     })
 }
 
-/// What is not yet as it should be: something that the goal asks for, or a step of the learner that has failed.
+/// Describes the failure, which is either an unmet goal condition or one of the learner's own
+/// steps.
 fn awaited(plan: &Plan, goal: &Goal, failure: &Diagnostic) -> String {
     let Diagnostic { message, label, span, .. } = failure;
     let step = plan.steps.iter().find(|step| step.span.contains(&span.start));
     let step = step.map_or("", |step| step.text.as_str());
     match step.strip_prefix("expect ").filter(|_| goal.steps.iter().any(|asked| asked == step)) {
         Some(condition) => {
-            format!("the lesson waits for `{condition}`, and {}.", failure.finding())
+            format!("the goal is `{condition}`, but {}.", failure.finding())
         }
         None if step.is_empty() => format!("{message}: {label}."),
-        None => format!("your step `{step}` has failed: {message}, {label}."),
+        None => format!("your step `{step}` failed: {message}, {label}."),
     }
 }
 
@@ -96,6 +96,6 @@ mod tests {
     #[test]
     fn what_is_missing_is_said_in_the_words_of_the_goal() {
         let GoalResult::NotYet(why) = judged("'wait 1s'") else { panic!("nothing was done") };
-        assert!(why.starts_with("the lesson waits for `7003 info role = master`, and "), "{why}");
+        assert!(why.starts_with("the goal is `7003 info role = master`, but "), "{why}");
     }
 }

@@ -1,9 +1,9 @@
-//! Lessons: the ground on which a learner acts, goals, and figures over many seeds.
+//! Lessons: the learner's starting scenario, goal checking, and statistics over many seeds.
 //!
-//! A lesson is a scenario with a `[lesson]` table ([`Lesson`](sim_scenario::plan::lesson::Lesson)). What stands
-//! before its step `ask` is how the learner finds the cluster; what stands behind it shows the answer.
+//! A lesson is a scenario with a `[lesson]` table ([`Lesson`](sim_scenario::plan::lesson::Lesson)).
+//! The steps before `ask` set up the cluster, and the steps after it demonstrate the answer.
 //!
-//! *Architecture invariant:* nothing here knows how a lesson is shown, or how an answer is given.
+//! *Architecture invariant:* this module does not display lessons or read the learner's input.
 
 mod figure;
 mod goal;
@@ -17,14 +17,13 @@ use sim_scenario::located::Located;
 use sim_scenario::source::Source;
 use sim_scenario::{parse, reject};
 
-/// How long the learner can look on at first.
+/// The final step of the starting scenario, which gives the learner time to act.
 const TIME_TO_ACT: &str = "wait 1m";
 
-/// The scenario of a lesson as the learner finds it when the question is asked: without the lesson, and without what
-/// is done behind the question.
+/// Returns the learner's starting scenario: the steps before `ask`, without the `[lesson]` table.
 ///
 /// # Errors
-/// If it is no scenario.
+/// Returns an error if the file is not a valid scenario.
 pub fn ground(name: &str, bytes: &[u8]) -> Result<String, Box<Rejected>> {
     let mut file = parse(name, bytes, &[])?;
     let steps = &mut file.script.value.steps;
@@ -35,17 +34,17 @@ pub fn ground(name: &str, bytes: &[u8]) -> Result<String, Box<Rejected>> {
     written(&file)
 }
 
-/// The scenario of a lesson without the lesson: what is done behind the question is in it.
+/// Returns the lesson as an ordinary scenario, including the steps after `ask`.
 ///
 /// # Errors
-/// If it is no scenario.
+/// Returns an error if the file is not a valid scenario.
 pub fn demonstration(name: &str, bytes: &[u8]) -> Result<String, Box<Rejected>> {
     let mut file = parse(name, bytes, &[])?;
     end_lesson(&mut file);
     written(&file)
 }
 
-/// Makes a lesson a scenario like others.
+/// Removes the `[lesson]` table and the `ask` step.
 fn end_lesson(file: &mut ScenarioFile) {
     file.lesson = None;
     file.script.value.steps.retain(|step| !is_question(step));
@@ -60,7 +59,7 @@ pub fn line(text: &str) -> Located<ScriptStep> {
     Located::new(ScriptStep::Line(text.to_owned()))
 }
 
-/// The text of a file that was changed.
+/// Serialises a modified scenario back to TOML.
 pub fn written(file: &ScenarioFile) -> Result<String, Box<Rejected>> {
     file.to_toml().or_else(|error| {
         let mistake = Diagnostic::new(error.to_string(), 0..0, "");

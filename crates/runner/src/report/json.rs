@@ -1,7 +1,7 @@
-//! A run as JSON: one object for each record, one line for each object.
+//! JSON Lines output for a run, with one object per record.
 //!
-//! The form is described in `docs/json.md`. [`VERSION`] changes when a reader of the old form would
-//! be misled; a new field or type of record does not change it.
+//! The format is documented in `docs/cli.md`. [`VERSION`] changes only when existing readers would
+//! misinterpret the output. Adding a field or a record type does not change it.
 
 use std::io::{self, Write};
 use std::ops::ControlFlow;
@@ -17,10 +17,10 @@ use sim_node::wire::packet::MessageType;
 use sim_scenario::plan::Plan;
 use sim_store::time::Wall;
 
-/// The version of the form.
+/// The version of the JSON format.
 pub const VERSION: u32 = 1;
 
-/// Prints a run as JSON.
+/// A sink that writes each record as a line of JSON.
 #[derive(Debug)]
 pub struct JsonLines<'a, W> {
     out: W,
@@ -43,7 +43,8 @@ enum RecordKind<'a> {
     Begin {
         title: &'a str,
         seed: u64,
-        /// The same as text: many readers of JSON, JavaScript's among them, change numbers above 2^53.
+        /// The seed as a string, because many JSON parsers, including JavaScript's, round numbers
+        /// above 2^53.
         seed_text: String,
         nodes: usize,
     },
@@ -129,15 +130,11 @@ struct Counters {
 }
 
 impl<'a, W: Write> JsonLines<'a, W> {
-    /// Prints to `out` the run of a plan.
     pub fn new(out: W, plan: &'a Plan) -> JsonLines<'a, W> {
         JsonLines { out, plan, error: None }
     }
 
-    /// Ends the output.
-    ///
-    /// # Errors
-    /// With the first error that printing met.
+    /// Finishes the output and returns the first write error, if any.
     pub fn finish(self) -> io::Result<()> {
         self.error.map_or(Ok(()), Err)
     }
@@ -160,7 +157,7 @@ impl<W: Write> Sink for JsonLines<'_, W> {
     }
 }
 
-// The shape that serde asks for.
+// `skip_serializing_if` passes the field by reference.
 #[allow(clippy::trivially_copy_pass_by_ref)]
 fn is_false(flag: &bool) -> bool {
     !*flag
@@ -243,7 +240,7 @@ fn counters(stats: &Stats) -> Counters {
     }
 }
 
-/// A date of ISO 8601, in UTC.
+/// Formats a wall-clock time as an ISO 8601 timestamp in UTC.
 pub fn clock(wall: Wall) -> String {
     jiff::Timestamp::from_microsecond(wall.0 as i64)
         .map(|stamp| stamp.strftime("%Y-%m-%dT%H:%M:%S.%6fZ").to_string())

@@ -1,4 +1,4 @@
-//! A lesson as text for a terminal.
+//! Terminal output for lessons.
 
 use std::io::{self, Write};
 use std::ops::ControlFlow;
@@ -14,19 +14,14 @@ use sim_scenario::visible::Visible;
 
 const HEADING: Style = Style::new().bold();
 
-/// Where a lesson is written.
+/// Writes word-wrapped lesson text.
 pub struct Sheet<'a> {
-    /// What takes the text.
     pub out: &'a mut dyn Write,
-    /// How wide its lines are.
     pub width: Width,
 }
 
 impl Sheet<'_> {
-    /// A heading with a blank line above it.
-    ///
-    /// # Errors
-    /// If `out` does not take it.
+    /// Writes a heading, preceded by a blank line.
     pub fn heading(&mut self, text: &str) -> io::Result<()> {
         writeln!(self.out)?;
         for line in self.width.lines(&Visible(text).to_string()) {
@@ -35,26 +30,17 @@ impl Sheet<'_> {
         Ok(())
     }
 
-    /// Some sentences, whose own line breaks mean nothing.
-    ///
-    /// # Errors
-    /// If `out` does not take it.
+    /// Writes a paragraph, reflowed to the output width.
     pub fn paragraph(&mut self, text: &str) -> io::Result<()> {
         self.hanging("", text)
     }
 
-    /// A point of a list.
-    ///
-    /// # Errors
-    /// If `out` does not take it.
+    /// Writes a list item.
     pub fn point(&mut self, text: &str) -> io::Result<()> {
         self.hanging("- ", text)
     }
 
-    /// A question, and what can be chosen, with numbers.
-    ///
-    /// # Errors
-    /// If `out` does not take it.
+    /// Writes a question and its numbered choices.
     pub fn question(&mut self, question: &QuizQuestion) -> io::Result<()> {
         self.paragraph(&question.text)?;
         let mut choices = question.choices.iter().zip(1..);
@@ -67,12 +53,10 @@ impl Sheet<'_> {
     }
 }
 
-/// Passes on what a learner sees of a run: neither the head and the question, which stand above it already, nor
-/// what became of clients that the script does not speak of.
+/// A sink that hides the records that a learner does not need: the header and the question, which
+/// were already printed, and the summaries of workloads that the script does not stop explicitly.
 pub struct LearnerView<'a, S> {
-    /// What takes the rest.
     pub sink: S,
-    /// What is run.
     pub plan: &'a Plan,
 }
 

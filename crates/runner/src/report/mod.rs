@@ -1,6 +1,6 @@
-//! What a run looks like: as a session at a terminal, as JSON, as numbers.
+//! Output formats for a run: terminal transcript, JSON, statistics, timelines and sweep reports.
 //!
-//! *Architecture invariant:* reports read records and plans, and change nothing.
+//! *Architecture invariant:* reports only read records and plans.
 
 pub mod invariants;
 pub mod json;
@@ -25,7 +25,7 @@ use serde_json::ser::Formatter;
 
 use sim_scenario::visible::first_obeyed;
 
-/// Breaks off at the first error and keeps it.
+/// Stores an I/O error in `kept` and stops the run.
 fn keep_error(result: io::Result<()>, kept: &mut Option<io::Error>) -> ControlFlow<()> {
     match result {
         Ok(()) => ControlFlow::Continue(()),
@@ -36,7 +36,7 @@ fn keep_error(result: io::Result<()>, kept: &mut Option<io::Error>) -> ControlFl
     }
 }
 
-/// Writes a value as JSON. What a terminal would obey is escaped in it, beyond ASCII, too.
+/// Writes a value as JSON, escaping all terminal control characters, including non-ASCII ones.
 pub fn write_json(out: &mut (impl Write + ?Sized), value: &impl Serialize) -> io::Result<()> {
     struct Escaping;
 
@@ -58,10 +58,7 @@ pub fn write_json(out: &mut (impl Write + ?Sized), value: &impl Serialize) -> io
     value.serialize(&mut Serializer::with_formatter(out, Escaping)).map_err(io::Error::from)
 }
 
-/// Writes a value as a line of JSON, escaped as by [`write_json`].
-///
-/// # Errors
-/// If it cannot be written.
+/// Writes a value as one line of JSON, escaped as in [`write_json`].
 pub fn write_json_line(out: &mut (impl Write + ?Sized), value: &impl Serialize) -> io::Result<()> {
     write_json(out, value)?;
     writeln!(out)

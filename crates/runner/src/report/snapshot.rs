@@ -56,10 +56,12 @@ struct Selection<'p, S> {
     phrases: Vec<Phrase<'p>>,
     /// Whether the last command or step was selected.
     is_selected: bool,
-    /// Whether the last redis-cli was selected, until it exits. If the script continues without that, it runs in the background.
+    /// Whether the most recent redis-cli was selected, or `None` once it has exited. If the script
+    /// continues before it exits, it is running in the background.
     is_running_selected: Option<bool>,
     is_background_selected: bool,
-    /// Whether any redis-cli that starts `after` a delay was selected. Records do not tell these apart.
+    /// Whether any redis-cli that starts `after` a delay was selected. Records do not distinguish
+    /// between them.
     is_delayed_selected: bool,
     /// The interactive session of the last command, if that command was not selected as a whole.
     session: Option<PartialSession>,
@@ -67,9 +69,10 @@ struct Selection<'p, S> {
 
 /// A redis-cli session of which only some typed lines may be selected.
 struct PartialSession {
-    /// The command that opened it, until it is printed before the first selected line.
+    /// The command that opened the session. It is held back until the first selected line is
+    /// printed.
     command: Option<Record>,
-    /// Output that does not end its line yet: the prompt, if a typed line follows.
+    /// Buffered output without a trailing newline. This is the prompt if a typed line follows.
     prompt: String,
     is_line_selected: bool,
 }

@@ -1,4 +1,4 @@
-//! A run in numbers.
+//! The statistics table of a run.
 
 use std::fmt;
 use std::time::Duration;
@@ -6,16 +6,15 @@ use std::time::Duration;
 use crate::runner::record::Summary;
 use crate::story::telling::count;
 
-/// A table of a run's numbers, for people.
+/// A human-readable table of a run's counters and speed.
 #[derive(Debug)]
 pub struct StatsTable<'a> {
-    /// How the run went.
     pub summary: &'a Summary,
-    /// How long it took on the machine that it ran on.
+    /// The real time that the run took.
     pub wall_time: Duration,
 }
 
-/// A fingerprint as it is written everywhere: 16 hexadecimal digits.
+/// Formats a fingerprint as 16 hexadecimal digits.
 #[must_use]
 pub fn fingerprint(value: u64) -> String {
     format!("{value:016x}")

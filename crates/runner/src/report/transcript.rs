@@ -1,10 +1,9 @@
-//! A run as the session that a person would have seen.
+//! Renders a run as a terminal session.
 //!
-//! Commands stand behind `$ `, and programs print below them what they print. What no terminal can
-//! do (faults, waits, remarks) stands between them as comments of a shell, with the time of day at
-//! which it was done and, in parentheses, how long it took. Log lines look as they do in the log, with the
-//! node's name and ` | ` before them where lines of several nodes stand together.
-//! Control characters in any of it are shown, not obeyed ([`Visible`]).
+//! Commands follow a `$ ` prompt, with their output below. Steps that are not commands (faults,
+//! waits, notes) appear as shell comments, with their time of day and their duration in
+//! parentheses. Log lines are printed verbatim, prefixed with the node's name and ` | ` when
+//! several nodes are interleaved. Control characters are escaped throughout ([`Visible`]).
 
 use std::io::{self, Write};
 use std::iter;
@@ -22,55 +21,49 @@ use sim_store::time::{Span, Wall};
 
 const COMMAND: Style = Style::new().bold();
 const COMMENT: Style = Style::new().dimmed();
-/// What comments of a shell begin with.
 const MARK: &str = "# ";
 
-/// Prints a run as text.
+/// A sink that prints a run as a terminal session.
 #[derive(Debug)]
 pub struct Transcript<W> {
     out: W,
-    /// How long the lines of comments can be.
+    /// The width at which comments are wrapped, if any.
     width: Option<Width>,
-    /// What was printed last.
     last: Last,
     error: Option<io::Error>,
 }
 
-/// What was printed last, which decides what has to be printed before anything else.
+/// The kind of the most recent output, which determines the separator before the next record.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Last {
-    /// Nothing at all.
     Nothing,
-    /// A remark, which stands directly above what it is about.
+    /// A note, which is printed directly above the step that it describes.
     Note,
-    /// A step that is no command.
+    /// A step other than a command.
     Step,
-    /// Something typed: what is printed next is the answer to it.
+    /// A command or typed line. The next output is its reply.
     Typed,
-    /// Output of the program in the background.
+    /// Output of a background program.
     Background,
-    /// Something else that ended its line.
+    /// Any other output that ended with a newline.
     Line,
-    /// Something that did not end its line.
+    /// Output without a trailing newline.
     Open,
 }
 
 impl<W: Write> Transcript<W> {
-    /// Prints to `out`. Each comment has one line.
+    /// Creates a transcript that writes to `out` and does not wrap comments.
     pub fn new(out: W) -> Transcript<W> {
         Transcript { out, width: None, last: Last::Nothing, error: None }
     }
 
-    /// Breaks comments that are longer than a line. What programs print stays as it is.
+    /// Wraps comments at `width`. Program output is never wrapped.
     #[must_use]
     pub fn within(self, width: Width) -> Transcript<W> {
         Transcript { width: Some(width), ..self }
     }
 
-    /// Ends the last line.
-    ///
-    /// # Errors
-    /// With the first error that printing met.
+    /// Terminates the last line and returns the first write error, if any.
     pub fn finish(mut self) -> io::Result<()> {
         match self.error.take() {
             Some(error) => Err(error),
@@ -102,7 +95,7 @@ impl<W: Write> Transcript<W> {
             }
             What::Output(Job::Foreground, _, text) => self.raw(text, Last::Line),
             What::Output(Job::Background | Job::Beside(_), _, text) => {
-                // What comes by itself is not the output of the command or step above it.
+                // Separate background output from the unrelated command or step above it.
                 if !matches!(self.last, Last::Typed | Last::Background | Last::Open) {
                     self.end_block()?;
                 }
@@ -147,7 +140,7 @@ impl<W: Write> Transcript<W> {
         self.hanging("", text, kind)
     }
 
-    /// A comment whose lines stand behind what is before the first.
+    /// Prints a comment with `before` as a prefix and a hanging indent.
     fn hanging(&mut self, before: &str, text: &str, kind: Last) -> io::Result<()> {
         let text = Visible(text).to_string();
         let lines = match self.width {
@@ -163,14 +156,15 @@ impl<W: Write> Transcript<W> {
         Ok(())
     }
 
-    /// Output as it comes, in pieces of lines. `whole` is what it is if it ends its line.
+    /// Prints a chunk of program output. `whole` is the state to record if the chunk ends with a
+    /// newline.
     fn raw(&mut self, text: &str, whole: Last) -> io::Result<()> {
         if text.is_empty() {
             return Ok(());
         }
         write!(self.out, "{}", Visible(text))?;
         self.last = if text.ends_with('\n') { whole } else { Last::Open };
-        // A question is to be seen while its answer is typed.
+        // Flush so that a prompt is visible before its answer is typed.
         if self.last == Last::Open { self.out.flush() } else { Ok(()) }
     }
 
@@ -195,13 +189,14 @@ impl<W: Write> Sink for Transcript<W> {
     }
 }
 
-/// `05:17:41.276`
+/// Formats a time of day, such as `05:17:41.276`.
 fn time_of_day(wall: Wall) -> String {
     let clock = LogDate(wall).to_string();
     clock.rsplit(' ').next().unwrap_or_default().to_owned()
 }
 
-/// ` (3.157s)`, or ` (already so)`; nothing for what took no time.
+/// Formats a step's suffix, such as ` (3.157s)` or ` (already true)`. It is empty for instantaneous
+/// steps.
 fn parenthesis(took: &Took) -> String {
     match &took.already {
         Some(already) => format!(" ({already})"),

@@ -1,4 +1,4 @@
-//! Why something is so: the answer first, then what has led to it.
+//! Output for `sim why`: the answer, followed by the chain of events that led to it.
 
 use std::io::{self, Write};
 
@@ -14,29 +14,26 @@ use crate::story::why::{Answer, Prompt, Reason};
 use sim_scenario::visible::Visible;
 use sim_store::time::{Span, Time};
 
-/// Times stand before the sentences.
+/// The width of the time column.
 const INDENT: usize = 9;
 
-/// An answer that is to be printed.
+/// A printable answer to a `sim why` question.
 #[derive(Debug)]
 pub struct WhyReport<'a> {
-    /// What was asked.
     pub question: &'a str,
-    /// The answer.
     pub answer: &'a Answer,
 }
 
-/// What happened is followed by its question within this width, unless it is longer.
+/// The maximum width to which event descriptions are padded in the list of suggested questions.
 const WHAT_MAX: usize = 50;
 
-/// What there is to ask about a run.
+/// A printable list of suggested questions about a run.
 #[derive(Debug)]
 pub struct PromptsReport<'a> {
-    /// How the scenario is called at the command line.
+    /// The scenario as it was named on the command line.
     pub scenario: &'a str,
-    /// When times begin that are printed.
+    /// The origin of the printed times.
     pub zero: Time,
-    /// The questions.
     pub prompts: &'a [Prompt],
 }
 
@@ -52,19 +49,16 @@ struct PromptLine<'a> {
 }
 
 impl PromptsReport<'_> {
-    /// Prints them for people, ready to be typed.
-    ///
-    /// # Errors
-    /// If `out` does not take it.
+    /// Writes the questions as text, with an example command.
     pub fn text(&self, out: &mut dyn Write) -> io::Result<()> {
         if self.prompts.is_empty() {
-            let text = "Nothing has happened in this run that would need a reason.";
+            let text = "Nothing happened in this run that needs explaining.";
             return writeln!(
                 out,
-                "{text}\nEach condition of a scenario can be asked (`sim help conditions`)."
+                "{text}\nYou can still ask about any scenario condition (see `sim help conditions`)."
             );
         }
-        writeln!(out, "What can be asked about this run, for example:\n")?;
+        writeln!(out, "Questions you can ask about this run:\n")?;
         let width = self.prompts.iter().map(|prompt| prompt.what.chars().count()).max();
         let width = width.unwrap_or(0).min(WHAT_MAX);
         for Prompt { at, what, question } in self.prompts {
@@ -75,10 +69,7 @@ impl PromptsReport<'_> {
         writeln!(out, "\n  sim why {} \"{first}\"", Visible(self.scenario))
     }
 
-    /// Prints them for programs, each as a line.
-    ///
-    /// # Errors
-    /// If `out` does not take it.
+    /// Writes one line of JSON per question.
     pub fn json(&self, out: &mut dyn Write) -> io::Result<()> {
         for Prompt { at, what, question } in self.prompts {
             let (kind, at_us, zero_us) = ("question", at.0, self.zero.0);
@@ -111,7 +102,8 @@ struct TurnRecord {
     because: Vec<usize>,
 }
 
-/// Begins a sentence with a capital letter, unless it begins with something that is typed.
+/// Capitalises a sentence if it starts with an ordinary word. Node names and commands are left
+/// unchanged.
 fn capital(text: &str) -> String {
     const WORDS: [&str; 15] = [
         "the",
@@ -138,21 +130,21 @@ fn capital(text: &str) -> String {
 }
 
 impl WhyReport<'_> {
-    /// The answer in a sentence.
+    /// Returns the answer as one sentence, followed by any notes.
     fn sentence(&self) -> String {
         let Answer { claim, because, from, to, zero, is_moment, .. } = self.answer;
         let time = |at: Time| seconds(at, *zero);
         let when = match (from, to) {
             (Some(from), _) if *is_moment => format!(" at {}", time(*from)),
             (Some(from), Some(to)) => format!(" from {} to {}", time(*from), time(*to)),
-            (Some(from), None) => format!(" from {} on", time(*from)),
+            (Some(from), None) => format!(" from {} onwards", time(*from)),
             (None, Some(to)) => format!(" until {}", time(*to)),
             (None, None) => String::new(),
         };
         let because = match because {
             Some(because) => format!(", because {because}"),
             None if self.answer.reasons.is_empty() && from.is_none() => {
-                "; nothing has happened that would have changed that".to_owned()
+                "; nothing happened that could have changed this".to_owned()
             }
             None => String::new(),
         };
@@ -161,18 +153,12 @@ impl WhyReport<'_> {
         format!("{}{notes}", capital(&format!("{claim}{when}{because}.")))
     }
 
-    /// Prints it for people, 80 columns wide.
-    ///
-    /// # Errors
-    /// If `out` does not take it.
+    /// Writes the answer as text, 80 columns wide.
     pub fn text(&self, out: &mut dyn Write) -> io::Result<()> {
         self.text_within(Width::default(), out)
     }
 
-    /// Prints it for people.
-    ///
-    /// # Errors
-    /// If `out` does not take it.
+    /// Writes the answer as text, wrapped to `width`.
     pub fn text_within(&self, width: Width, out: &mut dyn Write) -> io::Result<()> {
         let bold = anstyle::Style::new().bold();
         for line in width.lines(&Visible(&self.sentence()).to_string()) {
@@ -200,10 +186,7 @@ impl WhyReport<'_> {
         capital(&format!("{}{by}{end}", reason.text))
     }
 
-    /// Prints it for programs.
-    ///
-    /// # Errors
-    /// If `out` does not take it.
+    /// Writes the answer as one line of JSON.
     pub fn json(&self, out: &mut dyn Write) -> io::Result<()> {
         let turn = |reason: &Reason| TurnRecord {
             at_us: reason.at.0,
@@ -224,10 +207,7 @@ impl WhyReport<'_> {
         write_json_line(out, &line)
     }
 
-    /// Prints it as a graph for Graphviz: an arrow leads from each cause to what came of it.
-    ///
-    /// # Errors
-    /// If `out` does not take it.
+    /// Writes the answer as a Graphviz graph, with an edge from each cause to its effect.
     pub fn dot(&self, out: &mut dyn Write) -> io::Result<()> {
         let mut graph: DiGraph<String, &str> = DiGraph::new();
         let reasons = &self.answer.reasons;

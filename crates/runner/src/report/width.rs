@@ -1,64 +1,66 @@
-//! Text that is meant to be read, in lines that fit the terminal.
+//! Word wrapping for human-readable output.
 //!
-//! `cli` knows how wide the terminal is, and hands that on as a [`Width`]. What Redis prints is never wrapped.
+//! The CLI determines the terminal's width and passes it in as a [`Width`]. Output that imitates
+//! Redis is never wrapped.
 
 use textwrap::{Options, WordSeparator, WordSplitter, WrapAlgorithm};
 
-/// How many columns a line may have.
+/// The maximum line width, in columns.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Width(usize);
 
 impl Default for Width {
-    /// 80 columns: also in a pipe or a file, where the same bytes are to come out on any machine.
+    /// Returns 80 columns. This is also used for pipes and files, so that their contents are the
+    /// same on every machine.
     fn default() -> Width {
         Width(80)
     }
 }
 
 impl Width {
-    /// Tables cannot be narrower.
+    /// The narrowest width at which tables still fit.
     const MIN: usize = 40;
-    /// Longer lines are hard to read.
+    /// Wider terminals are capped, because long lines are hard to read.
     const MAX: usize = 100;
 
-    /// The width of a terminal, as far as it can be used.
+    /// Clamps a terminal's width to the supported range.
     #[must_use]
     pub fn of_terminal(columns: usize) -> Width {
         Width(columns.clamp(Width::MIN, Width::MAX))
     }
 
-    /// How many columns there are.
     #[must_use]
     pub fn columns(self) -> usize {
         self.0
     }
 
-    /// What is left of each line behind so many columns.
+    /// Returns the width that remains after an indent of `columns`.
     #[must_use]
     pub fn behind(self, columns: usize) -> Width {
         Width(self.0.saturating_sub(columns))
     }
 
-    /// The lines of a text, broken between words. A word that is too long has a line of its own.
+    /// Wraps text at spaces. A word that is wider than a line is not split.
     #[must_use]
     pub fn lines(self, text: &str) -> Vec<String> {
         self.broken(text, "", "")
     }
 
-    /// A text in whole lines.
+    /// Wraps text and terminates each line with a newline.
     #[must_use]
     pub fn paragraph(self, text: &str) -> String {
         self.hanging("", text)
     }
 
-    /// A text in whole lines, the first of which begins with `before`. The others are indented as far.
+    /// Wraps text with `before` as the prefix of the first line and a matching indent on the
+    /// others.
     #[must_use]
     pub fn hanging(self, before: &str, text: &str) -> String {
         let indent = " ".repeat(textwrap::core::display_width(before));
         self.broken(text, before, &indent).iter().map(|line| format!("{line}\n")).collect()
     }
 
-    /// Items in whole lines, with two blanks between them. No item is broken that fits in a line.
+    /// Joins items with two spaces and wraps the result without splitting any item.
     #[must_use]
     pub fn items<'t>(self, items: impl IntoIterator<Item = &'t str>) -> String {
         const BLANK: &str = "\u{a0}";

@@ -1,4 +1,4 @@
-//! What became of a workload's writes, in lines for people.
+//! The human-readable summary of a workload's results.
 
 use crate::runner::record::Outcome;
 use sim_engine::network::NodeNo;
@@ -6,10 +6,10 @@ use sim_engine::workload::{Cause, Event, Figure, Summary};
 use sim_scenario::units::{human, several};
 use sim_store::time::Span;
 
-/// More events and outages than these are counted, not listed.
+/// The maximum number of loss events or outages to list individually.
 const LISTED_MAX: usize = 12;
 
-/// The lines.
+/// Returns the lines of the summary.
 pub(super) fn lines(outcome: &Outcome) -> Vec<String> {
     let summary = &outcome.summary;
     let mut lines = vec![begun(summary)];
@@ -62,15 +62,15 @@ fn unanswered(summary: &Summary) -> Option<String> {
     let sum = unanswered + unreachable + given_up + too_few_replicas;
     (sum > 0).then(|| {
         format!(
-            "{unanswered} times no answer{}{}{}",
-            some(unreachable, "times no node reached"),
+            "{unanswered} unanswered{}{}{}",
+            some(unreachable, "with no node reachable"),
             some(given_up, "given up"),
             some(too_few_replicas, "on too few replicas"),
         )
     })
 }
 
-/// Which event lost how many, those that lost most first.
+/// Lists the events that lost writes, ordered by the number of writes lost.
 fn losses(outcome: &Outcome) -> Vec<String> {
     let mut events: Vec<&Event> =
         outcome.summary.events.iter().filter(|event| event.lost > 0).collect();
@@ -100,11 +100,11 @@ fn lost_by(event: &Event, nodes: &[String]) -> String {
             "{}, replaced by {} at epoch {epoch}: {}",
             name(master),
             name(heir),
-            if over { "it dropped its data" } else { "it does not know yet" }
+            if over { "it dropped its data" } else { "it has not noticed yet" }
         ),
         Cause::Restart(node) => format!("the restart of {}", name(node)),
         Cause::Flush(node) => format!("a flush of {}", name(node)),
-        Cause::Unseen(node) => format!("{}, and nothing was seen that explains it", name(node)),
+        Cause::Unseen(node) => format!("{}, for an unknown reason", name(node)),
     };
     format!("{} lost by {how} (+{})", event.lost, human(Span(event.at.0)))
 }
@@ -123,7 +123,7 @@ fn outages(summary: &Summary) -> Vec<String> {
     for outage in outages.iter().take(LISTED_MAX).filter(|_| outages.len() <= LISTED_MAX) {
         let lasted = human(outage.to.since(outage.from));
         let begin = human(Span(outage.from.0));
-        let end = if outage.recovered { "" } else { ", not over" };
+        let end = if outage.recovered { "" } else { ", ongoing" };
         lines.push(format!("slots {}-{}: {lasted} from +{begin}{end}", outage.first, outage.last));
     }
     lines

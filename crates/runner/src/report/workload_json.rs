@@ -1,4 +1,4 @@
-//! What became of a workload's writes, as JSON.
+//! JSON records for a workload's results.
 
 use std::collections::BTreeMap;
 
@@ -8,7 +8,7 @@ use sim_engine::network::NodeNo;
 use sim_engine::workload::{Cause, Event, Figure, Loss, Summary};
 use sim_scenario::plan::Plan;
 
-/// An acknowledged write that is lost.
+/// An acknowledged write that was lost.
 #[derive(Serialize)]
 pub(super) struct LostWrite {
     workload: String,
@@ -23,7 +23,7 @@ pub(super) struct LostWrite {
     event: usize,
 }
 
-/// A cause.
+/// The cause of a loss.
 #[derive(Serialize)]
 struct Why {
     cause: &'static str,
@@ -37,7 +37,7 @@ struct Why {
     node: Option<String>,
 }
 
-/// What became of everything.
+/// The summary of a workload.
 #[derive(Serialize)]
 pub(super) struct WorkloadRecord {
     name: String,
@@ -58,7 +58,7 @@ struct Happened {
     #[serde(flatten)]
     cause: Why,
     lost: u64,
-    /// Of a merge: whether the master has dropped its data.
+    /// For a merge, whether the old master has dropped its data.
     #[serde(skip_serializing_if = "Option::is_none")]
     over: Option<bool>,
 }
@@ -72,7 +72,7 @@ struct Out {
     recovered: bool,
 }
 
-/// A lost write.
+/// Builds the record of a lost write.
 pub(super) fn lost((workload, loss, cause): &(String, Loss, Cause), plan: &Plan) -> LostWrite {
     LostWrite {
         workload: workload.clone(),
@@ -102,7 +102,7 @@ fn why(cause: Cause, plan: &Plan) -> Why {
     }
 }
 
-/// The numbers of a workload.
+/// Builds the summary record of a workload.
 pub(super) fn outcome(summary: &Summary, plan: &Plan) -> WorkloadRecord {
     let happened = |event: &Event| Happened {
         happened_at_us: event.at.0,

@@ -2,8 +2,8 @@
 //!
 //! The [`interpreter`] executes the steps on a backend. The functions here use the simulator as that backend.
 //!
-//! Steps run one after another. Virtual time passes only while a step takes time: while a program runs, a line is
-//! typed, a process starts or something is waited for.
+//! Steps run sequentially. Virtual time advances only during steps that take time, such as running
+//! a program, typing a line, starting a process or waiting.
 
 pub mod interpreter;
 pub mod record;
@@ -33,70 +33,66 @@ use sim_scenario::plan::Plan;
 use sim_store::rng::Seed;
 use sim_store::time::{Span, Time};
 
-/// How a plan is run.
+/// Options for running a plan.
 #[derive(Debug, Clone, Default)]
 pub struct Options {
-    /// Stop at this time, if not before.
+    /// Stops the run at this virtual time if it has not ended earlier.
     pub until: Option<Time>,
-    /// Show these nodes' log lines as they are written.
+    /// The nodes whose log lines are reported as they are written.
     pub live_logs: LiveLogs,
-    /// The seed, if it is to be another one than the plan's.
+    /// Overrides the plan's seed.
     pub seed: Option<Seed>,
-    /// Logs are not read: what nodes would write is not even put together, unless a step shows a log file.
+    /// Skips formatting log lines, unless a step shows a log file.
     pub without_logs: bool,
-    /// Hold all [invariants](sim_engine::invariants) against the run. They are, too, if a step expects it.
+    /// Checks all [invariants](sim_engine::invariants) during the run. An `expect invariants` step
+    /// also enables this.
     pub judged: bool,
-    /// The end of the run does not matter: it ends as soon as the cluster is [at rest](Stage::is_at_rest) and the
-    /// rest of the script only lets time pass and expects what is so then.
+    /// Ends the run early once the cluster is [quiescent](Stage::is_at_rest) and the remaining
+    /// steps only wait or expect conditions that already hold.
     pub ends_at_rest: bool,
-    /// The same, although clients go on: as soon as the cluster has been at rest for so long that all of them
-    /// have noticed.
+    /// Allows the run to end early even while workloads are running, once the cluster has been
+    /// quiescent for long enough that all clients have noticed.
     pub ends_despite_clients: bool,
 }
 
-/// A seed that takes the place of that of a plan in the middle of its run.
+/// A seed that replaces the plan's seed partway through a run.
 #[derive(Debug, Clone, Copy)]
 pub struct LateSeed {
     /// When the new seed takes effect.
     pub from: Time,
-    /// The new seed.
     pub seed: Seed,
 }
 
 /// A callback that runs between events, whenever a step lets virtual time pass. `Break` cancels the step.
 pub type Pacer<'a> = &'a mut dyn FnMut(&mut Stage) -> ControlFlow<()>;
 
-/// Whose log lines are shown as they are written.
+/// Selects the nodes whose log lines are reported as they are written.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub enum LiveLogs {
-    /// None.
     #[default]
     None,
-    /// These nodes'.
     Of(Vec<NodeNo>),
-    /// Those of all nodes.
     All,
 }
 
-/// A run that is over.
+/// The result of a finished run.
 #[derive(Debug)]
 pub struct Finished {
-    /// How it went.
     pub summary: Summary,
-    /// The world as it was left.
+    /// The final state of the simulation.
     pub world: World,
-    /// When the script began.
+    /// The time at which the script started.
     pub began: Time,
-    /// What was found of invariants, if they were held against the run.
+    /// The invariant report, if invariants were checked.
     pub report: Option<Report>,
 }
 
-/// Carries out a plan.
+/// Runs a plan in the simulator and sends its records to `sink`.
 pub fn run(plan: &Plan, options: &Options, sink: &mut dyn Sink) -> Finished {
     run_watched(plan, options, sink, None)
 }
 
-/// Carries out a plan while an observer watches the world.
+/// Runs a plan with an observer attached to the simulation.
 pub fn run_watched(
     plan: &Plan,
     options: &Options,
@@ -106,7 +102,8 @@ pub fn run_watched(
     run_paced(plan, options, sink, observer, None)
 }
 
-/// Runs a plan like [`run_watched`]. If the pacer cancels it, it ends as unheard.
+/// Runs a plan like [`run_watched`]. If the pacer cancels the run, it ends with
+/// [`Ending::Unheard`].
 pub(crate) fn run_paced(
     plan: &Plan,
     options: &Options,
@@ -124,7 +121,8 @@ pub(crate) fn run_paced(
     runner.run()
 }
 
-/// Carries out a plan until invariants are broken that it is only run for. Then it ends as unheard.
+/// Runs a plan until `is_enough` accepts the violations found so far. The run then ends with
+/// [`Ending::Unheard`].
 pub fn run_until_broken(
     plan: &Plan,
     options: &Options,
@@ -140,14 +138,14 @@ pub fn run_until_broken(
     runner.run()
 }
 
-/// Whether a condition is met now. `output` is what the last command has printed.
+/// Returns true if a condition currently holds. `output` is the output of the last command.
 #[must_use]
 pub fn holds(plan: &Plan, condition: &Condition, output: &str, world: &World) -> bool {
     WatchedCondition::new(plan, condition, output).holds(&WorldView(world))
 }
 
-/// Whether the reply to an inquiry would be so now, if it came within a second. It is asked in a copy of the
-/// world.
+/// Returns true if an inquiry would get the expected reply within one second. The command is sent
+/// in a copy of the world.
 #[must_use]
 pub fn would_answer(plan: &Plan, inquiry: &Inquiry, world: &World) -> bool {
     let within = world.now() + Span::secs(1);
@@ -166,5 +164,5 @@ pub enum Halt {
     Unheard,
 }
 
-/// The result of anything that can end a run.
+/// The result of an operation that can end the run.
 pub type RunResult<T = ()> = Result<T, Halt>;

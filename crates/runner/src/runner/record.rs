@@ -1,7 +1,7 @@
-//! What a run says of itself: a stream of records.
+//! The stream of records that describes a run.
 //!
-//! The runner puts records out, a [`Sink`] takes them and prints them in whatever form. A record says what happened
-//! and when; how it looks is none of its business.
+//! The runner emits records and a [`Sink`] consumes them. Records carry only what happened and
+//! when; formatting is left to the sink.
 
 use std::ops::ControlFlow;
 
@@ -13,31 +13,31 @@ use sim_store::rng::Seed;
 use sim_store::text::log::{Level, Role};
 use sim_store::time::{Span, Time, Wall};
 
-/// Takes records.
+/// A consumer of the records of a run.
 pub trait Sink {
-    /// Something happened. To break off ends the run.
+    /// Receives a record. Returning `Break` cancels the run.
     fn record(&mut self, record: &Record) -> ControlFlow<()>;
 
-    /// Whether it makes anything of records. If not, what takes long to find out is left out of them.
+    /// Returns true if the sink uses the records. If it does not, the runner omits data that is
+    /// expensive to compute.
     fn reads(&self) -> bool {
         true
     }
 
-    /// Time passes. Called now and then, whether anything happens or not.
+    /// Called periodically as virtual time advances, even if no records are emitted.
     fn progress(&mut self, _now: Time) {}
 
-    /// Whether it wants to see the nodes themselves. Then nothing is passed over at once, which takes
-    /// longer and changes nothing.
+    /// Returns true if the sink needs calls to [`Sink::look`]. This disables fast-forwarding, which
+    /// slows the run down but does not change its outcome.
     fn looks_on(&self) -> bool {
         false
     }
 
-    /// Something has happened, and this is how the nodes are now. `output` is what the last command of the
-    /// script has printed.
+    /// Inspects the world after an event. `output` is the output of the script's last command.
     fn look(&mut self, _world: &World, _output: &str) {}
 }
 
-/// Takes records and drops them.
+/// A sink that discards all records.
 #[derive(Debug)]
 pub struct Silence;
 
@@ -51,73 +51,69 @@ impl Sink for Silence {
     }
 }
 
-/// Something that happened.
+/// A timestamped event in a run.
 #[derive(Debug, Clone)]
 pub struct Record {
-    /// When.
+    /// The virtual time of the event.
     pub at: Time,
-    /// What a clock showed that is right.
+    /// The simulated wall-clock time, without any node's clock skew.
     pub wall: Wall,
-    /// What.
+    /// The event.
     pub what: What,
 }
 
-/// What happened.
+/// The payload of a [`Record`].
 #[derive(Debug, Clone)]
 pub enum What {
-    /// The run begins.
+    /// The start of the run.
     Begin {
-        /// What the scenario shows.
+        /// The scenario's title.
         title: String,
-        /// Which servers the nodes are: `Redis 6.2.3`.
+        /// The simulated server versions, such as `Redis 6.2.3`.
         servers: String,
-        /// The seed.
         seed: Seed,
-        /// How many nodes there are.
         nodes: usize,
     },
-    /// A remark.
+    /// A note from the script.
     Note(String),
-    /// A command was typed at the terminal.
+    /// A command entered at the terminal.
     Command(String),
-    /// A program printed something, not always whole lines.
+    /// A chunk of program output, which may end in the middle of a line.
     Output(Job, Channel, String),
-    /// Something was typed into a program, which the terminal shows.
+    /// A line of input to an interactive program, as echoed by the terminal.
     Typed(String),
-    /// redis-cli has ended.
+    /// redis-cli exited with the given code.
     Exited(Job, u8),
-    /// The redis-cli that was run last was killed.
+    /// The most recent redis-cli was killed.
     Aborted {
-        /// How many requests it had sent.
+        /// The number of requests that it had sent.
         requests: u32,
-        /// The last of them.
+        /// The last request that it sent.
         last: String,
     },
-    /// A step that is no command was done.
+    /// A step other than a command has completed.
     Step(String, Took),
     /// An expectation was met.
     Met(String),
-    /// A workload has lost an acknowledged write, by this cause.
+    /// A lost acknowledged write, with the workload's name and the cause.
     Lost(Box<(String, Loss, Cause)>),
-    /// What became of everything that a workload wrote.
+    /// The results of a stopped workload.
     Workload(Box<Outcome>),
-    /// A process wrote a line to its log; now it is shown.
+    /// A line from a node's log.
     Log {
-        /// The line.
         line: LogLine,
-        /// What its node is called, where lines of several nodes are shown together.
+        /// The node's name, if the logs of several nodes are interleaved.
         node: Option<String>,
     },
-    /// The run is over.
+    /// The end of the run.
     End(Box<Summary>),
 }
 
-/// How long a step has taken.
+/// The duration of a step.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Took {
-    /// So long.
     pub time: Span,
-    /// What it waited for was so before it began: in words.
+    /// An explanation if the step took no time, for example because its condition already held.
     pub already: Option<String>,
 }
 
@@ -127,86 +123,79 @@ impl From<Span> for Took {
     }
 }
 
-/// What became of everything that a workload wrote.
+/// The results of a workload.
 #[derive(Debug, Clone)]
 pub struct Outcome {
-    /// The numbers.
     pub summary: workload::Summary,
-    /// What the nodes are called, by their numbers.
+    /// The node names, indexed by node number.
     pub nodes: Vec<String>,
 }
 
-/// Which of the programs at the terminal.
+/// Identifies one of the programs running at the terminal.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Job {
-    /// The one that was run last, which the script waits for.
+    /// The most recently started program, which the script is waiting for.
     Foreground,
-    /// The redis-cli beside which the script goes on.
+    /// The redis-cli that is running in the background.
     Background,
-    /// One that a step behind `after` has started, counted from 0.
+    /// A redis-cli started by a step with `after`, numbered from 0.
     Beside(u32),
 }
 
-/// Where a program prints to.
+/// An output stream of a program.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Channel {
-    /// Standard output.
     Stdout,
-    /// Standard error.
     Stderr,
 }
 
-/// A line of a process's log.
+/// A line of a server's log.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LogLine {
-    /// Whose.
     pub node: NodeNo,
-    /// The process id.
     pub pid: u32,
-    /// The letter behind it.
+    /// The role letter that follows the process ID.
     pub role: Role,
-    /// What the node's own clock showed.
+    /// The time on the node's own clock.
     pub wall: Wall,
-    /// How important it is.
     pub level: Level,
-    /// The message.
     pub text: String,
 }
 
-/// How a run went.
+/// The outcome of a run.
 #[derive(Debug, Clone)]
 pub struct Summary {
-    /// How it ended.
+    /// How the run ended.
     pub ending: Ending,
-    /// What was wrong, if anything was.
+    /// The error that ended the run, if any.
     pub failure: Option<Diagnostic>,
-    /// Counters.
+    /// Event and traffic counters.
     pub stats: Stats,
-    /// The fingerprint of everything that happened.
+    /// A hash of the run's events. Identical runs have the same fingerprint.
     pub fingerprint: u64,
 }
 
 /// How a run ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Ending {
-    /// All steps were done.
+    /// All steps completed.
     Done,
-    /// The time was reached until which it was to run.
+    /// The run reached the requested stop time.
     Stopped,
     /// An expectation was not met.
     Unexpected,
-    /// Something was waited for in vain.
+    /// A wait timed out.
     InVain,
-    /// The limit was reached.
+    /// The run reached the scenario's time limit.
     Limit,
-    /// A step could not be done.
+    /// A step could not be executed.
     Impossible,
-    /// The sink has broken off.
+    /// The run was cancelled, for example by the sink.
     Unheard,
 }
 
 impl Ending {
-    /// The ending in one word.
+    /// Returns the name of the ending, as used in JSON and CSV output.
     #[must_use]
     pub const fn word(self) -> &'static str {
         match self {
@@ -222,7 +211,7 @@ impl Ending {
 }
 
 impl std::fmt::Display for LogLine {
-    /// As it stands in the log file (§13.1).
+    /// Formats the line as it appears in the log file (§13.1).
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let LogLine { pid, role, wall, level, text, .. } = self;
         if *role == Role::Nobody {

@@ -1,5 +1,7 @@
-//! A run without an end: its steps are given one at a time, and time passes in between as its user likes. Clients from
-//! outside take part. What has happened can be written down as a scenario, and goes the same when that is run.
+//! Interactive sessions: open-ended runs whose steps arrive one at a time.
+//!
+//! The caller advances time between steps, and external clients can connect. A session can be
+//! exported as a scenario that replays it exactly.
 
 mod step;
 
@@ -22,40 +24,40 @@ use sim_scenario::step::{Command, ProcessAction, Step};
 use sim_store::id::NodeId;
 use sim_store::time::{Span, Time};
 
-/// A session lasts no longer than a scenario can.
+/// The maximum length of a session, which equals the maximum time limit of a scenario.
 const LONGEST: Span = Span::secs(8_760 * 3_600);
-/// A scenario that says nothing about its end is stopped after this time.
+/// The time limit of a scenario that does not set one.
 const USUAL_LIMIT: Span = Span::secs(3_600);
-/// What real clients do is kept as long as it has not more bytes than this.
+/// The maximum size of the recording of external clients. A larger recording is discarded.
 const RECORDED_BYTES_MAX: usize = 64 << 20;
 
-/// Reads the text of a scenario with all files that it names.
+/// Loads a scenario from its text, including the files that it references.
 type Load<'a> = &'a dyn Fn(&str) -> Result<Plan, Box<Rejected>>;
 
-/// A cluster that steps, time and real clients act on.
+/// A simulated cluster that is driven interactively by steps and external clients.
 pub struct LiveSession<'a> {
     load: Load<'a>,
-    /// What stands above the steps.
+    /// The scenario that the session started with.
     above: ScenarioFile,
     /// The plan that the next step is appended to. It has only the earlier steps that later ones depend on.
     context: Plan,
-    /// The plan of the last step, or that which the session began with.
+    /// The plan of the most recent step, or the initial plan.
     plan: Plan,
-    /// The run, unless a step is running.
+    /// The suspended run. `None` while a running step owns it.
     run: Option<Suspended>,
-    /// The stage of the running step while that lends it, and an empty one in between.
+    /// The stage that a running step has lent to the session, or an empty placeholder between
+    /// loans.
     lent: Option<Stage>,
     /// The last step was interrupted halfway, so the session cannot continue.
     is_cut_short: bool,
-    /// The steps that were done, with what stands in front of them.
+    /// The executed steps, with their start times.
     done: Vec<DoneStep>,
-    /// How many of them leave something to chance.
+    /// The number of the next step, which seeds its random choices.
     number: u64,
-    /// What clients did, as long as it is kept.
+    /// The recorded actions of external clients. `None` once the recording has grown too large.
     recording: Option<String>,
-    /// The number of the next client.
     next_client: u32,
-    /// When a client or a step has acted last.
+    /// The time and source of the most recent action.
     acted: Option<(Time, Actor)>,
 }
 
@@ -69,30 +71,27 @@ enum Actor {
 struct DoneStep {
     at: Time,
     line: String,
-    /// An expectation was not met.
     is_unmet: bool,
 }
 
-/// Something that may be so in a session, or not: a plan whose last step expects it.
+/// A parsed condition, stored as a plan whose last step expects it.
 #[derive(Debug)]
 pub struct SessionCondition(Plan);
 
-/// What has come of a step.
+/// The result of a successful step.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct StepResult {
-    /// What programs have printed.
+    /// The output of the programs that the step ran.
     pub output: String,
-    /// How much time has passed.
     pub took: Span,
 }
 
-/// Why a step was not done, or not met.
+/// An invalid or failed step.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{message}")]
 pub struct StepError {
-    /// What is wrong.
     pub message: String,
-    /// Whether it was understood and done, and something is not so that was expected.
+    /// True if the step was valid and ran, but its expectation failed or its wait timed out.
     pub is_unmet: bool,
 }
 
@@ -119,19 +118,20 @@ impl<'a> LiveSession<'a> {
     /// Loads a scenario as [`LiveSession::begin`] does, without running it.
     ///
     /// # Errors
-    /// If the scenario is invalid.
+    /// Returns an error if the scenario is invalid.
     pub fn check(file: &ScenarioFile, load: Load<'_>) -> Result<Plan, Box<Rejected>> {
         load(&text(&without_limit(file)))
     }
 
-    /// Begins a session with a scenario, whose steps are done at once.
+    /// Starts a session by running a scenario's script to its end.
     ///
     /// # Errors
-    /// If something is wrong with the scenario, or with how its steps end.
+    /// Returns an error if the scenario is invalid or one of its steps fails.
     pub fn begin(file: &ScenarioFile, load: Load<'a>) -> Result<LiveSession<'a>, Box<Rejected>> {
         let above = without_limit(file);
-        // The script keeps its own limit, so an endless step in it fails as in `sim run`. A script that is known to
-        // take longer than that is served all the same.
+        // Keep the script's own limit, so that an endless step fails as it does in `sim run`. If
+        // the script is known in advance to exceed that limit, lift the limit instead of rejecting
+        // it.
         let plan = load(&text(file)).or_else(|_| load(&text(&above)))?;
         let options = Options { without_logs: true, ..Options::default() };
         let mut silence = Silence;
@@ -176,7 +176,7 @@ impl<'a> LiveSession<'a> {
         })
     }
 
-    /// The plan that the nodes stand in.
+    /// Returns the plan that describes the session's nodes.
     #[must_use]
     pub fn plan(&self) -> &Plan {
         &self.plan
@@ -194,31 +194,29 @@ impl<'a> LiveSession<'a> {
             .expect("a running step lends its stage before the session is used")
     }
 
-    /// The virtual time.
     #[must_use]
     pub fn now(&self) -> Time {
         self.stage().now()
     }
 
-    /// When something happens next by itself.
+    /// Returns the time of the next scheduled event.
     #[must_use]
     pub fn next_event(&self) -> Option<Time> {
         self.stage().next_event()
     }
 
-    /// What a node's process does.
     #[must_use]
     pub fn status(&self, node: NodeNo) -> ProcessStatus {
         self.stage().world.status(node)
     }
 
-    /// Whether a node's machine has power.
     #[must_use]
     pub fn has_power(&self, node: NodeNo) -> bool {
         self.stage().world.has_power(node)
     }
 
-    /// Whether anything answers to what clients send to a node's machine: it has power, and the network is whole.
+    /// Returns true if clients can reach a node's machine: it has power and the client paths are
+    /// not cut.
     #[must_use]
     pub fn is_reachable(&self, node: NodeNo) -> bool {
         let world = &self.stage().world;
@@ -237,33 +235,33 @@ impl<'a> LiveSession<'a> {
         outcome
     }
 
-    /// The stage, if nothing else has to be done when time passes: no step is under way beside it.
+    /// Returns the stage if it can advance without a runner, because no timer or redis-cli is
+    /// pending.
     fn stage_alone(&mut self) -> Option<&mut Stage> {
         let run = self.run.as_mut()?;
         run.is_idle().then_some(&mut run.stage)
     }
 
-    /// Lets time pass until `until`.
+    /// Advances virtual time to `until`.
     pub fn pass(&mut self, until: Time) {
         if let Some(stage) = self.stage_alone() {
-            // There is no budget of events that could be spent.
+            // No event budget is set, so this cannot fail.
             let _ = stage.run_until(until);
             return;
         }
-        // Nothing in it can end a run but its limit, which is far away.
+        // Only the time limit could end the run here, and a session's limit is a year.
         let _ = self.with_runner(&mut Silence, |runner| runner.pass_until(until));
     }
 
-    /// Lets time pass until a client from outside has experienced something, but not beyond `until`.
+    /// Advances time until an external client receives an event, or until `until`.
     pub fn pass_until_heard(&mut self, until: Time) {
         self.pass_until_heard_often(1, until);
     }
 
-    /// Lets time pass until clients from outside have experienced so many things that were not taken yet, but not beyond
-    /// `until`.
+    /// Advances time until `times` events are queued for external clients, or until `until`.
     pub fn pass_until_heard_often(&mut self, times: usize, until: Time) {
         if let Some(stage) = self.stage_alone() {
-            // There is no budget of events that could be spent.
+            // No event budget is set, so this cannot fail.
             let _ = stage.run_until_heard(times, until);
             return;
         }
@@ -272,12 +270,12 @@ impl<'a> LiveSession<'a> {
         });
     }
 
-    /// What a client from outside has experienced.
+    /// Takes the next queued event for an external client.
     pub fn heard(&mut self) -> Option<(u32, ClientEvent)> {
         self.stage_mut().external.take()
     }
 
-    /// From now on what clients experience is kept until it is [taken](LiveSession::heard).
+    /// Starts queueing events for external clients until they are [taken](LiveSession::heard).
     pub fn listen(&mut self) {
         if let Some(run) = &mut self.run {
             run.stage.external.listen();
@@ -285,25 +283,24 @@ impl<'a> LiveSession<'a> {
         }
     }
 
-    /// What has reached a real server that is a node of the cluster.
+    /// Takes the next bus event for a real server that is part of the cluster.
     pub fn heard_by_server(&mut self) -> Option<(RemoteLink, RemoteEvent)> {
         self.stage_mut().world.remote_news()
     }
 
-    /// The id that a real server has in the cluster, if it has said anything there.
     #[must_use]
     pub fn id_of_server(&self, node: NodeNo) -> Option<NodeId> {
         let world = &self.stage().world;
         world.remote_name(node).map(|name| world.ids().id(name))
     }
 
-    /// A number for a client that is new.
     pub fn new_client(&mut self) -> u32 {
         self.next_client += 1;
         self.next_client - 1
     }
 
-    /// Steps and clients never act at the same time: a scenario could not say which was first.
+    /// Ensures that a step and a client never act in the same microsecond, because a scenario could
+    /// not record their order.
     fn take_turns(&mut self, actor: Actor) {
         if self.is_in_step() {
             return;
@@ -312,28 +309,29 @@ impl<'a> LiveSession<'a> {
         if self.acted.is_some_and(|(at, last)| at == now && last != actor) {
             self.pass(now + Span(1));
         } else if actor == Actor::Step {
-            // A wait can end amid the events of a microsecond. A replay executes them all before the next step.
+            // A wait can end partway through the events of a microsecond. A replay executes all of
+            // them before the next step, so do the same here.
             self.pass(now);
         }
         self.acted = Some((self.now(), actor));
     }
 
-    /// A client from outside does something.
+    /// Applies an action of an external client.
     pub fn act(&mut self, client: u32, act: ClientAct) {
         self.take_turns(Actor::Client);
         self.act_from_outside(ExternalAct::Client(client, act));
     }
 
-    /// A real server does something on one of its connections.
+    /// Applies an action of a real server on one of its bus links.
     pub fn act_as_server(&mut self, link: RemoteLink, act: RemoteAct) {
         self.take_turns(Actor::Client);
         self.act_from_outside(ExternalAct::Server(link, act));
     }
 
-    /// The real server at an address opens a connection to the bus port of a node.
+    /// Opens a bus link from the real server at `from` to a simulated node.
     pub fn connect_as_server(&mut self, from: SocketAddr, to: SocketAddr) -> RemoteLink {
         self.take_turns(Actor::Client);
-        // What happens in this microsecond may open connections, too.
+        // Run this microsecond's remaining events first, because they may open links too.
         self.pass(self.now());
         let link = self.stage().world.next_remote_link();
         self.act_from_outside(ExternalAct::Server(link, RemoteAct::Connect(from, to)));
@@ -351,33 +349,32 @@ impl<'a> LiveSession<'a> {
             }
         }
         match &mut self.run {
-            // There is no budget of events that could be spent.
+            // No event budget is set, so this cannot fail.
             Some(run) => drop(run.stage.act_from_outside(act)),
             None => self.stage_mut().external.enqueue(RecordedAct { at, act }),
         }
     }
 
-    /// Whether a condition is met now.
+    /// Parses a condition and returns whether it currently holds.
     ///
     /// # Errors
-    /// If it is none.
+    /// Returns an error if the text is not a valid condition.
     pub fn holds(&mut self, condition: &str) -> Result<bool, StepError> {
         Ok(self.is_so(&self.condition(condition)?))
     }
 
-    /// Reads a condition, which can then be looked at again and again.
+    /// Parses a condition for repeated evaluation.
     ///
     /// # Errors
-    /// If it is none.
+    /// Returns an error if the text is not a valid condition.
     pub fn condition(&self, text: &str) -> Result<SessionCondition, StepError> {
         let plan = self.plan_of(&format!("expect {text}"))?;
         match plan.steps.last().map(|step| &step.step) {
             Some(Step::Expect(_) | Step::ExpectReply(_)) => Ok(SessionCondition(plan)),
-            _ => Err(StepError::invalid("this is no condition")),
+            _ => Err(StepError::invalid("not a valid condition")),
         }
     }
 
-    /// Whether a condition is met now.
     #[must_use]
     pub fn is_so(&self, SessionCondition(plan): &SessionCondition) -> bool {
         let world = &self.stage().world;
@@ -395,23 +392,26 @@ impl<'a> LiveSession<'a> {
         Ok(script.finish()?)
     }
 
-    /// The session up to now as a scenario. `None` if clients have said too much to keep it.
+    /// Exports the session so far as a scenario. Returns `None` if the client recording is needed
+    /// but was discarded for its size.
     #[must_use]
     pub fn scenario(&self, with_clients: bool) -> Option<String> {
         let file = self.file(with_clients, |place, step| {
-            // What was expected in vain and came true later is no mistake that has to come again.
+            // Drop a failed expectation if the same one succeeded later, so that the replay does
+            // not stop at it.
             let same = |later: &DoneStep| !later.is_unmet && later.line == step.line;
             !step.is_unmet || !self.done[place..].iter().any(same)
         });
         file.map(|file| text(&file))
     }
 
-    /// The session up to now as a plan, to be done again by an observer. `then` is a last step.
+    /// Builds a plan that replays the session so far, with `then` as an optional final step.
     ///
     /// # Errors
-    /// If the last step is wrong, or clients have said too much to keep it.
+    /// Returns an error if that step is invalid or if the client recording was discarded for its
+    /// size.
     pub fn again(&self, then: Option<&str>) -> Result<Plan, StepError> {
-        let too_long = "clients have said too much to keep it; SIM RESET begins again";
+        let too_long = "the recording of client traffic is too large to replay; start over with SIM RESET";
         let mut file = self
             .file(true, |_, step| !step.is_unmet)
             .ok_or_else(|| StepError::invalid(too_long))?;
@@ -451,14 +451,14 @@ impl<'a> LiveSession<'a> {
         Some(file)
     }
 
-    /// How the session has gone so far.
+    /// Returns the fingerprint of the session so far.
     #[must_use]
     pub fn fingerprint(&self) -> u64 {
         self.stage().world.fingerprint()
     }
 }
 
-/// What stands in front of a step that is done then.
+/// Returns the `at +TIME` prefix for a recorded step.
 fn time_of(at: Time) -> String {
     format!("at +{} ", seconds(at))
 }
@@ -467,8 +467,8 @@ fn seconds(time: Time) -> String {
     format!("{}.{:06}s", time.0 / 1_000_000, time.0 % 1_000_000)
 }
 
-/// Returns true if the validity of later steps depends on this one: it defines a name or an address, or starts a node,
-/// a listener or a workload.
+/// Returns true if the validity of later steps depends on this one, because it defines a variable
+/// or an address, or starts a node, a listener or a workload.
 fn is_context(step: &Step) -> bool {
     use ProcessAction::{Restart, Start};
     step.moves().next().is_some()
@@ -483,7 +483,8 @@ fn is_context(step: &Step) -> bool {
         )
 }
 
-/// Returns the scenario without its recording, and not strict: a session may end before a fault has any effect.
+/// Returns the scenario without its recording and with `strict` off, because a session may end
+/// before a fault has any effect.
 fn lenient(file: &ScenarioFile) -> ScenarioFile {
     let mut file = ScenarioFile { recording: None, ..file.clone() };
     file.script.value.strict = Some(Located::new(false));
@@ -499,7 +500,7 @@ fn without_limit(file: &ScenarioFile) -> ScenarioFile {
 }
 
 fn text(file: &ScenarioFile) -> String {
-    // No directive is given twice in what was read from a file.
+    // Serialisation only fails on duplicate directives, which a parsed file cannot contain.
     file.to_toml().unwrap_or_default()
 }
 

@@ -1,11 +1,11 @@
-//! From a plan to the setup of a world.
+//! Converts a plan into the initial setup of a simulated world.
 
 use sim_engine::world::{Formation, NodeSetup, Setup};
 use sim_node::process::Disk;
 use sim_scenario::plan::{NodePlan, Plan};
 use sim_store::rng::Seed;
 
-/// The setup of a run of this plan with this seed.
+/// Returns the world setup for running `plan` with `seed`.
 pub fn of(plan: &Plan, seed: Seed) -> Setup {
     let header = &plan.header;
     let node = |node: &NodePlan| NodeSetup {

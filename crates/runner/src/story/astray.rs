@@ -1,7 +1,8 @@
-//! Which nodes look for others at addresses that those do not have any more.
+//! Detects nodes that have a stale address for a peer.
 //!
-//! A node that was moved dials the others, and they learn its new address from that. Where all of them have moved,
-//! or two have swapped their addresses, that fails, and none finds the other for as long as it takes.
+//! A node that has moved connects to its peers, which learn its new address from that connection.
+//! This fails if all nodes have moved or if two have swapped addresses, and the nodes may then
+//! never find each other.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -11,22 +12,23 @@ use sim_engine::network::NodeNo;
 use sim_engine::world::{Fault, World};
 use sim_store::time::{Span, Time};
 
-/// A node that was moved is mostly found within this time, and then it is not worth a word.
+/// Stale addresses are usually corrected within this time, so shorter episodes are not reported.
 const PATIENCE: Span = Span::secs(1);
-/// How often tables are looked at.
+/// The interval between scans of the node tables.
 const PERIOD: Span = Span::millis(100);
 
-/// What a node finds where it looks for another one.
+/// The node that now occupies a peer's old address, if any.
 type AtOldAddress = Option<NodeNo>;
 
-/// Looks for nodes that look for others in wrong places.
+/// Scans node tables for stale peer addresses.
 #[derive(Debug, Default)]
 pub(super) struct AddressWatch {
-    /// Where each node was in the beginning.
+    /// The initial address of each node.
     first: Vec<SocketAddr>,
-    /// Where nodes that were moved have ever been.
+    /// Every address that each moved node has had.
     former: BTreeMap<NodeNo, BTreeSet<SocketAddr>>,
-    /// Which node looks for which in a wrong place: since when, what is there, and whether that was told.
+    /// For each node and peer with a stale address: the start time, the address's current occupant,
+    /// and whether it has been reported.
     astray: BTreeMap<(NodeNo, NodeNo), (Time, AtOldAddress, bool)>,
     looked: Time,
 }
@@ -36,7 +38,7 @@ impl AddressWatch {
         AddressWatch { first: first.collect(), ..AddressWatch::default() }
     }
 
-    /// Takes note of a node that is moved.
+    /// Records the addresses of a node that is being moved.
     pub(super) fn note(&mut self, act: &Act) {
         if let Act::Fault(Fault::Move(node, to)) = act {
             let first = self.first.get(node.index()).copied();
@@ -44,12 +46,12 @@ impl AddressWatch {
         }
     }
 
-    /// Whether any node was moved.
+    /// Returns true if any node has been moved.
     pub(super) fn is_needed(&self) -> bool {
         !self.former.is_empty()
     }
 
-    /// What is to be told now of nodes that look in wrong places.
+    /// Scans the node tables and returns an event for each newly confirmed stale address.
     pub(super) fn look(&mut self, world: &World) -> Vec<Act> {
         let now = world.now();
         if !self.is_needed() || now < self.looked + PERIOD {
@@ -80,8 +82,8 @@ impl AddressWatch {
     }
 }
 
-/// Whether a node knows a wrong address of another one that runs, or none: it forgets an address where it has found
-/// a third node, or itself.
+/// Returns true if a node has an outdated address, or no address, for a running peer. A node clears
+/// a peer's address when it finds a different node there.
 fn is_astray(
     world: &World,
     (node, about): (NodeNo, NodeNo),

@@ -1,11 +1,13 @@
-//! What has happened in a run, as a story that can be told: turns in their order, each with its time, its
-//! node and the evidence on which something was decided.
-//! A [`Story`] is made of what the world tells its [observers](sim_engine::world::observe) and of what the script says was
-//! typed. It is kept when the run is over, so that its teller knows how things went on: which reports were counted in
-//! the end, which votes were enough.
+//! The structured history of a run, from which timelines and explanations are built.
 //!
-//! *Architecture invariant:* nothing here looks at log lines, nor changes a run by listening to it. Nothing
-//! here knows columns, colours or files.
+//! A [`Story`] combines the notices that the world sends to its
+//! [observers](sim_engine::world::observe) with the script's commands. Each event has a time, a
+//! node and the evidence behind the decision. The history is analysed after the run, so a
+//! description can use hindsight, such as which failure reports made the quorum and which votes
+//! decided an election.
+//!
+//! *Architecture invariant:* this module never parses log lines, and recording does not change the
+//! run. Layout, colours and files belong to the reports.
 
 mod astray;
 mod causes;
@@ -43,70 +45,67 @@ use sim_scenario::plan::Plan;
 use sim_store::id::{GroupIx, NodeId, NodeIx};
 use sim_store::time::Time;
 
-/// A run that is over, and what has happened in it.
+/// The recorded history of a finished run.
 #[derive(Debug)]
 pub struct Story<'a> {
-    /// What was run.
     pub plan: &'a Plan,
-    /// How it went.
     pub summary: Summary,
-    /// When the script began.
+    /// The time at which the script started.
     pub began: Time,
-    /// When it was over.
+    /// The time at which the run ended.
     pub ended: Time,
-    /// What has happened, in order.
+    /// The events, in chronological order.
     pub turns: Vec<Turn>,
-    /// What became of everything that clients wrote.
+    /// The results of the workloads.
     pub workloads: Vec<workload::Summary>,
-    /// When the condition came to be met that was asked about, or not to be met any more. The first says how
-    /// it was in the beginning.
+    /// The changes in the truth value of the watched condition. The first entry is its initial
+    /// value.
     pub changes: Vec<Change>,
-    /// Which invariants were broken, if they were held against the run.
+    /// The invariant violations, if invariants were checked.
     pub breaches: Vec<Breach>,
-    /// What became of messages, if that was asked for.
+    /// The fate of each message, if deliveries were recorded.
     pub deliveries: Deliveries,
-    /// What lies under the keys that were named at the terminal, in the order in which that changed, if messages were
-    /// asked for.
+    /// The value history of the keys that the script's commands mention, if deliveries were
+    /// recorded.
     pub contents: Vec<Content>,
-    /// The beliefs of all nodes before the first turn.
+    /// The view of every node before the first event.
     opening: View,
-    /// Every name that a node has ever had.
+    /// Maps every ID that a node has ever had, in interned form, to that node.
     names: BTreeMap<NodeIx, NodeNo>,
-    /// What the ids are that stand behind those names.
+    /// The most recent ID of each node.
     ids: BTreeMap<NodeNo, NodeId>,
     /// Lists of nodes that notices refer to.
     groups: BTreeMap<GroupIx, Vec<NodeIx>>,
 }
 
-/// What is paid attention to besides what nodes decide and believe.
+/// Extra information to record in addition to the nodes' notices.
 #[derive(Debug, Clone, Default)]
 pub struct Attention {
-    /// When this condition is met.
+    /// A condition whose changes are recorded.
     pub condition: Option<Condition>,
-    /// When the reply to this would be so.
+    /// An inquiry whose changes in outcome are recorded.
     pub reply: Option<Inquiry>,
-    /// Which commands are refused.
+    /// Whether to record rejected commands.
     pub refusals: bool,
 }
 
-/// A condition came to be met, or not to be met any more.
+/// A change in the truth value of the watched condition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Change {
-    /// When.
     pub at: Time,
-    /// How many turns there were by then.
+    /// The number of events recorded before the change.
     pub turns: usize,
-    /// Whether it is met.
     pub holds: bool,
 }
 
 impl<'a> Story<'a> {
-    /// Carries out a plan and keeps what happens. `sink` is told of it as by [`runner::run`].
+    /// Runs a plan and records its history. `sink` receives the same records as with
+    /// [`runner::run`].
     pub fn of(plan: &'a Plan, options: &Options, sink: &mut dyn Sink) -> Story<'a> {
         Story::listen(plan, options, &Attention::default(), sink)
     }
 
-    /// The same, with attention to more.
+    /// Like [`Story::of`], but also records the information that `attention` selects.
     pub fn listen(
         plan: &'a Plan,
         options: &Options,
@@ -116,7 +115,7 @@ impl<'a> Story<'a> {
         Story::carry_out(plan, options, attention, None, sink)
     }
 
-    /// The same, with attention to what becomes of messages.
+    /// Like [`Story::of`], but also records message deliveries.
     pub fn with_deliveries(plan: &'a Plan, options: &Options, sink: &mut dyn Sink) -> Story<'a> {
         let deliveries = Rc::new(RefCell::new(Deliveries::of(plan)));
         let attention = Attention::default();
@@ -171,25 +170,25 @@ impl<'a> Story<'a> {
         }
     }
 
-    /// The node that has or had this name, if any process ever did.
+    /// Returns the node that has or had this ID, if any.
     #[must_use]
     pub fn node(&self, name: NodeIx) -> Option<NodeNo> {
         self.names.get(&name).copied()
     }
 
-    /// The last id that a node has had, if it ever ran.
+    /// Returns the most recent ID of a node, or `None` if it never ran.
     #[must_use]
     pub fn id(&self, node: NodeNo) -> Option<NodeId> {
         self.ids.get(&node).copied()
     }
 
-    /// The names in a list that a notice refers to.
+    /// Returns the members of a node list that a notice refers to.
     #[must_use]
     pub fn named(&self, group: GroupIx) -> &[NodeIx] {
         self.groups.get(&group).map_or(&[], Vec::as_slice)
     }
 
-    /// The beliefs of all nodes before the first turn.
+    /// Returns the view of every node before the first event.
     #[must_use]
     pub fn opening(&self) -> &View {
         &self.opening

@@ -1,4 +1,4 @@
-//! A sweep as a table for people, as CSV, as JSON and as a picture. The forms are described in `docs/json.md`.
+//! Sweep results as a table, CSV, JSON or an SVG plot. The formats are documented in `docs/cli.md`.
 
 #[cfg(feature = "plots")]
 mod picture;
@@ -19,29 +19,24 @@ use sim_store::time::Span;
 
 pub use crate::report::sweep::varied::{VariedCase, VariedReport};
 
-/// Failed runs beyond these are counted in the table, not listed.
+/// The maximum number of failed seeds to list. The remainder are only counted.
 const LISTED_MAX: usize = 12;
 
-/// What is told of every distribution, and which per cent of the way it is.
+/// The name and percentile of each reported statistic.
 const STATISTICS: [(&str, usize); 5] =
     [("min", 0), ("median", 50), ("p90", 90), ("p99", 99), ("max", 100)];
 
-/// A sweep that is over.
+/// The report of a completed sweep.
 #[derive(Debug, Clone, Copy)]
 pub struct SweepReport<'a> {
-    /// What the scenario shows; may be empty.
+    /// The scenario's title, which may be empty.
     pub title: &'a str,
-    /// The seeds.
     pub seeds: Seeds,
-    /// What it has come to.
     pub results: &'a Results,
 }
 
 impl SweepReport<'_> {
-    /// Prints a table.
-    ///
-    /// # Errors
-    /// If it cannot be written.
+    /// Writes a table with one row per measure, followed by the failed seeds.
     pub fn table(&self, out: &mut dyn Write) -> io::Result<()> {
         if !self.title.is_empty() {
             writeln!(out, "{}", Visible(self.title))?;
@@ -57,10 +52,7 @@ impl SweepReport<'_> {
         self.failures(out)
     }
 
-    /// Prints a picture (SVG): how many runs took no longer, for each measure.
-    ///
-    /// # Errors
-    /// If it cannot be written.
+    /// Writes an SVG plot of each measure's cumulative distribution.
     #[cfg(feature = "plots")]
     pub fn svg(&self, out: &mut dyn Write) -> io::Result<()> {
         picture::svg(self.title, &[(String::new(), self.results)], out)
@@ -88,10 +80,7 @@ impl SweepReport<'_> {
         Ok(())
     }
 
-    /// Prints comma-separated values, times in microseconds.
-    ///
-    /// # Errors
-    /// If it cannot be written.
+    /// Writes CSV, with times in microseconds.
     pub fn csv(&self, out: &mut dyn Write) -> io::Result<()> {
         write!(out, "row,seed,ending")?;
         for measure in &self.results.measures {
@@ -101,17 +90,14 @@ impl SweepReport<'_> {
         csv_rows(self.results, "", out)
     }
 
-    /// Prints an object for each line.
-    ///
-    /// # Errors
-    /// If it cannot be written.
+    /// Writes JSON Lines.
     pub fn json(&self, out: &mut dyn Write) -> io::Result<()> {
         line(out, SweepLineKind::sweep(self.title, self.seeds, self.results, None))?;
         json_lines(self.results, out)
     }
 }
 
-/// What stands above the columns of numbers.
+/// Writes the table's header row.
 fn head(out: &mut dyn Write, what: &str, width: usize) -> io::Result<()> {
     write!(out, "{what:width$}")?;
     for (name, _) in STATISTICS {
@@ -120,7 +106,7 @@ fn head(out: &mut dyn Write, what: &str, width: usize) -> io::Result<()> {
     writeln!(out, "  n")
 }
 
-/// A measure in numbers.
+/// Writes the table row for the measure at index `at`.
 fn row(
     out: &mut dyn Write,
     name: &str,
@@ -140,7 +126,7 @@ fn row(
     }
 }
 
-/// In what a table counts.
+/// Returns the note on units for the table's heading.
 fn units(measures: &[Measure]) -> &'static str {
     match measures.iter().all(|measure| measure.unit() == Unit::Time) {
         true => "in seconds",
@@ -148,7 +134,7 @@ fn units(measures: &[Measure]) -> &'static str {
     }
 }
 
-/// The rows of comma-separated values, each behind the same cells.
+/// Writes the CSV rows, each prefixed with `before`.
 fn csv_rows(results: &Results, before: &str, out: &mut dyn Write) -> io::Result<()> {
     let all: Vec<Distribution> =
         (0..results.measures.len()).map(|at| results.distribution(at)).collect();
@@ -165,7 +151,7 @@ fn csv_rows(results: &Results, before: &str, out: &mut dyn Write) -> io::Result<
     Ok(())
 }
 
-/// An object for each measure, and then one for each run.
+/// Writes one JSON object per measure, then one per run.
 fn json_lines(results: &Results, out: &mut dyn Write) -> io::Result<()> {
     for (at, measure) in results.measures.iter().enumerate() {
         let (all, unit) = (results.distribution(at), measure.unit());
@@ -205,13 +191,13 @@ enum SweepLineKind<'a> {
     Sweep {
         title: &'a str,
         first_seed: u64,
-        /// The same as text: some readers of JSON change great numbers.
+        /// The seed as a string, because some JSON parsers round large numbers.
         first_seed_text: String,
         last_seed: u64,
         last_seed_text: String,
         runs: usize,
         failed: usize,
-        /// The key that has another value in each sweep, and its value in this one.
+        /// The varied setting and its value in this sweep.
         #[serde(skip_serializing_if = "Option::is_none")]
         vary: Option<(&'a str, &'a str)>,
     },
@@ -237,7 +223,7 @@ enum SweepLineKind<'a> {
 }
 
 impl<'a> SweepLineKind<'a> {
-    /// What a sweep was about.
+    /// Creates the header line of a sweep.
     fn sweep(
         title: &'a str,
         seeds: Seeds,
@@ -277,7 +263,7 @@ fn cells(
     writeln!(out)
 }
 
-/// Seeds as people count them.
+/// Describes a seed range, such as `100 runs, seeds 0 to 99`.
 fn runs_of(seeds: Seeds) -> String {
     let (first, last) = (seeds.first().0, seeds.last().0);
     match seeds.count() {
@@ -294,7 +280,8 @@ fn listed(seeds: &[Seed]) -> String {
     format!("{} {word} {}{more}", seeds.len(), shown.join(" "))
 }
 
-/// A value as tables show it: seconds to the millisecond, which is as fine as the protocol counts.
+/// Formats a value for the table. Times are in seconds with three decimals, since the protocol's
+/// resolution is a millisecond.
 fn shown(value: Span, unit: Unit) -> String {
     let value = value.as_micros();
     match unit {

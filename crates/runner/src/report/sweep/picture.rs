@@ -1,5 +1,6 @@
-//! Distributions as curves: how many runs came to no more than a value. A curve that rises early is better, and one
-//! that ends below 100 % did not happen in every run.
+//! SVG plots of cumulative distributions.
+//!
+//! A curve that ends below 100% means that the measured event did not occur in every run.
 
 use std::io::{self, Write};
 
@@ -9,9 +10,9 @@ use crate::sweep::{Results, Unit};
 use sim_store::time::Span;
 
 const WIDTH: u32 = 880;
-/// Of the picture of one measure.
+/// The height of one measure's chart, in pixels.
 const HEIGHT: u32 = 300;
-/// They differ on every background and for every eye; curves differ in their strokes, too.
+/// A colour-blind-friendly palette. Curves also differ in their dash patterns.
 const COLOURS: [RGBColor; 5] = [
     RGBColor(11, 92, 173),
     RGBColor(200, 80, 0),
@@ -19,10 +20,10 @@ const COLOURS: [RGBColor; 5] = [
     RGBColor(142, 19, 32),
     RGBColor(90, 90, 90),
 ];
-/// How long the strokes of a curve are, and how far apart: the first one has no gaps.
+/// The dash length and gap of each curve. The first curve is solid.
 const STROKES: [(u32, u32); 5] = [(400, 0), (12, 5), (5, 4), (20, 8), (2, 4)];
 
-/// Draws a picture for each measure, with a curve for each of the named results.
+/// Draws one chart per measure, with one curve per named result set.
 pub(super) fn svg(
     title: &str,
     curves: &[(String, &Results)],
@@ -34,7 +35,7 @@ pub(super) fn svg(
     out.write_all(text.as_bytes())
 }
 
-/// Whether a character can stand in a document of XML (XML 1.0 §2.2).
+/// Returns true if the character is allowed in an XML document (XML 1.0 §2.2).
 fn is_in_xml(c: char) -> bool {
     matches!(c, '\t' | '\n' | '\r' | ' '..='\u{fffd}' | '\u{10000}'..)
 }
@@ -67,7 +68,7 @@ fn draw(title: &str, curves: &[(String, &Results)], text: &mut String) -> Result
             .build_cartesian_2d((low - room).max(0.0)..high + room, 0.0..101.0)
             .map_err(failed)?;
         let mut mesh = chart.configure_mesh();
-        mesh.x_desc(unit).y_desc("% of the runs").light_line_style(WHITE).draw().map_err(failed)?;
+        mesh.x_desc(unit).y_desc("% of runs").light_line_style(WHITE).draw().map_err(failed)?;
         for (place, (name, results)) in curves.iter().enumerate() {
             let colour = COLOURS[place % COLOURS.len()];
             let (stroke, gap) = STROKES[place % STROKES.len()];
@@ -91,7 +92,7 @@ fn draw(title: &str, curves: &[(String, &Results)], text: &mut String) -> Result
     root.present().map_err(failed)
 }
 
-/// The share of the runs that have come to no more than each value.
+/// Returns the points of the empirical cumulative distribution, as a step function.
 fn stairs(results: &Results, at: usize, scale: f64, end: f64) -> Vec<(f64, f64)> {
     let all = results.distribution(at);
     let share = |count: usize| 100.0 * count as f64 / results.runs.len().max(1) as f64;

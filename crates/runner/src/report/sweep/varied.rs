@@ -1,4 +1,4 @@
-//! Sweeps of the same scenario with different settings, side by side.
+//! Compares sweeps of one scenario across several values of a setting.
 
 use std::io::{self, Write};
 
@@ -8,27 +8,23 @@ use crate::report::sweep::{SweepLineKind, csv_rows, head, json_lines, line, row,
 use crate::sweep::{Results, Seeds};
 use sim_scenario::visible::Visible;
 
-/// A value of the setting, and what the sweep with it has come to.
+/// A value of the varied setting and the results of its sweep.
 pub type VariedCase = (String, Results);
 
-/// Sweeps that differ in one setting.
+/// The report of several sweeps that differ in one setting.
 #[derive(Debug, Clone, Copy)]
 pub struct VariedReport<'a> {
-    /// What the scenario shows; may be empty.
+    /// The scenario's title, which may be empty.
     pub title: &'a str,
-    /// The seeds of each sweep.
     pub seeds: Seeds,
-    /// The setting.
+    /// The name of the varied setting.
     pub key: &'a str,
-    /// The sweeps, in the order in which their values were given. All have measured the same.
+    /// The sweeps, in the order in which their values were given. All have the same measures.
     pub cases: &'a [VariedCase],
 }
 
 impl VariedReport<'_> {
-    /// Prints a table for each measure, with a row for each value.
-    ///
-    /// # Errors
-    /// If it cannot be written.
+    /// Writes one table per measure, with a row for each value of the setting.
     pub fn table(&self, out: &mut dyn Write) -> io::Result<()> {
         let Some((_, first)) = self.cases.first() else { return Ok(()) };
         if !self.title.is_empty() {
@@ -48,7 +44,7 @@ impl VariedReport<'_> {
         }
         let failed = |results: &Results| results.failures().count();
         let failed = self.cases.iter().map(|(value, results)| (value, failed(results)));
-        // Without a measure, this is what there is to compare.
+        // With no measures, the failure counts are the only result, so zero counts are shown too.
         let is_all = first.measures.is_empty();
         let failed: Vec<_> = failed.filter(|(_, failed)| is_all || *failed > 0).collect();
         if !failed.is_empty() {
@@ -59,10 +55,7 @@ impl VariedReport<'_> {
         })
     }
 
-    /// Prints comma-separated values: the value of the setting stands in front.
-    ///
-    /// # Errors
-    /// If it cannot be written.
+    /// Writes CSV, with the setting's value in the first column.
     pub fn csv(&self, out: &mut dyn Write) -> io::Result<()> {
         let Some((_, first)) = self.cases.first() else { return Ok(()) };
         write!(out, "{},row,seed,ending", self.key)?;
@@ -72,10 +65,7 @@ impl VariedReport<'_> {
         self.cases.iter().try_for_each(rows)
     }
 
-    /// Prints an object for each line, those of each sweep behind each other.
-    ///
-    /// # Errors
-    /// If it cannot be written.
+    /// Writes JSON Lines, one sweep after another.
     pub fn json(&self, out: &mut dyn Write) -> io::Result<()> {
         for (value, results) in self.cases {
             let vary = Some((self.key, value.as_str()));
@@ -85,10 +75,7 @@ impl VariedReport<'_> {
         Ok(())
     }
 
-    /// Prints a picture (SVG) with a curve for each value.
-    ///
-    /// # Errors
-    /// If it cannot be written.
+    /// Writes an SVG plot with one curve per value of the setting.
     #[cfg(feature = "plots")]
     pub fn svg(&self, out: &mut dyn Write) -> io::Result<()> {
         let curves = self.cases.iter().map(|(value, results)| (value.clone(), results));

@@ -1,4 +1,4 @@
-//! Which nodes have columns of their own, and what stands in them.
+//! Chooses the node columns of a timeline and renders their cells.
 
 use anstyle::{AnsiColor, Style};
 
@@ -6,38 +6,35 @@ use crate::report::width::Width;
 use crate::story::timeline::{Activity, Cell, Line, Shard, Sign, Timeline};
 use sim_engine::network::NodeNo;
 
-/// Up to so many nodes have a column of their own, if they leave room for the sentences.
+/// The maximum number of nodes that get their own column.
 const SINGLE_MAX: usize = 8;
 const WIDTH_MIN: usize = 5;
-/// A sentence has this much room at least.
+/// The minimum width reserved for a row's description.
 const TEXT_MIN: usize = 24;
 
-/// A node, or all that are not worth a column.
+/// A column for one node, or a shared column for all remaining masters or replicas.
 #[derive(Debug)]
 pub(super) struct TimelineColumn {
-    /// What stands above it.
     pub(super) title: String,
-    /// Whether those are replicas.
     pub(super) is_replica: bool,
-    /// Whose column it is.
     pub(super) nodes: Vec<NodeNo>,
-    /// How wide it is.
     pub(super) width: usize,
 }
 
-/// The columns of a time line, of which these lines are shown: as many as leave room for the sentences.
+/// Returns as many columns as fit in `room` while leaving space for the descriptions.
 pub(super) fn columns(timeline: &Timeline, lines: &[&Line], room: Width) -> Vec<TimelineColumn> {
     let fits = |columns: &Vec<TimelineColumn>| taken(columns) + TEXT_MIN <= room.columns();
     let mut fewer = (1..=SINGLE_MAX).rev().map(|single| with_single(single, timeline, lines));
     fewer.find(fits).unwrap_or_else(|| with_single(0, timeline, lines))
 }
 
-/// How much of a line some columns take.
+/// Returns the total width of the columns, including separators.
 pub(super) fn taken(columns: &[TimelineColumn]) -> usize {
     columns.iter().map(|column| column.width + 1).sum()
 }
 
-/// The columns if at most so many nodes have one of their own: all, or the shards that take part.
+/// Lays out the columns with at most `single_max` nodes shown individually. If not all nodes fit,
+/// only the shards involved in `lines` qualify.
 fn with_single(single_max: usize, timeline: &Timeline, lines: &[&Line]) -> Vec<TimelineColumn> {
     let nodes: usize = timeline.shards.iter().map(|shard| 1 + shard.replicas.len()).sum();
 
@@ -78,13 +75,12 @@ fn with_single(single_max: usize, timeline: &Timeline, lines: &[&Line]) -> Vec<T
 }
 
 impl TimelineColumn {
-    /// Whether several nodes share it.
     pub(super) fn is_shared(&self) -> bool {
         self.title.starts_with('+')
     }
 
-    /// What stands in a line, and its colours. Of several nodes it is what matters most, and how many of
-    /// them it is about if it is not about all that run.
+    /// Returns the text and style of this column's cell in a row. A shared column shows the most
+    /// significant cell, with a count unless all running nodes have it.
     pub(super) fn text(&self, line: &Line) -> (String, Style) {
         let cells = self.nodes.iter().filter_map(|node| line.cells.get(node.index()).copied());
         let most = cells.clone().max().unwrap_or(Cell::Sign(Sign::Gone));
@@ -106,7 +102,8 @@ fn text(cell: Cell) -> String {
     }
 }
 
-/// Fills, as letters in colour cannot be read on every background. Nothing is said by them alone.
+/// Returns the style of a cell. Cells use background colours because coloured text is unreadable in
+/// some terminal themes. Colour never carries information on its own.
 fn style(cell: Cell) -> Style {
     let fill = |text: AnsiColor, ground: AnsiColor| text.on(ground);
     match cell {

@@ -1,4 +1,4 @@
-//! A time line as JSON: what it is about, and then one object for each of its lines.
+//! JSON Lines output for a timeline: a header object, then one object per row.
 
 use std::collections::BTreeMap;
 use std::io::{self, Write};
@@ -18,7 +18,7 @@ enum Object<'a> {
         v: u32,
         title: &'a str,
         seed: u64,
-        /// The same as text: some readers of JSON change great numbers.
+        /// The seed as a string, because some JSON parsers round large numbers.
         seed_text: String,
         zero_us: u64,
         zero_clock: String,
@@ -29,10 +29,11 @@ enum Object<'a> {
         v: u32,
         at_us: u64,
         until_us: u64,
-        /// What kind of line it is.
+        /// The kind of row.
         what: &'static str,
         text: &'a str,
-        /// The lines that have led to it directly, counted from 0. Those that are not printed are left out.
+        /// The zero-based indices of the rows that directly caused this one. Rows outside the time
+        /// range are omitted.
         because: Vec<usize>,
         does: BTreeMap<String, String>,
         believes: BTreeMap<String, &'static str>,
@@ -47,7 +48,7 @@ struct OutageRecord {
     lasts: bool,
 }
 
-/// A belief in one word.
+/// Returns the JSON name of a node's status.
 fn word(sign: Sign) -> &'static str {
     match sign {
         Sign::Gone => "gone",
@@ -59,10 +60,7 @@ fn word(sign: Sign) -> &'static str {
 }
 
 impl TimelineReport<'_> {
-    /// Prints it for programs.
-    ///
-    /// # Errors
-    /// If `out` does not take it.
+    /// Writes the timeline as JSON Lines.
     pub fn json(&self, out: &mut dyn Write) -> io::Result<()> {
         let (plan, timeline) = (self.story.plan, self.timeline);
         let outages = timeline.outages.iter().map(|outage| OutageRecord {

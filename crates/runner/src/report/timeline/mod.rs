@@ -1,4 +1,4 @@
-//! A run as a time line: a column for each node, a line for each turn, and a sentence.
+//! Renders a timeline as a table, with a column per node and a described row per event.
 
 mod columns;
 mod json;
@@ -18,32 +18,31 @@ use sim_scenario::visible::Visible;
 use sim_store::slot::SLOTS;
 use sim_store::time::{Span, Time, Wall};
 
-/// Before the columns of the nodes stands a time.
+/// The width of the time column.
 const TIME: usize = 9;
-/// Behind them stands the share of the slots that are served.
+/// The width of the "slots served" column.
 const SHARE: usize = 6;
-/// After this long without a turn there is an empty line.
+/// Rows that are at least this far apart are separated by a blank line.
 const SILENCE: Span = Span::secs(10);
-/// More kinds of outages than this are not listed.
+/// The maximum number of outages listed in the heading.
 const OUTAGES_MAX: usize = 3;
-/// Clients do not notice an outage that is shorter than this: a master that saves its nodes.conf answers later, too.
+/// Shorter outages are treated as negligible, because a master that is saving nodes.conf delays its
+/// replies too.
 const BLINK: Span = Span::millis(100);
 
-/// A time line that is to be printed, or a part of it.
+/// A printable timeline, optionally limited to a time range.
 #[derive(Debug)]
 pub struct TimelineReport<'a> {
-    /// What has happened.
     pub story: &'a Story<'a>,
-    /// The same in lines.
     pub timeline: &'a Timeline,
-    /// Only what happened from then on.
+    /// Omit rows that end before this time.
     pub from: Option<Time>,
-    /// Only what happened until then.
+    /// Omit rows that start after this time.
     pub to: Option<Time>,
 }
 
 impl TimelineReport<'_> {
-    /// The lines that are printed.
+    /// Returns the rows within the time range.
     fn lines(&self) -> Vec<&Line> {
         let is_in = |line: &&Line| {
             self.from.is_none_or(|from| line.until >= from)
@@ -52,18 +51,12 @@ impl TimelineReport<'_> {
         self.timeline.lines.iter().filter(is_in).collect()
     }
 
-    /// Prints it for people, 80 columns wide.
-    ///
-    /// # Errors
-    /// If `out` does not take it.
+    /// Writes the timeline as text, 80 columns wide.
     pub fn text(&self, out: &mut dyn Write) -> io::Result<()> {
         self.text_within(Width::default(), out)
     }
 
-    /// Prints it for people.
-    ///
-    /// # Errors
-    /// If `out` does not take it.
+    /// Writes the timeline as text, wrapped to `width`.
     pub fn text_within(&self, width: Width, out: &mut dyn Write) -> io::Result<()> {
         write!(out, "{}", width.paragraph(&self.heading()))?;
         let lines = self.lines();
@@ -86,7 +79,7 @@ impl TimelineReport<'_> {
         workloads.map(written).try_for_each(|text| write!(out, "{}", width.paragraph(&text)))
     }
 
-    /// What stands above the table.
+    /// Returns the text above the table: title, availability summary and time origin.
     fn heading(&self) -> String {
         let Timeline { names, zero, .. } = self.timeline;
         let header = &self.story.plan.header;
@@ -101,19 +94,19 @@ impl TimelineReport<'_> {
             self.timeout()
         );
         if !names.shared.is_empty() {
-            heading += &format!("\nAddresses begin with {}", names.shared);
+            heading += &format!("\nAll addresses start with {}", names.shared);
         }
         heading
     }
 
     fn nothing(&self) -> &'static str {
         match self.timeline.lines.is_empty() {
-            true => "Nothing was done to the cluster, and nothing has happened to it.",
-            false => "Nothing has happened in this time.",
+            true => "No faults were injected, and the cluster's state did not change.",
+            false => "No events in this time range.",
         }
     }
 
-    /// Whether all was served.
+    /// Summarises which slots were unavailable, and for how long.
     fn verdict(&self) -> String {
         let Timeline { outages, only_held, .. } = self.timeline;
         let mut out = sim_store::slot::SlotSet::default();
@@ -122,17 +115,17 @@ impl TimelineReport<'_> {
         let one = |(at, outage): (usize, &SlotsOutage)| {
             let is_rest = is_all && at > 0 && at + 1 == outages.len();
             let slots = if is_rest { "all others".to_owned() } else { the_slots(&outage.slots) };
-            let lasts = if outage.lasts { " and still at the end" } else { "" };
+            let lasts = if outage.lasts { " (until the end of the run)" } else { "" };
             format!("{slots} for {}{lasts}", duration(outage.time))
         };
         match outages.as_slice() {
-            [] => "All slots were served all the time.".to_owned(),
+            [] => "All slots were served throughout.".to_owned(),
             [first, ..] if *only_held => {
                 let time = duration(first.time);
-                format!("Writes to {} waited for {time}; none was refused.", slots(&out))
+                format!("Writes to {} were delayed for {time}; none were rejected.", slots(&out))
             }
             [first, ..] if first.time < BLINK && !first.lasts => {
-                format!("No slot was out of service for longer than {}.", duration(first.time))
+                format!("No slot was unavailable for more than {}.", duration(first.time))
             }
             some if some.len() <= OUTAGES_MAX => {
                 let some: Vec<String> = some.iter().enumerate().map(one).collect();
@@ -141,12 +134,13 @@ impl TimelineReport<'_> {
             }
             [first, ..] => {
                 let others = out.len() - first.slots.len();
-                format!("Not served: {}, {others} others for less.", one((0, first)))
+                format!("Not served: {}, and {others} more for a shorter time.", one((0, first)))
             }
         }
     }
 
-    /// The node timeout, if all nodes have the same.
+    /// Formats the node timeout for the heading. Returns an empty string if the nodes have
+    /// different timeouts.
     fn timeout(&self) -> String {
         let mut timeouts = self.story.plan.nodes.iter().map(|node| node.config.node_timeout);
         let first = timeouts.next().filter(|first| timeouts.all(|other| other == *first));
@@ -198,16 +192,16 @@ fn print_head(out: &mut dyn Write, columns: &[TimelineColumn]) -> io::Result<()>
     writeln!(out, "{roles}served")
 }
 
-/// What the signs mean that occur, behind an empty line.
+/// Returns the legend for the symbols that appear in `lines`, preceded by a blank line.
 fn legend(width: Width, columns: &[TimelineColumn], lines: &[&Line]) -> String {
     let occurs = |sign: Sign| lines.iter().any(|line| line.cells.contains(&Cell::Sign(sign)));
     let has_replicas = columns.iter().any(|column| column.is_replica);
     let signs = [
         (has_replicas, "M master"),
         (has_replicas, "r its replica"),
-        (occurs(Sign::Suspects), "? suspects a master (PFAIL)"),
-        (occurs(Sign::HasFailed), "F has one in FAIL"),
-        (occurs(Sign::Refuses), "! refuses clients (state fail)"),
+        (occurs(Sign::Suspects), "? flags a master as PFAIL"),
+        (occurs(Sign::HasFailed), "F has marked one as FAIL"),
+        (occurs(Sign::Refuses), "! rejects clients (state fail)"),
     ];
     let signs: Vec<&str> =
         signs.into_iter().filter_map(|(occurs, text)| occurs.then_some(text)).collect();
@@ -215,19 +209,19 @@ fn legend(width: Width, columns: &[TimelineColumn], lines: &[&Line]) -> String {
     if let Some(column) = columns.iter().find(|column| column.is_shared()) {
         let role = if column.is_replica { "replicas" } else { "masters" };
         let (title, others) = (&column.title, column.nodes.len());
-        let text = format!("{title} the {others} other {role}; 2 ? means that two of them do so");
+        let text = format!("{title} the {others} other {role}; \"2 ?\" means that two of them show ?");
         legend += &width.paragraph(&text);
     }
     if legend.is_empty() { legend } else { format!("\n{legend}") }
 }
 
-/// What became of what clients wrote.
+/// Summarises the outcome of a workload's writes.
 fn written(clients: &workload::Summary) -> String {
     let refused: u64 = clients.refused.values().sum();
     let longest = clients.outages.iter().map(|outage| outage.to.since(outage.from)).max();
-    let silence = longest.map_or(String::new(), |it| format!(" No write for {}.", duration(it)));
+    let silence = longest.map_or(String::new(), |it| format!(" Longest write outage: {}.", duration(it)));
     format!(
-        "Clients \"{}\": {} writes acknowledged, {} lost, {} refused.{silence}",
+        "Workload \"{}\": {} writes acknowledged, {} lost, {} rejected.{silence}",
         Visible(&clients.name),
         count(clients.acknowledged),
         count(clients.losses.len() as u64),
@@ -235,7 +229,7 @@ fn written(clients: &workload::Summary) -> String {
     )
 }
 
-/// `67%`; all only if it is all, and none only if it is none.
+/// Formats the served slots as a percentage, never rounding to 0% or 100%.
 fn share(served: u16) -> String {
     let rounded = (u32::from(served) * 200 / u32::from(SLOTS)).div_ceil(2);
     let percent = match served {
@@ -245,14 +239,14 @@ fn share(served: u16) -> String {
     format!("{percent}%")
 }
 
-/// Seconds since zero, with three decimals.
+/// Formats the time since `zero` in seconds, with three decimals.
 pub(super) fn seconds(at: Time, zero: Time) -> String {
     let sign = if at < zero { "-" } else { "" };
     let ms = Span(at.0.abs_diff(zero.0)).as_millis();
     format!("{sign}{}.{:03}", ms / 1_000, ms % 1_000)
 }
 
-/// `08:00:08.374`
+/// Formats a time of day, such as `08:00:08.374`.
 fn clock(wall: Wall) -> String {
     jiff::Timestamp::from_microsecond(wall.0 as i64)
         .map(|stamp| stamp.strftime("%H:%M:%S.%3f").to_string())

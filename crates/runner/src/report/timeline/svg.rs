@@ -44,7 +44,7 @@ struct Fill {
 
 impl Fill {
     const OK: Fill = Fill::light("#e6edf3", "no failure seen");
-    const SILENT: Fill = Fill::light("#fff3c4", "waits for a pong");
+    const SILENT: Fill = Fill::light("#fff3c4", "awaiting PONG");
     const PFAIL: Fill = Fill::light("#f7b955", "sees PFAIL");
     const FAIL: Fill = Fill::light("#f4978e", "sees FAIL");
     const ELECTION: Fill = Fill::light("#c4b1f5", "election");
@@ -71,7 +71,8 @@ impl Fill {
     }
 }
 
-/// The state of a lane at one instant. The second text is shown where the first does not fit.
+/// The state of a lane at one instant: its fill, its label, and a shorter label for narrow
+/// segments.
 type LaneState = (Fill, String, &'static str);
 
 enum LaneSubject<'t> {
@@ -105,10 +106,7 @@ impl TimeAxis {
 }
 
 impl TimelineReport<'_> {
-    /// Writes the timeline as an SVG image. The story must include deliveries.
-    ///
-    /// # Errors
-    /// Returns any error from `out`.
+    /// Writes the timeline as an SVG image. The story must include message deliveries.
     pub fn svg(&self, out: &mut dyn Write) -> io::Result<()> {
         let (from, to) = self.window();
         let mut lanes = self.lanes();
@@ -144,7 +142,7 @@ impl TimelineReport<'_> {
         writeln!(out, "</svg>")
     }
 
-    /// Returns the requested time range, by default that of the events with a margin.
+    /// Returns the requested time range. The default covers all events, plus a margin.
     fn window(&self) -> (Time, Time) {
         let zero = self.timeline.zero;
         let last = self.timeline.lines.iter().map(|line| line.until).max();
@@ -207,7 +205,7 @@ impl TimelineReport<'_> {
         Ok(())
     }
 
-    /// Returns the height of the image.
+    /// Draws the captions of the numbered events and returns the total height of the image.
     fn draw_captions(
         &self,
         out: &mut dyn Write,
@@ -268,7 +266,7 @@ fn node_state(playback: &Playback<'_>, node: NodeNo, names: &Names) -> LaneState
     }
 }
 
-/// Returns the y coordinate below the last lane.
+/// Draws the lanes and returns the y coordinate below the last one.
 fn draw_lanes(
     out: &mut dyn Write,
     lanes: &[Lane<'_>],
@@ -300,7 +298,8 @@ fn draw_lanes(
     Ok(y)
 }
 
-/// Draws a numbered marker above the lanes for each event. Markers of close events move apart.
+/// Draws a numbered marker above the lanes for each event. Markers that would overlap are moved
+/// apart.
 fn draw_markers(
     out: &mut dyn Write,
     events: &[Moment],

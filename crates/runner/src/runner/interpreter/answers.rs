@@ -1,4 +1,4 @@
-//! Whether replies are as an inquiry wants them. It does not matter which servers have given them.
+//! Checks command replies against the test of an inquiry, independently of the backend.
 
 use sim_engine::admin::format;
 use sim_scenario::inquiry::{Inquiry, Test};
@@ -6,24 +6,24 @@ use sim_scenario::suggest;
 use sim_store::resp::Reply;
 use sim_store::text::glob;
 
-/// More of a reply than this is not shown.
+/// The maximum number of characters of a reply to show in a message.
 const SHOWN_MAX: usize = 300;
-/// The number of replies that are shown if none of them stands out.
+/// The number of replies to show when a negated inquiry fails.
 const REPLIES_MAX: usize = 3;
 
-/// Why an inquiry is not met.
+/// The reason why an inquiry failed.
 pub(crate) enum Unmet {
-    /// The reply is another one: what it is.
+    /// A reply did not pass the test. Contains the actual reply.
     Otherwise(String),
-    /// There is no reply, or not the line that is meant, which says nothing about what it would be.
+    /// The reply or the requested INFO field is missing. This also fails a negated inquiry.
     Unanswered(String),
 }
 
-/// What a node is called, and its reply, or why there is none.
+/// A node's name, and its reply or the reason why there is none.
 pub(crate) type NamedReply = (String, Result<Reply, &'static str>);
 
-/// Whether the replies to the command that was sent `n` times before are as they have to be. A negated inquiry
-/// fails if they are, so for such an inquiry the replies are returned as text.
+/// Checks the replies to repetition `n` of the command. If they pass and the inquiry is negated,
+/// returns them as text for the failure message.
 pub(crate) fn judge(
     inquiry: &Inquiry,
     replies: &[NamedReply],
@@ -57,7 +57,7 @@ pub(crate) fn judge(
     Ok(inquiry.negated.then(|| replies.take(REPLIES_MAX).collect::<Vec<_>>().join("; ")))
 }
 
-/// What a verdict means for an inquiry that may ask for the opposite. If that is not met: what was said instead.
+/// Applies the inquiry's negation, if any, to a verdict. The error describes the actual replies.
 pub(crate) fn conclude(
     inquiry: &Inquiry,
     verdict: Result<Option<String>, Unmet>,
@@ -88,7 +88,8 @@ fn compare(test: &Test, texts: &[(&str, String)]) -> Result<(), String> {
     Ok(())
 }
 
-/// The part of a reply that is meant. A line that INFO does not have is neither so nor otherwise.
+/// Returns the requested INFO field, or the whole reply if no field was requested. A missing field
+/// is an error.
 fn part(inquiry: &Inquiry, reply: &Reply, name: &str) -> Result<String, String> {
     let text = text(reply);
     let Some(field) = &inquiry.field else { return Ok(text) };
@@ -98,17 +99,17 @@ fn part(inquiry: &Inquiry, reply: &Reply, name: &str) -> Result<String, String> 
         None => {
             let near = suggest::nearest(field, lines().map(|(name, _)| name));
             let near = near.map_or(String::new(), |near| format!("; did you mean `{near}`?"));
-            Err(format!("{name}: INFO has no line `{field}`{near}"))
+            Err(format!("{name}: INFO has no field `{field}`{near}"))
         }
     }
 }
 
-/// A reply as redis-cli prints it into a pipe.
+/// Formats a reply as redis-cli does when its output is a pipe.
 pub(crate) fn text(reply: &Reply) -> String {
     String::from_utf8_lossy(&format::raw(reply)).trim_end().to_owned()
 }
 
-/// A reply in one line.
+/// Shortens a reply to a single line for an error message.
 fn shown(text: &str) -> String {
     let text = text.replace('\n', "\\n");
     match text.char_indices().nth(SHOWN_MAX) {

@@ -15,35 +15,33 @@ use sim_scenario::plan::{Plan, PlannedStep};
 use sim_scenario::step::{RedisCli, Step};
 use sim_store::time::Time;
 
-/// A point in the execution of a script, for backends that keep state of their own about it.
+/// A notification of the script's progress, for backends that track it.
 #[derive(Debug, Clone, Copy)]
 pub enum ScriptEvent<'a> {
-    /// The step with this index is next. Its `at` has not been waited for yet.
+    /// The step with this index is next. The interpreter has not yet waited for its `at` time.
     Reached(usize),
-    /// A step starts.
     Starting,
     /// redis-cli is about to run in the foreground.
     RedisCli(&'a RedisCli),
     /// A step that acts on the cluster or waits has succeeded.
     Completed(&'a PlannedStep),
-    /// A step is over, whether or not it has succeeded.
+    /// A step has ended, successfully or not.
     Left,
-    /// The `for` of a fault has expired. It was holding these messages.
+    /// A fault's `for` duration has expired. Contains the filters of the messages that the fault
+    /// was holding.
     Undone(&'a [MessageFilter]),
 }
 
-/// Nodes, a network and a clock that can run a scenario. `'p` is the lifetime of the plan.
+/// The nodes, network and clock on which a scenario runs. `'p` is the lifetime of the plan.
 ///
-/// The interpreter is the set of inherent methods of `dyn Backend`. Calls go both ways: whenever a backend lets time
-/// pass, it must stop at [`ScriptState::next_timer`] and call `run_due_timers`. So it must never block on a node.
+/// The interpreter is implemented as inherent methods of `dyn Backend`, and calls go both ways:
+/// whenever a backend advances time, it must stop at [`ScriptState::next_timer`] and call
+/// `run_due_timers`. It must therefore never block on a node.
 ///
-/// The provided methods suit a backend that sees nodes only from outside.
+/// The default methods suit a backend that can only observe nodes from the outside.
 pub trait Backend<'p> {
-    /// Returns the scenario.
     fn plan(&self) -> &'p Plan;
-    /// Returns the state of the interpreter.
     fn script(&self) -> &ScriptState;
-    /// Returns the state of the interpreter.
     fn script_mut(&mut self) -> &mut ScriptState;
     /// Reports an event of the run.
     fn emit(&mut self, what: What) -> RunResult;
@@ -51,21 +49,22 @@ pub trait Backend<'p> {
     fn emit_from_timer(&mut self, what: What) -> RunResult {
         self.emit(what)
     }
-    /// Announces the progress of the script.
+    /// Notifies the backend of the script's progress.
     fn notify(&mut self, _event: ScriptEvent<'_>) -> RunResult {
         Ok(())
     }
 
-    /// Returns the current time.
     fn now(&self) -> Time;
-    /// Returns true if time passes only in [`Backend::tick`], so that a late step is an error of the scenario.
+    /// Returns true if time advances only in [`Backend::tick`]. A late step is then an error in the
+    /// scenario.
     fn has_virtual_time(&self) -> bool;
-    /// Lets time pass until something may have changed. Returns false if `end` came first.
+    /// Advances time until the state may have changed. Returns false if `end` is reached first.
     fn tick(&mut self, end: Time) -> RunResult<bool>;
-    /// Lets time pass until `time`.
+    /// Advances the clock to `time`.
     fn advance(&mut self, time: Time) -> RunResult;
-    /// Lets time pass until the goal is reached, or returns false at the deadline. The backend owns this loop because
-    /// the simulator checks the goal after every event, while real servers are polled.
+    /// Advances time until the goal is reached, or returns false at the deadline. The backend owns
+    /// this loop because the simulator checks the goal after every event, while real servers are
+    /// polled.
     fn wait_for(&mut self, goal: &mut WaitGoal<'_>, deadline: Time) -> RunResult<bool>;
 
     /// Returns the state of a node's process.
@@ -80,11 +79,11 @@ pub trait Backend<'p> {
     fn show_logs(&mut self, _nodes: &[NodeNo]) -> RunResult {
         Ok(())
     }
-    /// Returns a hint for an unmet expectation that takes precedence over the condition's own.
+    /// Returns a hint for a failed expectation, which overrides the condition's own hint.
     fn explain_unmet(&self) -> Option<String> {
         None
     }
-    /// Executes `expect invariants`, which needs to observe the inside of nodes.
+    /// Executes `expect invariants`, which requires access to the nodes' internal state.
     fn expect_invariants(&mut self, _which: &[Invariant], _text: &str) -> RunResult {
         Ok(())
     }
@@ -102,26 +101,29 @@ pub trait Backend<'p> {
             self.script().accept(self.plan(), fault.nodes().first().copied(), result)
         })
     }
-    /// Applies the faults of a pattern at their times. It separates nodes whose numbers in `group_of` differ.
+    /// Schedules the faults of a pattern. The pattern separates nodes that have different values in
+    /// `group_of`.
     fn follow(&mut self, turns: Turns, group_of: Vec<usize>);
-    /// Starts a node as soon as it has no process.
+    /// Starts a node as soon as its current process has exited.
     fn start_when_down(&mut self, node: NodeNo);
     /// Begins a step that needs control of a node's machine: `reboot`, `restart … at` or `upgrade`.
     fn change_machine(&mut self, _step: &Step, _stays_down: bool) -> RunResult {
-        self.script().impossible("unsupported step", "only the simulator can do this")
+        self.script().impossible("unsupported step", "this step only works in the simulator")
     }
-    /// Returns true while such a step is still shutting a node down.
+    /// Returns true while a `reboot`, `restart … at` or `upgrade` step is still shutting the node
+    /// down.
     fn is_shutting_down(&self, _node: NodeNo) -> bool {
         false
     }
-    /// Returns true if a node will crash when it reaches a point in its code.
+    /// Returns true if a crash point is armed on the node.
     fn is_armed(&self, _node: NodeNo) -> bool {
         false
     }
 
-    /// Returns the connections for `send`, `listen` and the like. They use the addresses of the scenario.
+    /// Returns the client transport for steps such as `send` and `listen`. It uses the scenario's
+    /// addresses.
     fn transport(&mut self) -> &mut dyn Transport;
-    /// Executes an inquiry that only reads, if possible without disturbing the run.
+    /// Executes a read-only inquiry, without affecting the run if possible.
     fn query(&mut self, inquiry: &Inquiry) -> RunResult<InquiryResult>;
 
     /// Returns the output of `redis-server --version`.
@@ -130,13 +132,13 @@ pub trait Backend<'p> {
     fn run_redis_cli(&mut self, cli: &RedisCli) -> RunResult;
     /// Starts redis-cli for a timer, without waiting for it.
     fn spawn_redis_cli(&mut self, cli: &RedisCli) -> RunResult;
-    /// Returns whether the redis-cli in the background is still running, if there is one.
+    /// Returns whether the background redis-cli is still running, or `None` if there is none.
     fn background_is_running(&self) -> Option<bool>;
-    /// Describes what it is waiting for.
+    /// Describes what the background redis-cli is waiting for.
     fn describe_background(&self) -> Observed {
         "redis-cli is still running".into()
     }
-    /// Reports how it has exited, and sets [`ScriptState::output`].
+    /// Reports the exit of the background redis-cli and sets [`ScriptState::output`].
     fn end_background(&mut self) -> RunResult;
 
     /// Starts the clients of a workload.
@@ -147,11 +149,12 @@ pub trait Backend<'p> {
     fn stop_workload(&mut self, name: &str) -> RunResult;
     /// Audits the writes of a workload.
     fn workload_summary(&mut self, name: &str) -> RunResult<Option<Summary>>;
-    /// Returns true if the records are read, so that a stopped workload is worth an audit.
+    /// Returns true if the sink uses the records. Otherwise, stopped workloads are not audited.
     fn has_reader(&self) -> bool {
         true
     }
-    /// Returns true if summaries contain this figure. Expectations about the others are skipped.
+    /// Returns true if workload summaries contain this figure. Expectations about unsupported
+    /// figures are skipped.
     fn can_count(&self, _figure: Figure) -> bool {
         true
     }

@@ -1,8 +1,7 @@
-//! A client of a cluster, as applications use one: it remembers the owner of each slot, and goes where redirections
-//! point.
+//! A minimal cluster client that caches slot owners and follows redirections.
 //!
-//! It works for steps that wait for its replies. Clients that work while the script goes on, and keep books, are
-//! [workloads](sim_engine::workload).
+//! It is used by steps that wait for their replies. Clients that run concurrently with the script
+//! and record their writes are [workloads](sim_engine::workload).
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
@@ -13,24 +12,23 @@ use sim_store::resp::{Args, Reply, args};
 use sim_store::slot::Slot;
 use sim_store::time::{EventId, Span, Time};
 
-/// How long it waits before it tries once more.
+/// The delay before a retry.
 const PATIENCE: Span = Span::millis(100);
-/// How often it goes elsewhere, or tries once more, for one command.
+/// The maximum number of redirections and retries per command.
 const TRIES: u32 = 100;
 
-/// A client and its connections.
+/// A client that executes one command at a time.
 #[derive(Debug)]
 pub(crate) struct TypingClient {
-    /// The address that it was given.
+    /// The address of the seed node.
     home: SocketAddr,
-    /// Whether it follows redirections.
     follows: bool,
     connections: BTreeMap<SocketAddr, ClientNo>,
     owners: BTreeMap<Slot, SocketAddr>,
     call: Option<PendingCommand>,
 }
 
-/// A command under way.
+/// A command that has not received its final reply.
 #[derive(Debug)]
 struct PendingCommand {
     command: Args,
@@ -38,26 +36,26 @@ struct PendingCommand {
     asking: bool,
     tries: u32,
     stage: TypingStage,
-    /// The event during which it heard what makes it go on.
+    /// The event that caused the next retry, for causal tracing.
     reason: EventId,
 }
 
 #[derive(Debug, Clone, Copy)]
 enum TypingStage {
     Connecting(ClientNo),
-    /// ASKING was sent, and the command behind it.
+    /// ASKING and the command were both sent, and the reply to ASKING is pending.
     Asking(ClientNo),
     Waiting(ClientNo),
-    /// It tries once more at this time.
+    /// Waiting to retry at the given time.
     Resting(Time),
 }
 
-/// Why there is no reply.
+/// The reason why a command got no reply.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum NoReply {
-    /// No process listens: the command was certainly not executed.
+    /// The connection was refused, so the command was not executed.
     Refused,
-    /// The connection was lost: the command was executed, or not.
+    /// The connection was lost, so the command may or may not have been executed.
     Lost,
 }
 
@@ -72,7 +70,8 @@ impl TypingClient {
         }
     }
 
-    /// Begins a command. Its second word is taken for its key; a wrong guess costs a redirection.
+    /// Starts a command. The first argument is assumed to be the key; a wrong guess only costs a
+    /// redirection.
     pub(crate) fn begin(&mut self, net: &mut dyn Transport, command: Args) {
         let slot = command.get(1).map(|key| Slot::of_key(key));
         let known = slot.filter(|_| self.follows).and_then(|slot| self.owners.get(&slot));
@@ -83,7 +82,7 @@ impl TypingClient {
         self.go(net);
     }
 
-    /// When it has to be advanced again, whatever else happens.
+    /// Returns the time of the pending retry, if any.
     pub(crate) fn wakes_at(&self) -> Option<Time> {
         match self.call.as_ref()?.stage {
             TypingStage::Resting(until) => Some(until),
@@ -91,7 +90,7 @@ impl TypingClient {
         }
     }
 
-    /// Goes on if what it waits for is there. Gives the reply when that has come.
+    /// Processes pending events and returns the result once the command has completed.
     pub(crate) fn advance(&mut self, net: &mut dyn Transport) -> Option<Result<Reply, NoReply>> {
         loop {
             let stage = self.call.as_ref()?.stage;
@@ -131,7 +130,6 @@ impl TypingClient {
         }
     }
 
-    /// Closes all connections.
     pub(crate) fn close(&mut self, net: &mut dyn Transport) {
         for client in std::mem::take(&mut self.connections).into_values() {
             net.close(client);
@@ -148,7 +146,7 @@ impl TypingClient {
         Some(result)
     }
 
-    /// Sends the command, or connects first.
+    /// Sends the command, connecting first if necessary.
     fn go(&mut self, net: &mut dyn Transport) {
         let Some(call) = &mut self.call else { return };
         call.stage = match self.connections.get(&call.to) {
@@ -164,7 +162,8 @@ impl TypingClient {
         };
     }
 
-    /// No process listens there: perhaps the node that the client was told first knows which one has taken over.
+    /// Handles a refused connection by retrying on the seed node, which may know the slot's new
+    /// owner. Returns an error if the client gives up.
     fn refused(&mut self, net: &dyn Transport) -> Option<NoReply> {
         let call = self.call.as_mut()?;
         let gone = call.to;
@@ -187,7 +186,7 @@ impl TypingClient {
         self.end(Err(NoReply::Lost))
     }
 
-    /// Whether a reply sends it elsewhere, or asks it to come back later. If so, it is on its way.
+    /// Handles MOVED, ASK and TRYAGAIN. Returns true if the command is being retried.
     fn redirected(&mut self, net: &mut dyn Transport, reply: &Reply) -> bool {
         let (Some(text), Some(call)) = (reply.error(), &mut self.call) else { return false };
         if !self.follows || call.tries >= TRIES {

@@ -42,7 +42,7 @@ impl dyn Backend<'_> + '_ {
         }
     }
 
-    /// Fills in the address for a Redis command that is written as a step.
+    /// Fills in the target address for a step that is a bare Redis command.
     pub(super) fn connect_direct(&self, cli: &RedisCli) -> Option<RedisCli> {
         let Manner::Direct(node) = cli.manner else { return None };
         let runs = |node: &NodeNo| self.status(*node) == ProcessStatus::Running;
@@ -71,7 +71,7 @@ impl dyn Backend<'_> + '_ {
     }
 }
 
-/// Passes a program's output through a pipe. The last program's exit code counts.
+/// Passes a program's output through a pipeline. The result has the exit code of the last filter.
 pub fn put_through(filters: &[Filter], first: Ended) -> Ended {
     filters.iter().fold(first, |input, filter| filter.run(&input.output))
 }

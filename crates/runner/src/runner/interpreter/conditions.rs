@@ -1,6 +1,7 @@
 //! Evaluates conditions on a [`ClusterView`].
 //!
-//! Evaluation is generic because the simulator repeats it after every event. Descriptions and hints are not.
+//! Evaluation is generic over the view because the simulator repeats it after every event.
+//! Descriptions and hints are only built on failure and use dynamic dispatch.
 
 mod found;
 
@@ -12,14 +13,14 @@ use sim_node::wire::flags::Flags;
 use sim_scenario::condition::{Condition, Field, Operand, Sight, State};
 use sim_scenario::plan::Plan;
 
-/// A condition that is asked again and again.
+/// A condition that is evaluated repeatedly.
 pub(crate) struct WatchedCondition<'a> {
     plan: &'a Plan,
     condition: &'a Condition,
     /// The last command's output.
     output: &'a str,
-    /// The node that said no last time: it is asked first the next time, which in a large cluster
-    /// mostly spares asking all others.
+    /// The node that failed the previous evaluation. Checking it first usually avoids scanning a
+    /// large cluster.
     suspect: NodeNo,
 }
 
@@ -91,7 +92,8 @@ impl<'a> WatchedCondition<'a> {
         }
     }
 
-    /// Returns true if a member of the cluster runs, and `holds` accepts all that do. It also gets the node's state.
+    /// Returns true if at least one cluster member is running and `holds` accepts every running
+    /// member. The callback's second argument is true if the node's cluster state is ok.
     fn holds_on_all<V: ClusterView + ?Sized>(
         &mut self,
         view: &V,
@@ -119,7 +121,8 @@ impl<'a> WatchedCondition<'a> {
         Observed { hint, ..Observed::found(&self.describe(view, self.condition)) }
     }
 
-    /// Explains a wait that took no time. Warns if the cluster only looks healthy.
+    /// Explains a wait that took no time. Adds a warning if the cluster looks healthy only because
+    /// a failure has not been detected yet.
     pub(crate) fn already(&self, view: &dyn ClusterView) -> String {
         let is_about_health = match self.condition {
             Condition::Cluster(State::Ok) | Condition::State(_, State::Ok) => true,
@@ -129,10 +132,10 @@ impl<'a> WatchedCondition<'a> {
             _ => false,
         };
         let undetected = is_about_health.then(|| reasons::undetected(self.plan, view)).flatten();
-        undetected.map_or("already so".to_owned(), |why| format!("already so: {why}"))
+        undetected.map_or("already true".to_owned(), |why| format!("already true: {why}"))
     }
 
-    /// What would help, if the condition is not met.
+    /// Returns a hint for a condition that does not hold.
     fn advice(&self, view: &dyn ClusterView, condition: &Condition) -> Option<String> {
         let reason = |node| DownReason::of(self.plan, view, node);
         let says_fail = |node: &NodeNo| view.is_up(*node) && view.state_ok(*node) == Some(false);
@@ -151,7 +154,7 @@ impl<'a> WatchedCondition<'a> {
             Condition::Sees(node, subject, Sight::Pfail | Sight::Fail) if node == subject => {
                 let name = self.plan.name(*node);
                 Some(format!(
-                    "a node never flags itself; `{name} is fail` asks only the other nodes"
+                    "a node never flags itself; `{name} is fail` checks only the other nodes"
                 ))
             }
             Condition::Sees(node, subject, Sight::Master)
@@ -159,7 +162,8 @@ impl<'a> WatchedCondition<'a> {
             {
                 let name = self.plan.name(*node);
                 Some(format!(
-                    "a replica logs why it does not fail over: replace this step by a `wait` and `log {name}`"
+                    "a replica logs why it does not fail over; replace this step with a `wait` \
+                        and `log {name}`"
                 ))
             }
             Condition::State(node, State::Fail)
@@ -173,14 +177,14 @@ impl<'a> WatchedCondition<'a> {
         }
     }
 
-    /// Returns the first part of a condition on several nodes that is false.
+    /// Returns the first false part of a compound condition.
     fn unmet<'c>(&self, view: &dyn ClusterView, condition: &'c Condition) -> Option<&'c Condition> {
         parts(view, condition)
             .find(|part| !WatchedCondition::new(self.plan, part, self.output).holds(view))
     }
 }
 
-/// Returns the parts of a condition on several nodes that count now.
+/// Returns the parts of a compound condition. `Every` skips nodes that are not running.
 fn parts<'c>(
     view: &dyn ClusterView,
     condition: &'c Condition,
@@ -206,7 +210,7 @@ fn sees<V: ClusterView + ?Sized>(view: &V, node: NodeNo, subject: NodeNo, sight:
         }
         _ => looks(&peer, sight),
     };
-    // The usual case, which is checked after every event, needs no iterator.
+    // Fast path: a lookup by ID avoids an iterator in code that runs after every event.
     let is_found = match view.id(subject).and_then(|id| view.find(node, id)) {
         Some(peer) => matches(peer),
         None => entries_for(view, node, subject).any(matches),
@@ -214,8 +218,8 @@ fn sees<V: ClusterView + ?Sized>(view: &V, node: NodeNo, subject: NodeNo, sight:
     is_found != (sight == Sight::Unknown)
 }
 
-/// Returns the entries of a node's table for another node: by its ID, or else by its address, because it has a
-/// temporary ID during the handshake.
+/// Returns the entries for `subject` in a node's table. Falls back to matching by address, because
+/// a peer has a temporary ID during the handshake.
 fn entries_for<V: ClusterView + ?Sized>(
     view: &V,
     node: NodeNo,
@@ -234,7 +238,8 @@ fn epochs_differ<V: ClusterView + ?Sized>(view: &V, node: NodeNo) -> bool {
     epochs.windows(2).all(|pair| pair[0] != pair[1])
 }
 
-/// Returns a number of CLUSTER INFO. Counters of messages that were never sent are left out there (§10.1).
+/// Returns a numeric CLUSTER INFO field. Redis omits message counters that are zero, so a missing
+/// field is 0 (§10.1).
 pub(super) fn number(info: &str, field: &Field) -> u64 {
     info_field(info, &field.0).and_then(|value| value.parse().ok()).unwrap_or(0)
 }

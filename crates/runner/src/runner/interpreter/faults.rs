@@ -1,4 +1,6 @@
-//! Steps that inject faults. One that would change nothing is an error of the scenario, and fails at its step.
+//! Steps that inject faults.
+//!
+//! A fault that would have no effect is treated as an error in the scenario.
 
 use crate::runner::RunResult;
 use crate::runner::interpreter::Backend;
@@ -12,7 +14,7 @@ use sim_store::time::Time;
 /// The message and the label of a diagnostic.
 type NoEffect = (&'static str, &'static str);
 
-const CUTS_NOTHING: NoEffect = ("this cuts nothing", "all these paths are cut already");
+const CUTS_NOTHING: NoEffect = ("this step has no effect", "all these paths are already cut");
 
 impl dyn Backend<'_> + '_ {
     /// Applies a fault, or fails the current step.
@@ -29,7 +31,7 @@ impl dyn Backend<'_> + '_ {
         }
     }
 
-    /// Explains why faults of the network would leave it as it is.
+    /// Returns an error message if the network faults would have no effect.
     fn no_effect(&self, faults: &[Fault]) -> Option<NoEffect> {
         let view = self.view();
         let paths = view.paths();
@@ -43,19 +45,20 @@ impl dyn Backend<'_> + '_ {
             [Fault::Partition(groups)] if self.ground().between(groups).is_empty() => CUTS_NOTHING,
             [Fault::Cut(ways)] if ways.iter().all(is_cut) => CUTS_NOTHING,
             [Fault::Heal] if !paths.impaired().any(|(.., path)| path.cut) => {
-                ("this mends nothing", "nothing is cut")
+                ("this step has no effect", "nothing is cut")
             }
             [Fault::Mend(ways)] if !ways.iter().any(is_cut) => {
-                ("this mends nothing", "none of these paths is cut")
+                ("this step has no effect", "none of these paths is cut")
             }
             [Fault::Delay(..) | Fault::Loss(..), ..] if !faults.iter().any(changes) => {
-                ("this changes nothing", "these paths are already like this")
+                ("this step has no effect", "these paths already have this setting")
             }
             _ => return None,
         })
     }
 
-    /// Schedules the partitions of the step with this number. Returns the time at which the pattern ends.
+    /// Schedules the partitions of a pattern and returns the time at which it ends. `step` is the
+    /// step's number, which seeds random patterns.
     pub(super) fn start_pattern(&mut self, step: u64, pattern: &Pattern) -> RunResult<Time> {
         let (ground, seed) = (self.ground(), self.script().seed);
         let (group_of, turns, end) = match pattern {

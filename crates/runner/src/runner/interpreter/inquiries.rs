@@ -19,7 +19,7 @@ const PERIOD: Span = Span::millis(100);
 pub type InquiryResult = Result<(), String>;
 
 impl dyn Backend<'_> + '_ {
-    /// `send on 7000 config set …`
+    /// Executes a step such as `send on 7000 config set …`.
     pub(super) fn send(&mut self, inquiry: &Inquiry) -> RunResult {
         match self.inquire(inquiry, NEVER)? {
             Ok(()) => Ok(()),
@@ -27,7 +27,7 @@ impl dyn Backend<'_> + '_ {
         }
     }
 
-    /// `expect on 7000 get key = "Hello"`
+    /// Executes a step such as `expect on 7000 get key = "Hello"`.
     pub(super) fn expect_reply(&mut self, inquiry: &Inquiry, text: &str) -> RunResult {
         let verdict = match inquiry.only_asks() {
             true => self.query(inquiry)?,
@@ -39,7 +39,7 @@ impl dyn Backend<'_> + '_ {
         }
     }
 
-    /// `wait until 7005 info master_link_status = up within 10s`
+    /// Executes a step such as `wait until 7005 info master_link_status = up within 10s`.
     pub(super) fn wait_reply(
         &mut self,
         inquiry: &Inquiry,
@@ -51,7 +51,7 @@ impl dyn Backend<'_> + '_ {
         loop {
             match self.inquire(inquiry, deadline) {
                 // The first reply reflects the state before the wait.
-                Ok(Ok(())) => return Ok(last.is_none().then(|| "already so".to_owned())),
+                Ok(Ok(())) => return Ok(last.is_none().then(|| "already true".to_owned())),
                 Ok(Err(found)) => last = Some(found),
                 Err(Halt::TimeUp) if !self.script().stops_on_request() => break,
                 Err(halt) => return Err(halt),
@@ -66,20 +66,21 @@ impl dyn Backend<'_> + '_ {
         Err(self.timed_out(begin, deadline > end, Observed::found(&found)))
     }
 
-    /// Explains why there is no reply at all.
+    /// Describes a missing reply, naming a target node that is not running if there is one.
     pub fn silence(&self, asked: &Asked) -> String {
         let nodes = self.asked(asked);
         let silent = nodes.iter().find(|&&node| self.status(node) != ProcessStatus::Running);
         match silent {
             Some(&node) => {
                 let status = status_word(self.status(node));
-                format!("there was no answer: {} is {status}", self.plan().name(node))
+                format!("no reply: {} is {status}", self.plan().name(node))
             }
-            None => "there was no answer".to_owned(),
+            None => "no reply".to_owned(),
         }
     }
 
-    /// Sends an inquiry as often as it says, or until a reply is unexpected. Halts with `TimeUp` at the deadline.
+    /// Sends an inquiry's command the requested number of times, stopping at the first unexpected
+    /// reply. Halts with `TimeUp` at the deadline.
     pub fn inquire(&mut self, inquiry: &Inquiry, deadline: Time) -> RunResult<InquiryResult> {
         let nodes = self.asked(&inquiry.asked);
         let follows = matches!(inquiry.asked, Asked::Cluster(_));
@@ -87,7 +88,7 @@ impl dyn Backend<'_> + '_ {
         let client = |&node: &NodeNo| TypingClient::new(net.address(node), follows);
         let mut clients: Vec<TypingClient> = nodes.iter().map(client).collect();
         let mut verdict = match nodes.is_empty() {
-            true => Err(Unmet::Unanswered("no node runs".to_owned())),
+            true => Err(Unmet::Unanswered("no node is running".to_owned())),
             false => Ok(None),
         };
         for n in 0..inquiry.times {
@@ -108,7 +109,7 @@ impl dyn Backend<'_> + '_ {
         Ok(answers::conclude(inquiry, verdict))
     }
 
-    /// The nodes that are asked.
+    /// Returns the nodes that an inquiry is sent to.
     pub(super) fn asked(&self, asked: &Asked) -> Vec<NodeNo> {
         match asked {
             Asked::Nodes(nodes) => nodes.clone(),
@@ -120,7 +121,7 @@ impl dyn Backend<'_> + '_ {
         }
     }
 
-    /// Lets time pass until a client's command is answered.
+    /// Sends a command and advances time until it completes.
     fn call(
         &mut self,
         client: &mut TypingClient,

@@ -1,4 +1,5 @@
-//! Clients that keep their connections and collect what arrives: subscribers, and clients of blocking commands.
+//! Listeners: clients that stay connected and collect replies, for subscriptions and blocking
+//! commands.
 
 use crate::runner::RunResult;
 use crate::runner::interpreter::{Already, Backend, answers};
@@ -17,7 +18,8 @@ pub(super) struct Subscriber {
 }
 
 impl dyn Backend<'_> + '_ {
-    /// `listen on 7000 7001 subscribe news`. Earlier listeners disconnect.
+    /// Executes a step such as `listen on 7000 7001 subscribe news`, after disconnecting any
+    /// earlier listeners.
     pub(super) fn listen(&mut self, inquiry: &Inquiry) {
         for listener in std::mem::take(&mut self.script_mut().listeners) {
             self.transport().close(listener.client);
@@ -30,7 +32,7 @@ impl dyn Backend<'_> + '_ {
         }
     }
 
-    /// `wait until listeners heard TEXT within 5s`
+    /// Executes `wait until listeners heard TEXT`.
     pub(super) fn wait_heard(&mut self, text: &str, within: Option<Span>) -> RunResult<Already> {
         let (begin, deadline) = self.begin_wait(within);
         let mut missing = None;
@@ -39,10 +41,10 @@ impl dyn Backend<'_> + '_ {
             missing.is_none()
         });
         self.end_wait(begin, outcome, &|_| missing.clone().unwrap_or_default().into())?;
-        Ok((self.now() == begin).then(|| "already so".to_owned()))
+        Ok((self.now() == begin).then(|| "already true".to_owned()))
     }
 
-    /// `expect listeners heard TEXT`
+    /// Executes `expect listeners heard TEXT`.
     pub(super) fn expect_heard(&mut self, heard: &str, text: &str) -> RunResult {
         match self.first_listener_without(heard) {
             None => self.emit(What::Met(text.to_owned())),
@@ -50,7 +52,7 @@ impl dyn Backend<'_> + '_ {
         }
     }
 
-    /// Names the first listener that has not received a text, with its last message.
+    /// Returns the name and last message of the first listener that has not received `text`.
     fn first_listener_without(&mut self, text: &str) -> Option<String> {
         let mut listeners = std::mem::take(&mut self.script_mut().listeners);
         for listener in &mut listeners {

@@ -1,7 +1,8 @@
 //! The scenario interpreter: it sequences steps, runs timers, resolves names and evaluates conditions.
 //!
-//! *Architecture invariant:* the meaning of a step is defined here and nowhere else. The interpreter reaches nodes only
-//! through a [`Backend`], so the simulator and real servers cannot disagree about what a scenario asks for.
+//! *Architecture invariant:* the meaning of a step is defined here and nowhere else. The
+//! interpreter reaches nodes only through a [`Backend`], so a scenario means the same in the
+//! simulator and on real servers.
 
 mod answers;
 mod backend;
@@ -51,29 +52,30 @@ use timers::Timers;
 /// The explanation for a wait that took no time.
 type Already = Option<String>;
 
-/// The state of the interpreter. A backend stores it.
+/// The interpreter's state, which is owned by the backend.
 pub struct ScriptState {
-    /// The seed of the run.
     pub seed: Seed,
-    /// The position of the current step in the file.
+    /// The byte range of the current step in the scenario file.
     pub span: Bytes,
     /// The output of the last command.
     pub output: String,
-    /// The time at which the run ends at the latest.
+    /// The latest time at which the run can end.
     pub horizon: Time,
-    /// The time at which the user has asked the run to stop.
+    /// The stop time that the user requested, if any.
     until: Option<Time>,
-    /// A foreground command has the terminal, so the output of other programs is held back.
+    /// True while a foreground command owns the terminal. The output of other programs is buffered
+    /// meanwhile.
     pub(crate) terminal_is_taken: bool,
     pub(crate) timers: Timers,
     names: BTreeMap<String, Named>,
-    /// The source of random choices among nodes.
+    /// The random stream for selectors such as `any master`.
     choices: SmallStream,
     listeners: Vec<Subscriber>,
 }
 
 impl ScriptState {
-    /// Returns the state before the first step. The run stops at `until`, if that is before its limit.
+    /// Creates the initial state. The run stops at `until` or at the plan's limit, whichever is
+    /// earlier.
     #[must_use]
     pub fn new(plan: &Plan, seed: Seed, until: Option<Time>) -> ScriptState {
         let limit = Time::ZERO + plan.header.limit;
@@ -96,12 +98,13 @@ impl ScriptState {
         Err(Halt::Failed(Ending::Impossible, Diagnostic::new(message, self.span.clone(), label)))
     }
 
-    /// Ends the run because the outcome of the current step is not the expected one.
+    /// Ends the run because the current step had an unexpected outcome.
     fn unexpected<T>(&self, message: &str, label: String) -> RunResult<T> {
         Err(Halt::Failed(Ending::Unexpected, Diagnostic::new(message, self.span.clone(), label)))
     }
 
-    /// Fails the current step if a fault was rejected. Only faults of a node can be.
+    /// Fails the current step if a fault was rejected. Only faults that target a node can be
+    /// rejected.
     pub(crate) fn accept(
         &self,
         plan: &Plan,
@@ -109,7 +112,7 @@ impl ScriptState {
         result: Result<(), FaultError>,
     ) -> RunResult {
         let (Some(node), Err(error)) = (node, result) else { return Ok(()) };
-        let message = format!("this cannot be done to node {}", plan.name(node));
+        let message = format!("cannot apply this fault to node {}", plan.name(node));
         self.impossible(&message, error.to_string())
     }
 
@@ -118,7 +121,7 @@ impl ScriptState {
         self.until == Some(self.horizon)
     }
 
-    /// Converts the result of a run to its ending and its failure.
+    /// Converts the result of a run into an `Ending` and an optional diagnostic.
     #[must_use]
     pub fn ending(&self, plan: &Plan, result: RunResult) -> (Ending, Option<Diagnostic>) {
         match result {
@@ -131,7 +134,7 @@ impl ScriptState {
     }
 
     pub(crate) fn limit_reached(&self, plan: &Plan) -> Diagnostic {
-        let message = format!("the run has reached its limit of {}", human(plan.header.limit));
+        let message = format!("the run reached its time limit of {}", human(plan.header.limit));
         let (span, label) = match (self.span.is_empty(), plan.steps.first()) {
             (true, Some(first)) => {
                 (first.span.clone(), "before this step: the cluster is still starting")
@@ -149,7 +152,8 @@ impl dyn Backend<'_> + '_ {
         for workload in plan.workloads.iter().filter(|workload| workload.started) {
             self.start_workload(&workload.settings.name);
         }
-        // A step's number seeds its random choices. Questions have none, so adding one does not change the run.
+        // A step's number seeds its random choices. Steps that only inspect the cluster are not
+        // counted, so adding one does not change the run.
         let mut number = 0;
         for (index, step) in plan.steps.iter().enumerate() {
             self.script_mut().span = step.span.clone();
@@ -178,7 +182,7 @@ impl dyn Backend<'_> + '_ {
     fn skip_if_impossible(&mut self, outcome: RunResult, text: &str) -> RunResult {
         match outcome {
             Err(Halt::Failed(Ending::Impossible, why)) if !self.plan().strict => {
-                let already = Some(format!("passed over: {}", why.label));
+                let already = Some(format!("skipped: {}", why.label));
                 self.emit(What::Step(text.to_owned(), Took { time: Span::ZERO, already }))
             }
             other => other,
@@ -187,13 +191,13 @@ impl dyn Backend<'_> + '_ {
 
     fn wait_for_date(&mut self, at: Time) -> RunResult {
         if at < self.now() && self.has_virtual_time() {
-            let label = format!("it is +{} already", human(Span(self.now().0)));
-            return self.script().impossible("the time of this step has passed", label);
+            let label = format!("the time is already +{}", human(Span(self.now().0)));
+            return self.script().impossible("this step is scheduled in the past", label);
         }
         self.advance(at)
     }
 
-    /// Executes one step whose names are resolved.
+    /// Executes one step whose variables have been resolved.
     pub(crate) fn step(&mut self, number: u64, step: &PlannedStep) -> RunResult {
         let text = step.text.as_str();
         self.notify(ScriptEvent::Starting)?;

@@ -1,4 +1,4 @@
-//! Variables: `let`, and the names in braces that refer to them.
+//! Script variables: the `let` step and `{name}` substitution.
 
 use std::collections::BTreeMap;
 
@@ -16,7 +16,7 @@ use sim_scenario::words::Line;
 use sim_store::id::NodeId;
 
 impl dyn Backend<'_> + '_ {
-    /// `let victim = any master`, `let epoch = cluster_my_epoch of 7000`
+    /// Executes a step such as `let victim = any master` or `let epoch = cluster_my_epoch of 7000`.
     pub(super) fn bind(&mut self, name: &str, what: &Nameable, text: &str) -> RunResult {
         let (named, shown) = match what {
             Nameable::Node(selector) => {
@@ -26,8 +26,8 @@ impl dyn Backend<'_> + '_ {
             Nameable::Id(id) => (Named::Id(*id), id.to_string()),
             Nameable::Number(node, field) => {
                 let Some(info) = self.view().info(*node) else {
-                    let label = format!("{} does not run", self.plan().name(*node));
-                    return self.script().impossible("this number cannot be read now", label);
+                    let label = format!("{} is not running", self.plan().name(*node));
+                    return self.script().impossible("cannot read this value", label);
                 };
                 let number = number(&info, field);
                 (Named::Number(number), number.to_string())
@@ -42,13 +42,13 @@ impl dyn Backend<'_> + '_ {
         if found.is_empty() {
             return self
                 .script()
-                .impossible("there is no such node now", "no running node matches");
+                .impossible("no node matches this selector", "only running nodes are considered");
         }
         let index = self.script_mut().choices.below(u32::try_from(found.len()).unwrap_or(u32::MAX));
         Ok(found[index as usize])
     }
 
-    /// A step with its names replaced by what they stand for now.
+    /// Returns the step with its variables replaced by their current values.
     pub(crate) fn resolved(&self, planned: &PlannedStep) -> RunResult<PlannedStep> {
         let view = self.view();
         let resolved = resolve(self.plan(), planned, &self.script().names, &|node| {
@@ -58,14 +58,14 @@ impl dyn Backend<'_> + '_ {
     }
 }
 
-/// Returns the nodes that match a selector, each according to its own table.
+/// Returns the nodes that match a selector. Each node's role is taken from its own view.
 fn select(plan: &Plan, view: &dyn ClusterView, selector: Selector) -> Vec<NodeNo> {
     let master_of = |node| view.myself(node)?.master;
     let follows =
         |replica, master| master_of(replica).is_some_and(|id| Some(id) == view.id(master));
     let as_master = |node| view.myself(node).filter(|myself| myself.flags.is_master());
     let matches = |&node: &NodeNo| match selector {
-        // The master need not run itself.
+        // The master itself does not have to be running.
         Selector::MasterOf(replica) => follows(replica, node),
         _ if view.status(node) != ProcessStatus::Running => false,
         Selector::AnyNode => true,
@@ -79,10 +79,11 @@ fn select(plan: &Plan, view: &dyn ClusterView, selector: Selector) -> Vec<NodeNo
     plan.roster.members().filter(matches).collect()
 }
 
-/// Replaces the names in braces, and parses the step again. `locate` returns the current ID and port of a node.
+/// Substitutes the variables in a step and parses it again. `locate` returns the current ID and
+/// port of a node.
 ///
 /// # Errors
-/// If the step means nothing then.
+/// Returns an error if a node has no ID or if the resulting step is invalid.
 pub fn resolve(
     plan: &Plan,
     planned: &PlannedStep,
@@ -99,7 +100,8 @@ pub fn resolve(
             Meaning::Round => planned.round?.to_string(),
         })
     };
-    // Left as literal text, the ID would make a test for its absence pass.
+    // Reject an ID that cannot be resolved. If it stayed as literal text, a check for its absence
+    // would wrongly pass.
     let lines = planned.lines();
     for piece in lines.iter().flat_map(|line| template::pieces(line)) {
         if let TemplatePiece::Pair(_, braces) = piece
@@ -108,7 +110,7 @@ pub fn resolve(
             && value(braces).is_none()
         {
             let label = format!(
-                "the node has no ID now; keep an earlier one with `let old = {{{braces}}}`"
+                "the node has no ID now; save it earlier with `let old = {{{braces}}}`"
             );
             return Err(Diagnostic::new(
                 format!("`{{{braces}}}` has no value"),

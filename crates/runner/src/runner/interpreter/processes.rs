@@ -8,7 +8,7 @@ use sim_engine::world::{Fault, ProcessStatus};
 use sim_scenario::step::{ProcessAction, Step};
 
 impl dyn Backend<'_> + '_ {
-    /// Executes a step of the script. It waits for processes that start or stop.
+    /// Executes a process step and waits for the processes to start or stop.
     pub(super) fn process(&mut self, action: ProcessAction, nodes: &[NodeNo]) -> RunResult {
         match action {
             ProcessAction::Start | ProcessAction::Restart => {
@@ -32,7 +32,7 @@ impl dyn Backend<'_> + '_ {
         }
     }
 
-    /// Executes the same step for a timer, which must not wait.
+    /// Executes a process step from a timer, without waiting.
     pub(super) fn signal(&mut self, action: ProcessAction, node: NodeNo) -> RunResult {
         let status = self.status(node);
         match (action, status) {
@@ -48,8 +48,9 @@ impl dyn Backend<'_> + '_ {
         }
     }
 
-    /// `reboot` ends when the machines are off. `restart … at` ends when the node accepts clients at its new address,
-    /// or when it has exited if it `stays_down` for some time.
+    /// Executes a machine step and waits for it. `reboot` ends when the machines are off.
+    /// `restart … at` ends when the node accepts clients at its new address or, with `stays_down`,
+    /// when it has exited.
     pub(super) fn change_machine_and_wait(&mut self, step: &Step, stays_down: bool) -> RunResult {
         self.change_machine(step, stays_down)?;
         let nodes = match step {
@@ -64,7 +65,8 @@ impl dyn Backend<'_> + '_ {
         }
     }
 
-    /// Starts a process. Waits for one that is crashing, and stops a running one first for a restart.
+    /// Starts a process. If the old process is crashing, waits for it to exit. For a restart, stops
+    /// it first.
     pub(super) fn launch(&mut self, action: ProcessAction, node: NodeNo) -> RunResult {
         match self.status(node) {
             ProcessStatus::Crashing => self.wait_for_exit(node)?,
@@ -90,7 +92,7 @@ impl dyn Backend<'_> + '_ {
         Ok(())
     }
 
-    /// Waits until a process that was started accepts clients, or has exited.
+    /// Waits until a starting process accepts clients or exits.
     pub(super) fn wait_for_ports(&mut self, node: NodeNo) -> RunResult {
         self.advance_until(NEVER, &mut |run| run.status(node) != ProcessStatus::Starting).map(drop)
     }

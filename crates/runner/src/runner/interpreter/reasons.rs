@@ -1,5 +1,5 @@
-//! What stands in the way of a condition: why nodes say that their cluster fails, which failures no
-//! node has detected yet, which bus ports cannot be reached.
+//! Explanations for failed conditions: why a node reports `cluster_state:fail`, which failures are
+//! still undetected, and which bus ports are unreachable.
 
 use crate::runner::interpreter::view::{ClusterView, PeerEntry, peers};
 use sim_engine::network::{NodeNo, Site};
@@ -12,20 +12,20 @@ use sim_store::id::NodeId;
 use sim_store::rules::majority;
 use sim_store::slot::SLOTS;
 
-/// More nodes than this are counted, not named.
+/// The maximum number of nodes to list by name.
 const NAMED_MAX: usize = 8;
 
-/// The state that a failed wait or expectation has found.
+/// The state observed by a failed wait or expectation.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Observed {
-    /// In a few words.
+    /// A short description of the state.
     pub(crate) found: String,
-    /// What would help.
+    /// A suggested fix.
     pub(crate) hint: Option<String>,
 }
 
 impl Observed {
-    /// Labels the state that a condition found.
+    /// Creates the label for a failed condition from a description of the state.
     pub(crate) fn found(state: &str) -> Observed {
         format!("{FOUND}{state}").into()
     }
@@ -37,20 +37,21 @@ impl<T: Into<String>> From<T> for Observed {
     }
 }
 
-/// Why a node says `cluster_state:fail` (§6.6).
+/// The reason why a node reports `cluster_state:fail` (§6.6).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum DownReason {
-    /// It knows no other node.
+    /// The node knows no other nodes.
     Alone,
-    /// It knows of no slot that has an owner.
+    /// No slot has an owner in the node's view.
     NoSlots,
-    /// It reaches so many of so many masters with slots.
+    /// The node is in a minority. Contains the reachable and total numbers of masters with slots.
     Minority(usize, usize),
-    /// Masters with so many slots have failed, and no replica has taken over.
+    /// Masters have failed and have not been replaced. Contains their names and their total slot
+    /// count.
     Failed(Vec<String>, u32),
-    /// So many slots have no owner.
+    /// The number of slots without an owner.
     Unassigned(u16),
-    /// Nothing any more: a master waits before it serves again.
+    /// The cause has cleared, but the master is still waiting out its rejoin delay.
     Soon,
 }
 
@@ -79,7 +80,7 @@ impl DownReason {
         })
     }
 
-    /// In words, for one node that says so or for several.
+    /// Describes the reason. `several` selects the plural form.
     pub(crate) fn words(&self, several: bool) -> String {
         match self {
             DownReason::Alone if several => "they do not know each other".to_owned(),
@@ -87,7 +88,7 @@ impl DownReason {
             DownReason::NoSlots => "no slot is assigned to any node".to_owned(),
             DownReason::Minority(reachable, masters) => {
                 format!(
-                    "only {reachable} of {masters} masters can be reached, which is no majority"
+                    "only {reachable} of {masters} masters are reachable, which is not a majority"
                 )
             }
             DownReason::Failed(names, slots) => {
@@ -98,13 +99,13 @@ impl DownReason {
                     units::several(*slots as usize, "slot")
                 )
             }
-            DownReason::Unassigned(1) => "1 slot is assigned to no node".to_owned(),
-            DownReason::Unassigned(slots) => format!("{slots} slots are assigned to no node"),
-            DownReason::Soon => "a master waits a moment before it serves again".to_owned(),
+            DownReason::Unassigned(1) => "1 slot is unassigned".to_owned(),
+            DownReason::Unassigned(slots) => format!("{slots} slots are unassigned"),
+            DownReason::Soon => "a master waits briefly before it serves again".to_owned(),
         }
     }
 
-    /// What would help.
+    /// Returns a suggested fix.
     pub(crate) fn hint(&self, plan: &Plan, view: &dyn ClusterView) -> Option<String> {
         let down = || plan.roster.members().filter(|&node| !view.is_up(node));
         match self {
@@ -120,7 +121,7 @@ impl DownReason {
                 let is_cut = view.paths().impaired().any(|(.., path)| path.is_closed());
                 match down.is_empty() {
                     false => Some(format!("not running: {}", listed(&down))),
-                    true => is_cut.then(|| "the network is cut; `heal` mends it".to_owned()),
+                    true => is_cut.then(|| "the network is partitioned; `heal` restores it".to_owned()),
                 }
             }
             DownReason::Soon => None,
@@ -128,25 +129,24 @@ impl DownReason {
     }
 }
 
-/// Returns the name that the node with this ID has in the scenario, or else the ID.
+/// Returns the scenario's name for the node with this ID, falling back to the ID itself.
 pub(super) fn name_of(plan: &Plan, view: &dyn ClusterView, id: NodeId) -> String {
     let node = plan.roster.all().find(|&node| view.id(node) == Some(id));
     node.map_or_else(|| id.to_string(), |node| plan.name(node))
 }
 
-/// Names, or how many there are.
+/// Joins the names, or returns only their count if there are too many.
 pub(crate) fn listed(names: &[String]) -> String {
     if names.len() <= NAMED_MAX { names.join(", ") } else { format!("{} nodes", names.len()) }
 }
 
-/// How long a node takes to detect a failure.
+/// Returns a hint on how long failure detection takes.
 pub(crate) fn detection_takes(view: &dyn ClusterView, node: NodeNo) -> Option<String> {
     let timeout = human(view.node_timeout(node)?);
-    Some(format!("a node suspects another after cluster-node-timeout, which is {timeout}"))
+    Some(format!("a node flags a peer as PFAIL only after cluster-node-timeout, which is {timeout}"))
 }
 
-/// A failure or a partition that no node has detected, if there is one: a node that believes that nothing is wrong
-/// with the cluster is mistaken then.
+/// Describes a node failure or partition that no node has detected yet, if there is one.
 pub(crate) fn undetected(plan: &Plan, view: &dyn ClusterView) -> Option<String> {
     let up: Vec<NodeNo> = plan.roster.members().filter(|&node| view.is_up(node)).collect();
     let is_unmarked = |node: &NodeNo| {
@@ -172,10 +172,10 @@ pub(crate) fn undetected(plan: &Plan, view: &dyn ClusterView) -> Option<String> 
     is_undetected.then(|| "no node has detected the partition yet".to_owned())
 }
 
-/// Why nodes that were told to meet do not find each other.
+/// Explains why nodes that were sent CLUSTER MEET cannot connect to each other.
 pub(crate) fn apart(plan: &Plan, view: &dyn ClusterView, nodes: &[NodeNo]) -> Option<String> {
     if let Some(node) = nodes.iter().find(|&&node| !view.is_up(node)) {
-        return Some(format!("{} does not run", plan.name(*node)));
+        return Some(format!("{} is not running", plan.name(*node)));
     }
     let closed =
         |from: NodeNo, to: NodeNo| view.paths().between(from.into(), to.into()).is_closed();

@@ -1,4 +1,4 @@
-//! The semantics of timers, on a backend that has only processes and a clock.
+//! Tests of timer semantics, on a fake backend that has only processes and a clock.
 
 use std::collections::BTreeSet;
 
@@ -139,7 +139,8 @@ impl<'p> Backend<'p> for Fake<'p> {
     }
 }
 
-/// Returns the faults that the steps apply, the end of the run in milliseconds, and the step that has failed.
+/// Runs the steps and returns the applied faults, the end time in milliseconds, and the failed
+/// step, if any.
 fn run(strict: bool, steps: &[&str]) -> (Vec<String>, u64, Option<(Ending, String)>) {
     let steps = toml::Value::from(steps.to_vec());
     let text = format!(

@@ -1,7 +1,7 @@
-//! Timers: steps with `after`, and the ends of faults with `for`.
+//! Timers for delayed steps (`after`) and for the expiry of faults (`for`).
 //!
-//! A timer fires on time whichever step the script is in, and never lets time pass itself. Timers that are due at the
-//! same moment fire in the order in which they were set.
+//! A timer fires on time regardless of the current step, and never advances time itself. Timers
+//! that are due at the same time fire in the order in which they were set.
 
 use std::collections::BTreeMap;
 use std::mem::replace;
@@ -24,20 +24,19 @@ struct Timer {
 }
 
 enum TimerAction {
-    /// Executes the step, which has this number.
+    /// Executes the step. Contains the step's number.
     Execute(u64),
-    /// Ends the step's faults by applying these.
+    /// Reverts the step by applying these faults.
     Undo(Vec<Fault>),
 }
 
-/// A timer that starts when nodes have died.
+/// A timer that starts only once the given nodes have exited.
 struct AfterDeath {
     nodes: Vec<NodeNo>,
     delay: Span,
     timer: Timer,
 }
 
-/// The pending timers.
 #[derive(Default)]
 pub(crate) struct Timers {
     /// Keyed by due time and sequence number.
@@ -75,13 +74,14 @@ impl ScriptState {
 }
 
 impl dyn Backend<'_> + '_ {
-    /// `after 5s kill 7002`
+    /// Schedules a delayed step, such as `after 5s kill 7002`.
     pub(super) fn schedule_step(&mut self, after: Span, number: u64, step: &PlannedStep) {
         let (at, step) = (self.now() + after, PlannedStep { after: None, ..step.clone() });
         self.script_mut().timers.add(at, Timer { step, action: TimerAction::Execute(number) });
     }
 
-    /// Returns the faults that end a step with `for`. They depend on the network before the step.
+    /// Returns the faults that revert a step with `for`. Must be called before the step runs,
+    /// because the result depends on the prior network state.
     pub(super) fn undo_of(&self, step: &PlannedStep) -> Vec<Fault> {
         match &step.step {
             _ if step.lasts.is_none() => Vec::new(),
@@ -96,7 +96,8 @@ impl dyn Backend<'_> + '_ {
         }
     }
 
-    /// `pause 7001 for 3s` counts from now, `crash 7001 before fsync for 3s` from the crash.
+    /// Schedules the end of a fault. `pause 7001 for 3s` counts from now, while
+    /// `crash 7001 before fsync for 3s` counts from the crash.
     pub(super) fn schedule_undo(&mut self, step: &PlannedStep, undo: Vec<Fault>) {
         let Some(delay) = step.lasts else { return };
         let nodes = match &step.step {
@@ -126,7 +127,7 @@ impl dyn Backend<'_> + '_ {
                 index += 1;
                 continue;
             }
-            // Nodes that still run were disarmed, not killed.
+            // A node that is still running had its crash point disarmed.
             let has_died = nodes.iter().any(|&node| self.status(node) == ProcessStatus::Down);
             let (now, timers) = (self.now(), &mut self.script_mut().timers);
             let AfterDeath { delay, timer, .. } = timers.after_deaths.remove(index);
@@ -136,12 +137,11 @@ impl dyn Backend<'_> + '_ {
         }
     }
 
-    /// Fires the timers that are due.
     pub fn run_due_timers(&mut self) -> RunResult {
         loop {
             let (now, script) = (self.now(), self.script_mut());
             let Some(Timer { step, action }) = script.timers.take_due(now) else { return Ok(()) };
-            // A failure points at the timer's step, not at the one that it interrupts.
+            // Attribute a failure to the timer's step rather than to the interrupted step.
             let span = replace(&mut script.span, step.span.clone());
             match action {
                 TimerAction::Execute(number) => {
@@ -175,7 +175,7 @@ impl dyn Backend<'_> + '_ {
                 return self.spawn_redis_cli(connected.as_ref().unwrap_or(cli));
             }
             Step::Note(text) => return self.emit_from_timer(What::Note(text.clone())),
-            // The parser accepts `after` for no other step.
+            // The parser rejects `after` on all other steps.
             _ => {}
         }
         self.schedule_undo(step, undo);
@@ -200,7 +200,8 @@ impl dyn Backend<'_> + '_ {
         self.emit_from_timer(What::Step(format!("{}: over", step.text), Took::default()))
     }
 
-    /// Fails if the script ends before a step with `after`. A fault with `for` may outlast it.
+    /// Fails if a step with `after` has not run by the end of the script. A pending `for` is
+    /// allowed.
     pub(super) fn check_no_step_is_pending(&mut self) -> RunResult {
         let mut timers = self.script().timers.queue.iter();
         let pending = timers.find(|(_, timer)| matches!(timer.action, TimerAction::Execute(_)));
@@ -208,6 +209,6 @@ impl dyn Backend<'_> + '_ {
         self.script_mut().span = timer.step.span.clone();
         let (now, at) = (human(Span(self.now().0)), human(Span(at.0)));
         let label = format!("it is due at +{at}, but the script ends at +{now}");
-        self.script().unexpected("this step was never done", label)
+        self.script().unexpected("this step never ran", label)
     }
 }

@@ -1,4 +1,4 @@
-//! The state of the nodes, as conditions and selectors see it.
+//! A backend-independent view of node state, used by conditions and selectors.
 
 use std::net::SocketAddr;
 
@@ -10,40 +10,33 @@ use sim_store::id::NodeId;
 use sim_store::slot::Slot;
 use sim_store::time::Span;
 
-/// An entry of a node's table: a line of its CLUSTER NODES.
+/// An entry in a node's table, corresponding to one line of CLUSTER NODES.
 #[derive(Debug, Clone, Copy)]
 pub struct PeerEntry {
-    /// The peer's ID.
     pub id: NodeId,
-    /// Its client address in the scenario.
+    /// The peer's client address, as written in the scenario.
     pub address: Option<SocketAddr>,
-    /// Its flags.
     pub flags: Flags,
-    /// Its master.
     pub master: Option<NodeId>,
-    /// Its configEpoch.
     pub config_epoch: u64,
-    /// Whether the bus link to it exists.
+    /// Whether the outbound bus link to the peer exists.
     pub is_connected: bool,
-    /// The number of its slots.
     pub slot_count: u16,
 }
 
 /// The value of a key on one node.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum KeyValue {
-    /// The key does not exist.
     Missing,
-    /// It is a string.
     String(Vec<u8>),
-    /// It has another type.
+    /// The key holds a type other than string.
     Other,
 }
 
-/// Read-only access to all nodes at one moment.
+/// Read-only access to all nodes at one point in time.
 ///
-/// The methods about a node's cluster state return nothing if it has no process, is not in cluster mode, or
-/// [is silent](ClusterView::is_silent).
+/// Methods that read a node's cluster state return `None` if the node has no process, is not in
+/// cluster mode, or [does not respond](ClusterView::is_silent).
 pub trait ClusterView {
     /// Returns the state of a node's process.
     fn status(&self, node: NodeNo) -> ProcessStatus;
@@ -53,7 +46,7 @@ pub trait ClusterView {
     fn id(&self, node: NodeNo) -> Option<NodeId>;
     /// Returns a node's `cluster-node-timeout`, if it has a process.
     fn node_timeout(&self, node: NodeNo) -> Option<Span>;
-    /// Returns the value of a key on a node, if that has a process.
+    /// Returns the value of a key on a node, or `None` if the node has no process.
     fn key(&self, node: NodeNo, key: &str) -> Option<KeyValue>;
     /// Returns the state of the network.
     fn paths(&self) -> &Paths;

@@ -9,10 +9,11 @@ use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::units::human;
 use sim_store::time::{Span, Time};
 
-/// The end of a `wait until`.
+/// The condition that ends a `wait until` step.
 pub struct WaitGoal<'a> {
     condition: WatchedCondition<'a>,
-    /// Also ends a wait for PFAIL: a node can be marked as FAIL without ever being flagged.
+    /// The FAIL variant of a PFAIL condition. It also ends the wait, because a node can be marked
+    /// as FAIL without first being flagged as PFAIL.
     failed: Option<WatchedCondition<'a>>,
 }
 
@@ -24,7 +25,7 @@ impl WaitGoal<'_> {
 }
 
 impl dyn Backend<'_> + '_ {
-    /// Lets time pass until `is_done` returns true, or returns false at the deadline.
+    /// Advances time until `is_done` returns true. Returns false if the deadline is reached first.
     pub fn advance_until(
         &mut self,
         deadline: Time,
@@ -45,7 +46,8 @@ impl dyn Backend<'_> + '_ {
         (begin, within.map_or(NEVER, |within| begin + within))
     }
 
-    /// Converts the outcome of a wait to that of its step. `describe` explains a timeout.
+    /// Converts the outcome of a wait into a step result. `describe` is called to explain a
+    /// timeout.
     pub(super) fn end_wait(
         &mut self,
         begin: Time,
@@ -62,7 +64,7 @@ impl dyn Backend<'_> + '_ {
         Err(self.timed_out(begin, at_limit, found))
     }
 
-    /// `wait until CONDITION`
+    /// Executes `wait until CONDITION`.
     pub(super) fn wait_until(
         &mut self,
         condition: &Condition,
@@ -78,7 +80,7 @@ impl dyn Backend<'_> + '_ {
         Ok((self.now() == begin).then(|| goal.condition.already(&*self.view())))
     }
 
-    /// `wait for redis-cli`
+    /// Executes `wait for redis-cli`.
     pub(super) fn wait_for_background(&mut self, within: Option<Span>) -> RunResult<Already> {
         let (begin, deadline) = self.begin_wait(within);
         if self.background_is_running().is_none() {
@@ -88,7 +90,7 @@ impl dyn Backend<'_> + '_ {
             self.advance_until(deadline, &mut |run| run.background_is_running() != Some(true));
         self.end_wait(begin, outcome, &|run| run.describe_background())?;
         self.end_background()?;
-        Ok((self.now() == begin).then(|| "it had ended already".to_owned()))
+        Ok((self.now() == begin).then(|| "already exited".to_owned()))
     }
 
     /// Returns the failure of a wait that has reached its own deadline, or the limit of the run.
@@ -100,12 +102,12 @@ impl dyn Backend<'_> + '_ {
             return Halt::Failed(Ending::InVain, failure.maybe_hint(hint));
         }
         let limit = human(self.plan().header.limit);
-        let message = format!("timed out after {waited}: the run has reached its limit of {limit}");
-        let hint = hint.unwrap_or_else(|| "`limit` at the top of the file sets it".to_owned());
+        let message = format!("timed out after {waited}: the run reached its time limit of {limit}");
+        let hint = hint.unwrap_or_else(|| "raise `limit` at the top of the file".to_owned());
         Halt::Failed(Ending::Limit, Diagnostic::new(message, span, found).hint(hint))
     }
 
-    /// `expect CONDITION`
+    /// Executes `expect CONDITION`.
     pub(super) fn expect(&mut self, condition: &Condition, text: &str) -> RunResult {
         let mut watched = WatchedCondition::new(self.plan(), condition, &self.script().output);
         let view = self.view();

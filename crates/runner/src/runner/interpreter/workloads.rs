@@ -6,7 +6,7 @@ use crate::runner::record::{self, What};
 use sim_scenario::step::{WorkloadOperand, WorkloadQuestion};
 
 impl dyn Backend<'_> + '_ {
-    /// `stop workload NAME`
+    /// Executes `stop workload NAME`.
     pub(super) fn stop_and_report_workload(&mut self, name: &str, text: &str) -> RunResult {
         let begin = self.now();
         self.stop_workload(name)?;
@@ -33,7 +33,7 @@ impl dyn Backend<'_> + '_ {
         Ok(())
     }
 
-    /// `expect workload NAME FIGURE COMPARISON OPERAND`
+    /// Executes `expect workload NAME FIGURE COMPARISON OPERAND`.
     pub(super) fn expect_workload(
         &mut self,
         name: &str,
@@ -48,7 +48,7 @@ impl dyn Backend<'_> + '_ {
         let Some(summary) = self.workload_summary(name)? else { return Ok(()) };
         let found = summary.figure(figure);
         let (other, label) = match operand {
-            WorkloadOperand::Number(number) => (number, format!("it is {found}")),
+            WorkloadOperand::Number(number) => (number, format!("the actual value is {found}")),
             WorkloadOperand::Figure(asked) => {
                 let other = summary.figure(asked);
                 (other, format!("`{}` is {found}, `{}` is {other}", figure.name(), asked.name()))

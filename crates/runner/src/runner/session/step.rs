@@ -20,10 +20,12 @@ use sim_scenario::step::Step;
 use sim_scenario::units::human;
 use sim_store::time::{Span, Time};
 
-/// The bound of a `wait until` without `within`. The limit of a session is a year, far too long to wait for.
+/// The timeout of a `wait until` without `within`. A session's own limit of a year is too long to
+/// serve as one.
 pub const DEFAULT_WAIT: Span = Span::secs(300);
 
-/// A step that has been accepted. [`LiveSession::finish_step`] must follow.
+/// A step that has been parsed and is ready to run. Its result must be passed to
+/// [`LiveSession::finish_step`].
 pub struct RunningStep {
     line: String,
     plan: Plan,
@@ -52,8 +54,8 @@ pub struct FinishedStep {
 }
 
 impl RunningStep {
-    /// Returns true if the step only observes the cluster, so that the session can continue after it is cancelled.
-    /// No scenario could replay half of any other step and then go on.
+    /// Returns true if the step only observes the cluster, so that the session can continue after
+    /// cancelling it. A scenario could not replay any other step partially and then continue.
     #[must_use]
     pub fn is_cancellable(&self) -> bool {
         matches!(self.work, StepWork::OnCopy(_))
@@ -79,7 +81,7 @@ impl RunningStep {
             }
             StepWork::OnCopy(copy) => {
                 let (inquiry, world) = *copy;
-                // A replay waits for a silent node no longer than this either.
+                // Use the same timeout for an unresponsive node as a replay would.
                 let (seed, deadline) = (plan.header.seed, Some(begin + USUAL_LIMIT));
                 let verdict = ask::in_copy(&plan, seed, &inquiry, world, deadline, Some(pacer))
                     .unwrap_or_else(|cause| Some(Err(cause.to_string())));
@@ -96,10 +98,10 @@ impl RunningStep {
 }
 
 impl LiveSession<'_> {
-    /// Executes a step of a scenario to its end.
+    /// Executes one step to completion.
     ///
     /// # Errors
-    /// If it is invalid, cannot be executed, or expects something that is not true.
+    /// Returns an error if the step is invalid, cannot be executed, or has an unmet expectation.
     pub fn step(&mut self, line: &str) -> Result<StepResult, StepError> {
         let finished = self.start_step(line)?.run(&mut |_| ControlFlow::Continue(()));
         self.finish_step(finished)
@@ -108,13 +110,13 @@ impl LiveSession<'_> {
     /// Parses a step and prepares it to run.
     ///
     /// # Errors
-    /// If it is invalid.
+    /// Returns an error if the step is invalid.
     pub fn start_step(&mut self, line: &str) -> Result<RunningStep, StepError> {
         let mut line = line.to_owned();
         let plan = self.plan_of(&line)?;
         let mut step = plan.steps.last().cloned().ok_or_else(|| StepError::invalid("no step"))?;
         if step.at.is_some() {
-            return Err(StepError::invalid("a step is done at once here: leave its time out"));
+            return Err(StepError::invalid("steps in a session run immediately; remove the `at` time"));
         }
         if let Step::WaitUntil(_, limit @ None)
         | Step::WaitReply(_, limit @ None)
@@ -158,10 +160,10 @@ impl LiveSession<'_> {
         }
     }
 
-    /// Takes the run back from a step, and records the step.
+    /// Takes the run back from a finished step and records the step.
     ///
     /// # Errors
-    /// If the step failed or was cancelled.
+    /// Returns an error if the step failed or was cancelled.
     pub fn finish_step(&mut self, finished: FinishedStep) -> Result<StepResult, StepError> {
         let FinishedStep { line, step, begin, run, is_cancellable, output, outcome } = finished;
         let mut took = Span::ZERO;
@@ -183,7 +185,8 @@ impl LiveSession<'_> {
         outcome.map(|()| StepResult { output, took })
     }
 
-    /// Executes the client actions that the step has left in the queue, before anything else can overtake them.
+    /// Executes the client actions that were queued during the step, so that later actions cannot
+    /// overtake them.
     fn catch_up(&mut self) {
         self.acted = Some((self.now(), Actor::Step));
         if let Some(last) = self.stage().external.last().filter(|_| !self.is_cut_short) {
@@ -199,7 +202,7 @@ impl StepError {
             Halt::Failed(ending, why) => {
                 StepError::of(&why, matches!(ending, Ending::Unexpected | Ending::InVain))
             }
-            Halt::TimeUp => StepError::invalid("the session has reached its end"),
+            Halt::TimeUp => StepError::invalid("the session reached its time limit"),
             Halt::Unheard => StepError::invalid("the step was interrupted"),
         }
     }

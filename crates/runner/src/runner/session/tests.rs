@@ -1,4 +1,5 @@
-//! Tests of sessions and their recordings.
+//! Tests of sessions and their replay.
+
 
 use std::ops::ControlFlow;
 use std::sync::Arc;
@@ -47,7 +48,6 @@ fn connect(session: &mut LiveSession<'_>, port: u16) -> u32 {
     client
 }
 
-/// What clients have heard.
 fn replies(session: &mut LiveSession<'_>) -> Vec<ClientEvent> {
     std::iter::from_fn(|| session.heard()).map(|(_, event)| event).collect()
 }
@@ -123,7 +123,7 @@ fn steps_and_conditions_do_not_reload_the_scenario() {
     assert_eq!(replay(&session), (Ending::Done, session.fingerprint()));
 }
 
-/// What a real server says that has this name and no slots.
+/// Encodes a bus packet from a real server that owns no slots.
 fn packet(kind: MessageType) -> Vec<u8> {
     let mut ids = Ids::new();
     let sender = ids.intern("9f876cbd724438705f7a5ee8bfda9c4d7999aaba".parse().unwrap());
@@ -156,11 +156,11 @@ fn a_session_with_a_real_server_goes_the_same_from_its_recording() {
         }
     }
     assert_eq!(session.holds("7000 sees 7100 master"), Ok(true));
-    assert_eq!(session.holds("7002 sees 7100 connected"), Ok(true), "it was told of it");
+    assert_eq!(session.holds("7002 sees 7100 connected"), Ok(true), "learned through gossip");
     let link = session.connect_as_server(from, to);
     session.act_as_server(link, RemoteAct::Say(packet(MessageType::Ping)));
     session.pass(session.now() + Span::secs(20));
-    assert_eq!(session.holds("7000 sees 7100 fail"), Ok(true), "it answers no more");
+    assert_eq!(session.holds("7000 sees 7100 fail"), Ok(true), "the server stopped replying");
     let text = session.scenario(true).unwrap();
     let plan = read(&text).unwrap_or_else(|rejected| panic!("{}", rejected.render()));
     let again = runner::run(&plan, &runner::Options::default(), &mut Silence);
@@ -254,7 +254,6 @@ fn the_limit_of_a_scenario_bounds_its_script_and_not_the_session() {
     }
 }
 
-/// Something that happens in a session.
 #[derive(Debug, Clone)]
 enum Deed {
     Connect(u16),

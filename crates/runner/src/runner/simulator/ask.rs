@@ -12,8 +12,8 @@ use sim_scenario::plan::Plan;
 use sim_store::rng::Seed;
 use sim_store::time::Time;
 
-/// Sends an inquiry in a world that is then dropped. Returns `None` if the pacer cancels it, and an error if the copy
-/// exceeds the memory budget.
+/// Sends an inquiry in a disposable copy of the world. Returns `None` if the pacer cancels it, and
+/// an error if the copy exceeds the memory budget.
 pub(crate) fn in_copy(
     plan: &Plan,
     seed: Seed,

@@ -139,7 +139,7 @@ impl<'a> Backend<'a> for Runner<'a> {
             Step::RestartAt(node, to) => self.begin_restart_at(*node, *to, stays_down)?,
             Step::Upgrade(nodes, version) => {
                 for &node in nodes {
-                    // The nodes of a plan exist.
+                    // This cannot fail, because every node in a plan exists.
                     let _ = self.stage.world.upgrade(node, *version);
                 }
             }
@@ -192,7 +192,7 @@ impl<'a> Backend<'a> for Runner<'a> {
         self.terminals
             .background
             .as_ref()
-            .map_or_else(|| "there is none".into(), |it| self.awaited_by(it))
+            .map_or_else(|| "no redis-cli is running in the background".into(), |it| self.awaited_by(it))
     }
 
     fn end_background(&mut self) -> RunResult {

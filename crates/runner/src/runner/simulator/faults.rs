@@ -1,7 +1,7 @@
-//! Injects faults, and checks that each has an effect.
+//! Injects faults and checks that each one has an effect.
 //!
-//! A lesson whose fault does not come teaches nothing, so a fault that nothing ever met fails when it ends, or when the
-//! script does.
+//! A fault that never affects anything usually indicates a mistake in the scenario. In strict mode
+//! it fails the run when the fault or the script ends.
 
 use crate::runner::record::Ending;
 use crate::runner::simulator::Runner;
@@ -16,7 +16,7 @@ use sim_scenario::source::Bytes;
 use sim_scenario::units;
 use sim_store::time::{Time, Wall};
 
-/// Paths, each from one site to another.
+/// A list of directed network paths.
 type Ways = Vec<(Site, Site)>;
 
 /// The faults that have yet to show an effect.
@@ -26,9 +26,9 @@ pub(super) struct TrackedFaults {
     pub(super) waiting: Vec<PendingFault>,
 }
 
-/// A fault of the network that is in force.
+/// An active network fault.
 struct InForce {
-    /// Where it stands in the file.
+    /// The byte range of the fault's step in the scenario file.
     span: Bytes,
     since: Time,
     paths: Affected,
@@ -36,16 +36,16 @@ struct InForce {
     is_cut: bool,
 }
 
-/// The paths that a fault is about.
+/// The paths that a network fault affects.
 pub(super) enum Affected {
-    /// Those between nodes of different groups, by the group of each node.
+    /// All paths between nodes of different groups. Contains each node's group.
     Between(Vec<usize>),
-    /// These.
+    /// An explicit list of paths.
     Ways(Ways),
 }
 
 impl InForce {
-    /// Whether something has met it.
+    /// Returns true if the fault has affected any traffic.
     fn has_hit(&self, world: &World) -> bool {
         world.hits().any(|(from, to, at)| at >= self.since && self.covers(from, to))
     }
@@ -62,7 +62,7 @@ impl InForce {
 }
 
 impl Runner<'_> {
-    /// Applies the faults of a step, and remembers those that must have an effect.
+    /// Applies the faults of a step and tracks those that must have an effect.
     pub(super) fn inject_tracked(&mut self, faults: &[Fault]) -> RunResult {
         match faults {
             [Fault::Partition(groups)] => {
@@ -98,21 +98,21 @@ impl Runner<'_> {
             Fault::ClockJump(node, by) => self.clock_can_show(node, by)?,
             Fault::Drift(node, drift) if drift == self.stage.world.drift(node) => {
                 let name = self.plan.name(node);
-                let label = format!("the clock of node {name} already runs like this");
-                return self.script.impossible("this changes nothing", label);
+                let label = format!("the clock of node {name} already has this drift");
+                return self.script.impossible("this step has no effect", label);
             }
             _ => {}
         }
         self.interpreter().must_apply(fault)
     }
 
-    /// A clock has to show a date that a scenario could start at.
+    /// Fails if a jump would move a node's clock outside the range of dates that scenarios support.
     fn clock_can_show(&self, node: NodeNo, by: i64) -> RunResult {
         let shown = self.stage.world.clock(node).0.checked_add_signed(by);
         match shown.is_some_and(|shown| units::can_be_lived_in(Wall(shown))) {
             true => Ok(()),
             false => {
-                let label = "what it would show is not between the years 1970 and 2099";
+                let label = "the date must be between the years 1970 and 2099";
                 self.script.impossible("the clock would be out of range", label)
             }
         }
@@ -123,7 +123,7 @@ impl Runner<'_> {
         self.faults.in_force.push(InForce { span, since, paths, is_cut });
     }
 
-    /// The script is over: what was broken has broken something by now.
+    /// Checks at the end of the script that every remaining fault has had an effect.
     pub(crate) fn every_fault_has_done_something(&mut self) -> RunResult {
         let all = std::mem::take(&mut self.faults.in_force);
         self.each_has_hit(&all)?;
@@ -133,17 +133,17 @@ impl Runner<'_> {
     fn each_has_hit(&self, faults: &[InForce]) -> RunResult {
         match faults.iter().find(|fault| !fault.has_hit(&self.stage.world)) {
             Some(idle) if self.plan.strict => {
-                self.never_came(&idle.span, "nothing was sent on these paths while it was in force")
+                self.never_came(&idle.span, "nothing was sent on these paths while the fault was active")
             }
             _ => Ok(()),
         }
     }
 
-    /// A fault was brought about, and made no difference.
+    /// Fails the run because a fault had no effect.
     pub(crate) fn never_came<T>(&self, span: &Bytes, label: &str) -> RunResult<T> {
         let message = "this fault had no effect";
         let mistake = Diagnostic::new(message, span.clone(), label);
-        let hint = "leave it out, or let more time pass before it ends";
+        let hint = "remove the fault, or let more time pass before it ends";
         Err(Halt::Failed(Ending::Unexpected, mistake.hint(hint)))
     }
 }

@@ -1,4 +1,4 @@
-//! Holding invariants against a run, if that is asked for.
+//! Invariant checking during a simulated run.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -15,7 +15,7 @@ use sim_scenario::step::Step;
 use sim_scenario::units::human;
 use sim_store::time::Span;
 
-/// The judge that holds invariants against the run, if that is asked for.
+/// Creates an invariant checker if the options or an `expect invariants` step require one.
 pub(crate) fn judge(plan: &Plan, options: &Options, world: &World) -> Option<Rc<RefCell<Judge>>> {
     let asks = |step: &PlannedStep| matches!(step.step, Step::ExpectInvariants(_));
     let is_asked = options.judged || plan.steps.iter().any(asks);
@@ -23,15 +23,15 @@ pub(crate) fn judge(plan: &Plan, options: &Options, world: &World) -> Option<Rc<
 }
 
 impl Runner<'_> {
-    /// `expect invariants hold`
+    /// Executes `expect invariants hold`.
     pub(crate) fn check_invariants(&mut self, which: &[Invariant], text: &str) -> RunResult {
         match self.first_breach(which) {
             None => self.emit(What::Met(text.to_owned())),
             Some(breach) => {
-                let message = format!("the invariant `{}` is broken", breach.invariant);
+                let message = format!("invariant `{}` was violated", breach.invariant);
                 let mistake =
                     Diagnostic::new(message, self.script.span.clone(), told(&breach, self.plan));
-                let mistake = mistake.hint(format!("it says: {}", breach.invariant.sentence()));
+                let mistake = mistake.hint(format!("invariant: {}", breach.invariant.sentence()));
                 Err(Halt::Failed(Ending::Unexpected, mistake))
             }
         }
@@ -44,7 +44,7 @@ impl Runner<'_> {
     }
 }
 
-/// What was wrong, when, and with which nodes.
+/// Describes a violation, with its time and the nodes involved.
 pub(crate) fn told(breach: &Breach, plan: &Plan) -> String {
     let nodes: Vec<String> = breach.nodes.iter().map(|&node| plan.name(node)).collect();
     let of = if nodes.is_empty() { String::new() } else { format!(" ({})", nodes.join(", ")) };

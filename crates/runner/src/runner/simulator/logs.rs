@@ -1,5 +1,6 @@
-//! The logs of all nodes, as an observer of the world collects them. Lines are kept only as long as something
-//! is still to read them.
+//! Collects the logs of all nodes.
+//!
+//! A line is retained only if a later step may still show it.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -13,37 +14,36 @@ use sim_scenario::step::{Command, Step};
 use sim_store::id::Ids;
 use sim_store::text::log::Level;
 
-/// The lines that are still to be read.
+/// The retained log lines of all nodes.
 #[derive(Debug, Default)]
 pub(crate) struct LogBook {
-    /// The log of each node.
     logs: Vec<KeptLog>,
-    /// The lines that came in since they were last looked at, if they are shown as they come.
+    /// Lines that have not been shown yet, if live logging is enabled.
     fresh: Option<Vec<LogLine>>,
-    /// The place of the step that is being done.
+    /// The index of the current step.
     place: usize,
 }
 
-/// What is kept of a node's log.
+/// The retained part of one node's log.
 #[derive(Debug, Default)]
 struct KeptLog {
     lines: Vec<LogLine>,
-    /// The last line of all, kept in any case.
+    /// The most recent line, which is always retained.
     last: String,
-    /// How many lines a `log` step has shown.
+    /// The number of lines that `log` steps have already shown.
     shown: usize,
-    /// The place behind the last step that shows new lines.
+    /// The index after the last `log` step for this node.
     news_until: usize,
-    /// The place behind the last step that shows the whole file.
+    /// The index after the last step that shows the whole log file.
     file_until: usize,
 }
 
-/// The log book, which the world writes into.
+/// The log store, shared between the runner and the world's observer.
 pub(crate) type SharedLogBook = Rc<RefCell<LogBook>>;
 
 impl Observer for LogBook {
     fn wants(&self) -> Wants {
-        // Each process writes only what its own `loglevel` lets through.
+        // Request every level; each node already filters by its own `loglevel`.
         Wants { log: Some(Level::Debug), ..Wants::default() }
     }
 
@@ -64,7 +64,8 @@ impl Observer for LogBook {
 }
 
 impl LogBook {
-    /// A book for the steps of a script. Lines are shown as they come if they are `live`.
+    /// Creates a store that retains the lines that `steps` will show. With `live`, it also queues
+    /// every new line.
     pub(crate) fn new(nodes: usize, steps: &[PlannedStep], live: bool) -> LogBook {
         let mut logs: Vec<KeptLog> = std::iter::repeat_with(KeptLog::default).take(nodes).collect();
         for (place, step) in steps.iter().enumerate() {
@@ -80,7 +81,7 @@ impl LogBook {
                 false => log.news_until = place + 1,
             };
             match step.has_names {
-                // Which node a name stands for is known only when the step is done.
+                // A variable is resolved only when the step runs, so it could refer to any node.
                 true => logs.iter_mut().for_each(keep),
                 false => named.iter().for_each(|node| keep(&mut logs[node.index()])),
             }
@@ -88,22 +89,22 @@ impl LogBook {
         LogBook { logs, fresh: live.then(Vec::new), place: 0 }
     }
 
-    /// The step at this place of the script is done next.
+    /// Sets the index of the current step.
     pub(crate) fn reach(&mut self, place: usize) {
         self.place = place;
     }
 
-    /// Whether lines came in that were not shown yet, although they are to be as they come.
+    /// Returns true if live lines are waiting to be shown.
     pub(crate) fn has_fresh(&self) -> bool {
         self.fresh.as_ref().is_some_and(|fresh| !fresh.is_empty())
     }
 
-    /// The lines that came in since the last call.
+    /// Takes the live lines that have arrived since the last call.
     pub(crate) fn take_fresh(&mut self) -> Vec<LogLine> {
         self.fresh.as_mut().map(std::mem::take).unwrap_or_default()
     }
 
-    /// A node's lines since its log was last shown.
+    /// Takes the lines that a node has logged since its log was last shown.
     pub(crate) fn take_new(&mut self, node: NodeNo) -> Vec<LogLine> {
         let log = &mut self.logs[node.index()];
         let new = log.lines[log.shown..].to_vec();
@@ -111,24 +112,23 @@ impl LogBook {
         new
     }
 
-    /// Takes everything that was written so far for shown.
+    /// Marks all lines so far as shown.
     pub(crate) fn pass_over_all(&mut self) {
         self.logs.iter_mut().for_each(|log| log.pass_over(self.place));
     }
 
-    /// The last line that a node wrote.
     pub(crate) fn last_of(&self, node: NodeNo) -> &str {
         &self.logs[node.index()].last
     }
 
-    /// Everything that a node ever wrote, if a step shows the whole file.
+    /// Returns a node's retained lines. This is the complete log if a step shows the whole file.
     pub(crate) fn all_of(&self, node: NodeNo) -> impl Iterator<Item = &LogLine> {
         self.logs[node.index()].lines.iter()
     }
 }
 
 impl KeptLog {
-    /// Takes all lines for shown, and keeps them only for a step that shows the whole file.
+    /// Marks all lines as shown, and drops them unless a later step shows the whole file.
     fn pass_over(&mut self, place: usize) {
         if place >= self.file_until {
             self.lines.clear();

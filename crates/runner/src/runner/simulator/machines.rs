@@ -19,7 +19,7 @@ impl Runner<'_> {
         if self.stage.world.address(node) == to {
             return self
                 .script
-                .impossible("this changes no address", "the node already has this one");
+                .impossible("this step has no effect", "the node already has this address");
         }
         let is_free = self.stage.world.check_address(node, to);
         self.script.accept(self.plan, Some(node), is_free)?;
@@ -31,12 +31,12 @@ impl Runner<'_> {
         self.script.accept(self.plan, Some(node), ends)
     }
 
-    /// Begins to shut down the machines of some nodes, as far as they have power.
+    /// Begins shutting down the machines that are still powered on.
     pub(crate) fn shut_down(&mut self, nodes: &[NodeNo]) -> RunResult {
         let has_power = |node: &&NodeNo| self.stage.world.has_power(**node);
         let mut on: Vec<NodeNo> = nodes.iter().filter(has_power).copied().collect();
         if on.is_empty() {
-            on = nodes.to_vec(); // The first one says what is wrong.
+            on = nodes.to_vec(); // Let the first node produce the error.
         }
         on.into_iter().try_for_each(|node| {
             let ends = self.stage.shut_down(node);

@@ -33,8 +33,9 @@ impl Runner<'_> {
         Halt::Failed(Ending::Impossible, mistake.hint(hint))
     }
 
-    /// Fails if this process cannot allocate the node tables of a formed cluster. They are not part of the budget,
-    /// because their size is known in advance and only the machine limits it.
+    /// Fails if this process cannot allocate the node tables of a formed cluster. The tables are
+    /// excluded from the memory budget because their size is known in advance and only the host
+    /// limits it.
     pub(crate) fn check_node_tables(&self) -> RunResult {
         let nodes = self.plan.formation.map_or(0, |formation| formation.nodes());
         let bytes = nodes * nodes * BYTES_PER_PAIR;

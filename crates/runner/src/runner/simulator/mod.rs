@@ -49,24 +49,24 @@ pub(super) struct Runner<'a> {
     pub(super) stage: Stage,
     pub(super) script: ScriptState,
     logs: SharedLogBook,
-    /// The start of the script.
+    /// The time at which the script started.
     began: Time,
     terminals: BackgroundTerminals,
-    /// Whether the last character that was printed did not end its line.
+    /// True if the last program output did not end with a newline.
     line_is_open: bool,
     rest: EarlyEnd,
     /// The time of the next progress report.
     progress: Time,
     faults: TrackedFaults,
     recent: RecentChanges,
-    /// Checks the invariants, if that is requested.
+    /// The invariant checker, if checking is enabled.
     judge: Option<Rc<RefCell<Judge>>>,
-    /// Returns true if the violations so far are all that the run is for.
+    /// A callback that returns true once the violations found so far are enough to end the run.
     pub(super) is_enough: Option<&'a dyn Fn(&Report) -> bool>,
     pub(super) pacer: Option<Pacer<'a>>,
 }
 
-/// A run between two steps, without the plan that they belong to.
+/// The state of a run between two steps, detached from its plan.
 pub(super) struct Suspended {
     pub(super) stage: Stage,
     script: ScriptState,
@@ -173,7 +173,7 @@ impl<'a> Runner<'a> {
         let summary =
             Summary { ending, failure, stats: world.stats(), fingerprint: world.fingerprint() };
         let report = self.judge.take().map(|judge| judge.borrow_mut().report(world, crew).clone());
-        // A sink that has cancelled the run needs no end.
+        // Ignore cancellation by the sink, since the run is over anyway.
         let _ = self.emit(What::End(Box::new(summary.clone())));
         Finished { summary, world: self.stage.world, began: self.began, report }
     }
@@ -195,7 +195,7 @@ impl<'a> Runner<'a> {
     }
 }
 
-/// Returns the workloads of a plan, none of which has started.
+/// Creates the plan's workloads without starting them.
 fn workloads(plan: &Plan, seed: Seed, world: &mut World) -> ClientGroups {
     let addresses: Vec<SocketAddr> = plan.nodes.iter().map(|node| node.address).collect();
     let members: Vec<NodeNo> = plan.roster.members().collect();
@@ -205,7 +205,8 @@ fn workloads(plan: &Plan, seed: Seed, world: &mut World) -> ClientGroups {
     ClientGroups::new(workloads.collect(), world)
 }
 
-/// Whether a step prints what a node has logged, so that a later one may expect something of it.
+/// Returns true if a step prints a node's log file. A later step may check that output, so logs
+/// must be collected.
 fn shows_a_log_file(plan: &Plan) -> bool {
     let log = |step: &PlannedStep| matches!(&step.step, Step::Command(Command::Show(it)) if it.file == DocumentFile::Log);
     plan.steps.iter().any(log)

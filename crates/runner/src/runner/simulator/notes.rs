@@ -15,7 +15,7 @@ use sim_scenario::step::{ProcessAction, RedisCli, Step};
 use sim_scenario::units::human;
 use sim_store::time::{Span, Time};
 
-/// The recent steps whose effects need time to spread.
+/// Recent steps whose effects take time to propagate.
 #[derive(Debug, Default)]
 pub(crate) struct RecentChanges {
     /// The last fault, unless the script has started or resumed a node since.
@@ -28,7 +28,7 @@ pub(crate) struct RecentChanges {
 struct RecentFault {
     step: String,
     at: Time,
-    /// A node whose process was hit; `None` for a partition.
+    /// A node targeted by the fault, or `None` for a partition.
     victim: Option<NodeNo>,
     is_noted: bool,
 }
@@ -79,7 +79,8 @@ impl Runner<'_> {
         ))
     }
 
-    /// Explains that a `--cluster` command is about to run before gossip has spread a new node.
+    /// Returns a note if a `--cluster` command is about to run before a new node has finished
+    /// joining.
     pub(crate) fn unfinished_join(&self, cli: &RedisCli) -> Option<String> {
         let is_joining = |node: &NodeNo| {
             let joined = Condition::joined(*node, &self.plan.roster);
@@ -94,7 +95,8 @@ impl Runner<'_> {
         ))
     }
 
-    /// Returns the nodes without slots that a command names by their port. The new node is one of them.
+    /// Returns the nodes without slots whose ports appear in a command. These are the candidates
+    /// for the newly added node.
     fn slotless_nodes_in(&self, cli: &RedisCli) -> Vec<NodeNo> {
         let world = &self.stage.world;
         let is_named = |node: &NodeNo| {
@@ -121,8 +123,8 @@ impl Runner<'_> {
         self.say_note(&note)
     }
 
-    /// Tracks a run of redis-cli that has just ended. If it failed, prints the note about an unfinished join that was
-    /// taken when it started.
+    /// Tracks a redis-cli that has just exited. If it failed, prints `join`, the note about an
+    /// unfinished join that was computed when it started.
     pub(crate) fn note_after(
         &mut self,
         cli: &RedisCli,

@@ -9,11 +9,11 @@ use sim_engine::network::NodeNo;
 
 impl Runner<'_> {
     pub(super) fn show_new_lines(&mut self, nodes: &[NodeNo]) -> RunResult {
-        // Lines that are shown as they are written come between those of this step and the next.
+        // Prefix lines with the node's name if live lines from other nodes may be interleaved.
         let together = nodes.len() > 1 || self.options.live_logs != LiveLogs::None;
         for &node in nodes {
             let lines = self.logs.borrow_mut().take_new(node);
-            // What was shown as it was written is not shown again.
+            // Live lines have already been shown.
             if !self.is_live(node) {
                 self.show_lines(lines, together)?;
             }
@@ -37,7 +37,7 @@ impl Runner<'_> {
         }
     }
 
-    /// Shows the log lines that came in, if they are to be shown as they come.
+    /// Shows newly written log lines, if live logging is enabled.
     pub(super) fn show_fresh_logs(&mut self) -> RunResult {
         if self.options.live_logs == LiveLogs::None || !self.logs.borrow().has_fresh() {
             return Ok(());
@@ -71,14 +71,15 @@ impl Runner<'_> {
         }
     }
 
-    /// Shows the nodes as they are.
+    /// Passes the current world to the sink, if the sink has requested it.
     pub(crate) fn let_look(&mut self) {
         if self.sink.looks_on() {
             self.sink.look(&self.stage.world, &self.script.output);
         }
     }
 
-    /// Like [`Runner::record`], but waits for the end of a program's line of output.
+    /// Like [`Runner::record`], but defers the record until the current line of program output is
+    /// complete.
     pub(super) fn record_between_lines(&mut self, what: What) -> RunResult {
         let (at, wall) = (self.stage.now(), self.stage.world.wall());
         self.terminals.deferred.push(Record { at, wall, what });

@@ -1,8 +1,8 @@
-//! redis-cli at its terminal: to its end, to a request at which it is killed, or in the background
-//! while the script goes on.
+//! Runs redis-cli at a simulated terminal, in the foreground or the background, and optionally
+//! aborts it after a number of requests.
 //!
-//! In the background it is as in a shell: what it prints appears between the steps, but only whole
-//! lines, and never amid the output of another command.
+//! Background output appears between steps, in whole lines only, and never inside the output of
+//! another command.
 
 use std::net::SocketAddr;
 
@@ -23,43 +23,44 @@ use sim_scenario::shell::{Ended, Filter};
 use sim_scenario::source::Bytes;
 use sim_scenario::step::{Manner, RedisCli, TypedLine};
 
-/// What helps a redis-cli that waits for nodes which cannot find each other.
-const ENDLESS_JOIN: &str = "it never gives up by itself; `heal` lets the nodes meet, and `abort after N:` ends \
-    redis-cli as Ctrl-C would";
+/// The hint for a redis-cli that is waiting for nodes that cannot reach each other.
+const ENDLESS_JOIN: &str = "redis-cli waits forever here; `heal` lets the nodes meet, and `abort after N:` interrupts \
+    redis-cli like Ctrl-C";
 
-/// The runs of redis-cli that the script does not wait for.
+/// The redis-cli processes that the script does not wait for.
 #[derive(Default)]
 pub(super) struct BackgroundTerminals {
     pub(super) background: Option<Terminal>,
-    /// Those that timers have started, and how many there have been.
+    /// The processes started by timers that are still running.
     pub(super) detached: Vec<Terminal>,
     detached_count: u32,
-    /// Records of timers that wait for the end of a line of output.
+    /// Timer records that are deferred until the current line of output ends.
     pub(super) deferred: Vec<Record>,
 }
 
-/// The terminal at which a redis-cli runs.
+/// The terminal of one redis-cli process.
 pub(crate) struct Terminal {
     pub(super) tool: ToolNo,
-    /// The step that has started it.
+    /// The byte range of the step that started the process.
     span: Bytes,
     job: Job,
-    /// It is to be killed on its way.
+    /// True if the step uses `abort after`.
     is_to_die: bool,
-    /// The words behind its name.
+    /// The command-line arguments.
     words: Vec<String>,
-    /// How much of what can be seen was taken: the number of the last piece, and its length then.
+    /// The read position in the process's output: the index of the last chunk read, and its length
+    /// at the time.
     taken: (usize, usize),
-    /// What was taken and not shown yet, because its line is not complete.
+    /// Output that has been read but not shown, because its line is incomplete.
     held_back: Vec<(TextSource, String)>,
-    /// Everything that was shown.
+    /// All output shown so far.
     output: String,
-    /// The programs that get its standard output.
+    /// The pipeline that receives the standard output.
     filters: Vec<Filter>,
 }
 
 impl Runner<'_> {
-    /// Runs redis-cli: to its end, or until it can work on alone.
+    /// Runs redis-cli until it exits or, for a background job, until it needs no more input.
     pub(crate) fn redis_cli(&mut self, cli: &RedisCli) -> RunResult {
         self.pass(self.plan.header.start_up)?;
         let join = self.unfinished_join(cli);
@@ -68,7 +69,7 @@ impl Runner<'_> {
         let tool = terminal.tool;
         if cli.manner == Manner::Background && unread.is_none() {
             if cli.is_session() {
-                // It ends with its last command.
+                // Close the input so that the session exits after its last command.
                 self.stage.tools.end_input(&mut self.stage.world, tool);
             }
             terminal.job = Job::Background;
@@ -86,7 +87,7 @@ impl Runner<'_> {
         }
     }
 
-    /// Starts redis-cli at a terminal of its own.
+    /// Starts redis-cli at a new terminal.
     fn open_terminal(&mut self, cli: &RedisCli) -> Terminal {
         let (dies_after, site) = match cli.manner {
             Manner::Aborted(requests) => (Some(requests), Site::Clients),
@@ -111,8 +112,8 @@ impl Runner<'_> {
         }
     }
 
-    /// Types a line whenever redis-cli asks for one, until it ends, or needs no more input. Gives back the first line
-    /// that it has not read.
+    /// Types a line whenever redis-cli prompts for one, until it exits or needs no more input.
+    /// Returns the first line that it did not read.
     fn converse<'c>(
         &mut self,
         cli: &'c RedisCli,
@@ -120,7 +121,7 @@ impl Runner<'_> {
     ) -> RunResult<Option<&'c TypedLine>> {
         let outcome = self.answer(cli, terminal);
         if let Err(Halt::Failed(..) | Halt::TimeUp) = outcome {
-            // What it has printed is shown, however the run ends.
+            // Show the output so far even though the run is ending.
             self.show(terminal)?;
             self.end_pipe(terminal, ExitCode(0))?;
         }
@@ -165,7 +166,7 @@ impl Runner<'_> {
         }
     }
 
-    /// Shows what redis-cli in the background has printed, unless another command has the terminal.
+    /// Shows the output of the background redis-cli, unless another command owns the terminal.
     pub(crate) fn show_background(&mut self) -> RunResult {
         if self.script.terminal_is_taken {
             return Ok(());
@@ -176,10 +177,10 @@ impl Runner<'_> {
         outcome
     }
 
-    /// The run is over: what redis-cli in the background has printed is shown to the last character.
+    /// Flushes all remaining background output at the end of the run.
     pub(crate) fn show_rest_of_background(&mut self) {
         let background = self.terminals.background.take();
-        // A sink that has broken off misses nothing.
+        // Ignore cancellation by the sink, since the run is over anyway.
         let _ = background.map_or(Ok(()), |terminal| self.show_rest(terminal));
         let mut detached = std::mem::take(&mut self.terminals.detached).into_iter();
         let _ = detached.try_for_each(|terminal| self.show_rest(terminal));
@@ -191,7 +192,7 @@ impl Runner<'_> {
         self.end_pipe(&mut terminal, ExitCode(0)).map(drop)
     }
 
-    /// Ends what was in the background. From now on its output is that of the last command.
+    /// Finishes the background redis-cli. Its output becomes the script's most recent output.
     pub(crate) fn conclude_background(&mut self) -> RunResult {
         self.show_background()?;
         self.terminals.background.take().map_or(Ok(()), |terminal| self.conclude(terminal))
@@ -209,10 +210,10 @@ impl Runner<'_> {
         self.terminals.detached.push(terminal);
     }
 
-    /// Shows the output of those that have exited.
+    /// Shows the output of timer-started processes that have exited.
     pub(super) fn show_detached(&mut self) -> RunResult {
         let has_ended = |terminal: &Terminal| !self.stage.tools.status(terminal.tool).is_alive();
-        // This is checked after each event.
+        // This runs after every event, so return early without allocating.
         if self.script.terminal_is_taken || !self.terminals.detached.iter().any(has_ended) {
             return Ok(());
         }
@@ -226,12 +227,12 @@ impl Runner<'_> {
         self.show(&mut terminal)?;
         let output = std::mem::take(&mut self.script.output);
         let outcome = self.conclude(terminal);
-        // What a step expects of the output is about the last command of the script.
+        // `expect output` refers to the script's last command, so restore its output.
         self.script.output = output;
         outcome
     }
 
-    /// Says how a redis-cli that does not run any more has ended.
+    /// Reports how a redis-cli process ended, and releases it.
     fn conclude(&mut self, mut terminal: Terminal) -> RunResult {
         match self.stage.tools.status(terminal.tool) {
             Status::Ended(code) => {
@@ -254,14 +255,14 @@ impl Runner<'_> {
                 let mistake = Diagnostic::new(message, terminal.span, stuck.to_string());
                 return Err(Halt::Failed(Ending::Impossible, mistake));
             }
-            Status::Running => unreachable!("it is over"),
+            Status::Running => unreachable!("redis-cli has already stopped"),
         }
         self.script.output = terminal.output;
         self.stage.tools.forget(&mut self.stage.world, terminal.tool);
         Ok(())
     }
 
-    /// Lets the programs behind redis-cli read what it has printed, and shows what the last one prints.
+    /// Runs redis-cli's output through its pipeline and shows the result.
     fn end_pipe(&mut self, terminal: &mut Terminal, code: ExitCode) -> RunResult<ExitCode> {
         if terminal.filters.is_empty() {
             return Ok(code);
@@ -279,7 +280,7 @@ impl Runner<'_> {
         Ok(ended.code)
     }
 
-    /// Shows what a tool has printed since the last time.
+    /// Shows the output that redis-cli has produced since the last call.
     fn show(&mut self, terminal: &mut Terminal) -> RunResult {
         self.take_printed(terminal);
         let is_alive = self.stage.tools.status(terminal.tool).is_alive();
@@ -290,7 +291,7 @@ impl Runner<'_> {
         self.print_held_back(terminal, rest)
     }
 
-    /// Shows what was taken, but for `rest`.
+    /// Shows the buffered output, leaving `rest` in the buffer.
     fn print_held_back(
         &mut self,
         terminal: &mut Terminal,
@@ -317,7 +318,7 @@ impl Runner<'_> {
             let Some((last, before)) = printed.split_last() else { return };
             *taken = (before.len(), last.text.len());
             for (at, printed) in printed[piece..].iter().enumerate() {
-                // The last piece may have grown since it was taken.
+                // The last chunk may have grown since it was read.
                 let fresh = &printed.text[if at == 0 { bytes } else { 0 }..];
                 if !fresh.is_empty() {
                     held_back.push((printed.source, String::from_utf8_lossy(fresh).into_owned()));
@@ -326,19 +327,21 @@ impl Runner<'_> {
         });
     }
 
-    /// A fault that does not come shows nothing: the scenario means something else.
+    /// Returns the error for an `abort after` that never triggered, which indicates a mistake in
+    /// the scenario.
     fn never_aborted(&self, terminal: &Terminal) -> Halt {
         let requests = self.stage.tools.requests(terminal.tool);
         let label = match requests {
-            0 => "it sent no request at all".to_owned(),
+            0 => "it sent no requests".to_owned(),
             1 => "it sent only 1 request".to_owned(),
             _ => format!("it sent only {requests} requests"),
         };
-        let message = "redis-cli ended before it was to be aborted";
+        let message = "redis-cli exited before it could be aborted";
         Halt::Failed(Ending::Unexpected, Diagnostic::new(message, terminal.span.clone(), label))
     }
 
-    /// Says what redis-cli waits for when the time is up; `last` is the last line of a session.
+    /// Adds what redis-cli was waiting for to a time-limit error. `last` is the last line typed
+    /// into an interactive session.
     fn cut_short(&self, halt: Halt, terminal: &Terminal, last: Option<&TypedLine>) -> Halt {
         let is_asked_for = self.script.stops_on_request();
         let (Halt::TimeUp, false) = (&halt, is_asked_for) else { return halt };
@@ -352,10 +355,10 @@ impl Runner<'_> {
         mistake.label = "redis-cli is still waiting for the reply to this line".to_owned();
         let hint = "redis-cli reads the next line only after the reply to this one; \
             `limit` at the top of the file sets how long a run may take";
-        Halt::Failed(Ending::Limit, mistake.see(step, "typed into this").hint(hint))
+        Halt::Failed(Ending::Limit, mistake.see(step, "typed into this command").hint(hint))
     }
 
-    /// What a redis-cli that works is waiting for, and why that does not come.
+    /// Describes what a running redis-cli is waiting for, and why it is stuck.
     pub(crate) fn awaited_by(&self, terminal: &Terminal) -> Observed {
         let server = |address: &Address| {
             let at = resolve(address).ok().map(SocketAddr::from)?;
@@ -398,18 +401,18 @@ impl Runner<'_> {
             None => "it printed nothing".to_owned(),
         };
         let mistake = Diagnostic::new(message, line.span.clone(), label).maybe_hint(hint);
-        Halt::Failed(Ending::Impossible, mistake.see(self.script.span.clone(), "typed into this"))
+        Halt::Failed(Ending::Impossible, mistake.see(self.script.span.clone(), "typed into this command"))
     }
 }
 
 fn unanswered(terminal: &Terminal, question: &str) -> Halt {
-    let label = format!("it asks `{}`", question.trim_end());
-    let mistake = Diagnostic::new("an answer is missing", terminal.span.clone(), label);
-    let hint = "answer with a step such as \"> yes\" behind this one";
+    let label = format!("it prompts with `{}`", question.trim_end());
+    let mistake = Diagnostic::new("redis-cli is waiting for input", terminal.span.clone(), label);
+    let hint = "add a step such as \"> yes\" after this one";
     Halt::Failed(Ending::Impossible, mistake.hint(hint))
 }
 
-/// Takes out what stands behind the last newline.
+/// Removes and returns the text after the last newline.
 fn unfinished_line(pieces: &mut Vec<(TextSource, String)>) -> Vec<(TextSource, String)> {
     let Some(last) = pieces.iter().rposition(|(_, text)| text.contains('\n')) else {
         return std::mem::take(pieces);

@@ -1,4 +1,4 @@
-//! Runs that end before their time, because nothing could come out otherwise any more.
+//! Ends a run early once the remaining time can no longer change its outcome.
 
 use crate::runner::simulator::Runner;
 use sim_engine::invariants::Judge;
@@ -7,24 +7,24 @@ use sim_scenario::plan::PlannedStep;
 use sim_scenario::step::Step;
 use sim_store::time::{Span, Time};
 
-/// Long enough for clients to ask around until a node tells them where the slots are now.
+/// The time that clients need to refresh their slot maps.
 const UNTIL_CLIENTS_NOTICE: Span = Span::secs(8);
 
-/// Whether a run may end before its time.
+/// The state of the early-exit check.
 #[derive(Debug, Default)]
 pub(crate) struct EarlyEnd {
     /// The result of [`quiet_from`] for the script.
     pub(crate) quiet_from: usize,
-    /// What is left of the script comes out the same whenever it is done.
+    /// True if the remaining steps give the same result regardless of when they run.
     pub(crate) is_allowed: bool,
-    /// Since when the cluster is at rest, as far as is known.
+    /// The time since which the cluster has been observed to be quiescent.
     since: Option<Time>,
-    /// It stays so: no more time need pass.
+    /// True once no more time needs to be simulated.
     is_over: bool,
 }
 
-/// The place of the first step from which on the script only lets time pass, and expects what stays so in a
-/// cluster at rest.
+/// Returns the index from which the script only waits, or expects conditions that are stable in a
+/// quiescent cluster.
 pub(crate) fn quiet_from(steps: &[PlannedStep]) -> usize {
     let is_quiet = |step: &PlannedStep| {
         step.after.is_none()
@@ -64,7 +64,7 @@ impl Runner<'_> {
         self.script.timers.is_empty() && self.terminals.detached.is_empty()
     }
 
-    /// Whether no more time need pass.
+    /// Returns true if no more time needs to be simulated.
     pub(crate) fn is_over_before_its_time(&mut self) -> bool {
         if !self.rest.is_allowed || self.rest.is_over {
             return self.rest.is_over;
@@ -80,7 +80,7 @@ impl Runner<'_> {
         }
         let now = self.stage.now();
         if self.judge.as_ref().is_some_and(|judge| judge.borrow().has_settled(now)) {
-            // Everything has had its time, and what has not come by now would not count any more.
+            // All liveness deadlines have passed, so later events cannot change the verdict.
             self.rest.is_over = true;
             return true;
         }
@@ -89,7 +89,8 @@ impl Runner<'_> {
         let rests_for = self.rest.since.map(|since| now.since(since));
         self.rest.is_over = match &self.judge {
             None => rests_for.is_some_and(|span| span >= self.stage.settling_time()),
-            // By then each node has pinged each other one (§7.4.3), and all news is old.
+            // Within one node timeout, every node pings every other (§7.4.3), so all changes have
+            // propagated.
             Some(_) if rests_for.is_some_and(|span| span < self.stage.node_timeout()) => false,
             Some(judge) => {
                 is_at_rest && judge.borrow_mut().is_content(&self.stage.world)
@@ -99,7 +100,8 @@ impl Runner<'_> {
         self.rest.is_over
     }
 
-    /// Whether the cluster has come to a standstill, well or not, so that the judge knows already what it will find.
+    /// Returns true if the cluster has stopped changing, healthy or not, so that the checker can
+    /// predict its verdict.
     fn stays_as_it_is(&self, judge: &mut Judge) -> bool {
         let longest_pause = self.stage.longest_pause() + judge.longer_pause();
         self.stage.now().since(judge.last_news()) >= longest_pause

@@ -1,4 +1,5 @@
-//! Faults that wait: for a message, for a moment, for a write.
+//! Tracks faults that take effect only on a later event, such as a message, a crash point or a disk
+//! sync.
 
 use crate::runner::RunResult;
 use crate::runner::simulator::Runner;
@@ -10,16 +11,17 @@ use sim_scenario::source::Bytes;
 use sim_scenario::units::human;
 use sim_store::time::{Span, Time};
 
-/// A fault that waits for something that has yet to come.
+/// A fault whose trigger has not been confirmed yet.
 pub(crate) struct PendingFault {
-    /// Where it stands in the file.
+    /// The byte range of the fault's step in the scenario file.
     span: Bytes,
     since: Time,
     what: SabotageKind,
 }
 
 impl PendingFault {
-    /// Whether one step has brought about both. The same one may be done again later.
+    /// Returns true if both faults come from the same execution of a step. A step can run more than
+    /// once.
     fn is_of_one_step(&self, other: &PendingFault) -> bool {
         self.span == other.span && self.since == other.since
     }
@@ -30,12 +32,12 @@ pub(super) enum SabotageKind {
     Message(MessageFilter),
     Point(NodeNo),
     Sync(NodeNo),
-    /// Time to pass while the node is paused.
+    /// A pause has an effect only if time passes before the node resumes.
     Pause(NodeNo),
 }
 
 impl SabotageKind {
-    /// What is said of it if it has not come.
+    /// Returns an error label if the fault has had no effect.
     fn is_missing(self, since: Time, world: &World) -> Option<String> {
         match self {
             SabotageKind::Message(filter) => match world.trap(filter)? {
@@ -46,18 +48,18 @@ impl SabotageKind {
                 world.armed(node).map(|_| "the node never reached this point".to_owned())
             }
             SabotageKind::Pause(_) => {
-                (since == world.now()).then(|| "no time has passed while it was paused".to_owned())
+                (since == world.now()).then(|| "no time passed while the node was paused".to_owned())
             }
             SabotageKind::Sync(node) => {
                 let waited = world.was_waited_for(node)?;
-                (!waited).then(|| "the node synced nothing meanwhile".to_owned())
+                (!waited).then(|| "the node never synced to disk during the fault".to_owned())
             }
         }
     }
 }
 
 impl Runner<'_> {
-    /// Does something to one node or one path, and remembers what has to come of it.
+    /// Applies a fault to one node or path, and tracks the effect that it must have.
     pub(crate) fn sabotage(&mut self, fault: &Fault) -> RunResult {
         let awaited = match *fault {
             Fault::Trap(filter, _) => SabotageKind::Message(filter),
@@ -73,7 +75,7 @@ impl Runner<'_> {
             }
             Fault::Move(node, to) if self.stage.world.address(node) == to => {
                 let label = "it already has this address";
-                return self.script.impossible("this changes nothing", label);
+                return self.script.impossible("this step has no effect", label);
             }
             _ => return self.interpreter().must_apply(fault),
         };
@@ -90,12 +92,12 @@ impl Runner<'_> {
         if !faults.iter().any(is_held) {
             return self
                 .script
-                .impossible("this releases nothing", "nothing is held on this path now");
+                .impossible("this step has no effect", "no messages are held on this path");
         }
         faults.iter().try_for_each(|fault| self.interpreter().must_apply(fault))
     }
 
-    /// The time is over in which messages were to be held. One that comes later gets through.
+    /// Ends a `hold` whose duration has expired. Later messages are delivered normally.
     pub(crate) fn stop_holding(&mut self, filters: &[MessageFilter]) -> RunResult {
         let world = &self.stage.world;
         let is_over = |filter: &MessageFilter| !matches!(world.trap(*filter), Some(Trap::Lose(_)));
@@ -107,7 +109,7 @@ impl Runner<'_> {
     }
 
     fn slow_disk(&mut self, node: NodeNo, takes: Span) -> RunResult {
-        // What ends it makes the disk as all of them are.
+        // A zero duration ends the fault and restores the default sync time.
         let ends = takes == Span::ZERO;
         let usual = self.plan.header.disks.sync_takes;
         let will_take = if ends { usual } else { Takes::Exactly(takes) };
@@ -117,8 +119,8 @@ impl Runner<'_> {
                 Takes::About(span) => format!("about {}", human(span)),
             };
             let name = self.plan.name(node);
-            let label = format!("a sync of node {name} takes {takes} already");
-            return self.script.impossible("this changes nothing", label);
+            let label = format!("a disk sync on node {name} already takes {takes}");
+            return self.script.impossible("this step has no effect", label);
         }
         self.check(|what| what == SabotageKind::Sync(node))?;
         self.interpreter().must_apply(&Fault::SlowDisk(node, takes))?;
@@ -133,8 +135,8 @@ impl Runner<'_> {
         self.faults.waiting.push(PendingFault { span, since, what });
     }
 
-    /// Complains of faults that have waited in vain, and forgets them. Of what one step has brought about
-    /// at many nodes or paths, something has to have come.
+    /// Stops tracking the selected faults, and fails if one had no effect. If a step targets
+    /// several nodes or paths, an effect on any of them is enough.
     pub(super) fn check(&mut self, which: impl Fn(SabotageKind) -> bool) -> RunResult {
         let (over, still) = self.faults.waiting.drain(..).partition(|waiting| which(waiting.what));
         self.faults.waiting = still;

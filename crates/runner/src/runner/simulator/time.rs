@@ -14,12 +14,12 @@ use sim_store::time::{Span, Time};
 /// How often progress is reported, in virtual time.
 const PROGRESS: Span = Span::millis(500);
 
-/// After so many node timeouts a cluster that begins without some of its nodes has found out, and replaced the
-/// masters that it can.
+/// The number of node timeouts that a cluster starting with absent nodes is given to detect them
+/// and fail over.
 const TIMEOUTS_TO_SETTLE: u64 = 4;
 
 impl Runner<'_> {
-    /// Lets time pass until `time`.
+    /// Advances virtual time to `time`.
     pub(crate) fn pass_until(&mut self, time: Time) -> RunResult {
         let end = time.min(self.script.horizon);
         if self.is_over_before_its_time() {
@@ -39,12 +39,12 @@ impl Runner<'_> {
         Ok(())
     }
 
-    /// Where nothing has to be looked at in between, the world goes through many events at once.
+    /// Runs a batch of events without inspecting the world between them.
     fn pass_at_once(&mut self, end: Time) -> RunResult {
-        // Where nothing happens for long, that is passed over at once.
+        // Skip straight to the next event if it is further away than one progress interval.
         let next = self.stage.next_event().unwrap_or(NEVER);
         let pause = (self.stage.now() + PROGRESS).max(next).min(end).min(self.script.next_timer());
-        // There is no budget of events that could be spent.
+        // No event budget is set, so this cannot fail.
         if self.terminals.detached.is_empty() {
             let _ = self.stage.run_until(pause);
             self.interpreter().run_due_timers()?;
@@ -60,8 +60,8 @@ impl Runner<'_> {
         self.report_progress()
     }
 
-    /// Lets time pass until `done` returns true, or returns false at `time`. Unlike the interpreter's method of this
-    /// name, it makes no dynamic call per event.
+    /// Advances time until `done` returns true, or returns false at `time`. Unlike the
+    /// interpreter's method of the same name, this avoids a dynamic call per event.
     pub(crate) fn advance_until(
         &mut self,
         time: Time,
@@ -76,8 +76,8 @@ impl Runner<'_> {
         Ok(true)
     }
 
-    /// Whether nothing has to be looked at after each event. What runs of redis-cli beside the script have printed is
-    /// shown when they end.
+    /// Returns true if nothing needs to be checked after each event. Timer-started redis-cli
+    /// processes do not prevent batching, because their output is shown only when they exit.
     fn passes_at_once(&self) -> bool {
         self.options.live_logs == LiveLogs::None
             && !self.sink.looks_on()
@@ -85,10 +85,8 @@ impl Runner<'_> {
             && !self.script.timers.await_deaths()
     }
 
-    /// Lets the next thing happen, and whatever actors do because of it. Says whether anything did until
-    /// `end`.
+    /// Executes the next event or timer. Returns false if there is none before `end`.
     pub(crate) fn next_event(&mut self, end: Time) -> RunResult<bool> {
-        // There is no budget of events that could be spent.
         let due = self.script.next_timer();
         let mut happened = self.stage.step(end.min(due)).is_ok_and(|happened| happened);
         if !happened && due <= end {
@@ -126,7 +124,7 @@ impl Runner<'_> {
         }
     }
 
-    /// Waits until the nodes of a cluster that exists from the beginning run and serve.
+    /// Waits until the nodes of a pre-formed cluster are running and serving.
     pub(crate) fn settle(&mut self) -> RunResult {
         let Some(formation) = self.plan.formation else { return Ok(()) };
         let mut waiting = self.plan.roster.all().take(formation.nodes() as usize).peekable();
@@ -147,19 +145,19 @@ impl Runner<'_> {
             self.advance_until(patience, |stage| is_known.holds(&WorldView(&stage.world)))?;
             self.advance_until(patience, |stage| question.holds(&WorldView(&stage.world)))?;
         }
-        // How they started is not what the script is about.
+        // Hide the startup logs from later `log` steps.
         self.logs.borrow_mut().pass_over_all();
         Ok(())
     }
 
-    /// That all nodes that run have marked these as failed.
+    /// Returns the condition that every running node has marked all `absent` nodes as FAIL.
     fn all_see_fail(&self, absent: &[NodeNo]) -> Condition {
         let sees =
             |node| absent.iter().map(move |&down| (node, Condition::Sees(node, down, Sight::Fail)));
         Condition::Every(self.plan.roster.members().flat_map(sees).collect())
     }
 
-    /// Lets some time pass.
+    /// Advances virtual time by `span`.
     pub(crate) fn pass(&mut self, span: Span) -> RunResult {
         self.pass_until(self.stage.world.now() + span)
     }

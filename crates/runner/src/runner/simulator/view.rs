@@ -21,7 +21,8 @@ impl WorldView<'_> {
         self.0.node(node)?.cluster()
     }
 
-    /// Inlined, so that a condition computes only the fields that it reads.
+    /// Builds the entry for a peer. It is inlined so that a condition computes only the fields that
+    /// it reads.
     #[inline(always)]
     fn peer(&self, bus: &Bus, ix: PeerIx) -> PeerEntry {
         let (ids, peer) = (self.0.ids(), bus.table.peer(ix));

@@ -1,4 +1,4 @@
-//! What is said of waits: that they were none, and what stood in their way.
+//! Tests of the messages for waits that end immediately or time out, and of related step behaviour.
 
 mod written;
 
@@ -8,7 +8,7 @@ use super::{Options, run};
 use crate::runner::record::{Ending, Record, Sink, Summary, What};
 use sim_scenario::load;
 
-/// Keeps what steps say of their time, and what programs print.
+/// A sink that collects step annotations and program output.
 #[derive(Default)]
 struct Witness {
     already: Vec<String>,
@@ -29,7 +29,7 @@ impl Sink for Witness {
 const FORMED: &str = "[config]\ncluster-node-timeout = 2000\n[cluster]\nmasters = 3\nformed = true";
 const APART: &str = "[cluster]\nmasters = 3";
 
-/// Runs steps in a cluster.
+/// Runs the steps on the given cluster definition.
 fn outcome(cluster: &str, steps: &[&str]) -> (Summary, Witness) {
     let steps = toml::Value::from(steps.to_vec());
     let text = format!("limit = \"5m\"\n{cluster}\n[script]\nsteps = {steps}\n");
@@ -40,7 +40,7 @@ fn outcome(cluster: &str, steps: &[&str]) -> (Summary, Witness) {
     (finished.summary, witness)
 }
 
-/// What is said of a run that does not get to its end: the message, what was found, and the hint.
+/// Runs steps that must fail, and returns the error's message, label and hint.
 #[track_caller]
 fn failure(cluster: &str, steps: &[&str]) -> [String; 3] {
     let failure = outcome(cluster, steps).0.failure.expect("the run fails");
@@ -63,28 +63,28 @@ fn a_wait_for_what_is_so_already_says_so() {
         "wait 1s",
         "wait for redis-cli",
     ];
-    assert_eq!(already(&steps), ["already so", "already so", "it had ended already"]);
+    assert_eq!(already(&steps), ["already true", "already true", "already exited"]);
     assert!(already(&["wait until 7000 cluster_stats_messages_sent > 1000"]).is_empty());
 }
 
 #[test]
 fn who_waits_for_ok_before_a_failure_is_detected_is_told() {
     let killed = ["kill 7002", "wait until cluster ok within 1m"];
-    assert_eq!(already(&killed), ["already so: no node has marked 7002 as failed yet"]);
+    assert_eq!(already(&killed), ["already true: no node has marked 7002 as failed yet"]);
     let cut = ["partition 7000 | rest", "wait until cluster ok", "wait 1s"];
-    assert_eq!(already(&cut), ["already so: no node has detected the partition yet"]);
+    assert_eq!(already(&cut), ["already true: no node has detected the partition yet"]);
     let detected = ["kill 7002", "wait until 7000 state fail", "wait until cluster fail"];
-    assert!(already(&detected).iter().all(|already| already == "already so"));
+    assert!(already(&detected).iter().all(|already| already == "already true"));
 }
 
 #[test]
 fn nodes_that_were_never_joined_are_told_how_to_be() {
     let [message, found, hint] = failure(APART, &["start all", "wait until cluster ok"]);
-    assert!(message.contains("the run has reached its limit of 5m"), "{message}");
-    assert_eq!(found, "found: 7000, 7001, 7002 say fail: they do not know each other");
+    assert!(message.contains("the run reached its time limit of 5m"), "{message}");
+    assert_eq!(found, "found: 7000, 7001, 7002 report fail: they do not know each other");
     assert!(hint.contains("--cluster create") && hint.contains("formed = true"), "{hint}");
     let [.., found, _] = failure(APART, &["start 7000", "expect 7000 state ok"]);
-    assert_eq!(found, "found: 7000 says fail: it knows no other node");
+    assert_eq!(found, "found: 7000 reports fail: it knows no other node");
 }
 
 #[test]
@@ -93,17 +93,17 @@ fn why_nodes_say_fail_is_said() {
     let [message, found, hint] = failure(FORMED, &["kill 7002", "wait until cluster fail", wait]);
     assert_eq!(message, "timed out after 30s");
     let taken_over = "7002 has failed, and no other master has taken over 5461 slots";
-    assert_eq!(found, format!("found: 7000, 7001 say fail: {taken_over}"));
+    assert_eq!(found, format!("found: 7000, 7001 report fail: {taken_over}"));
     assert_eq!(hint, "not running: 7002");
     let cut = ["partition 7000 | 7001 7002", "wait until cluster fail", wait];
     let [_, found, hint] = failure(FORMED, &cut);
     let minority =
-        "found: 7000 says fail: only 1 of 3 masters can be reached, which is no majority";
+        "found: 7000 reports fail: only 1 of 3 masters are reachable, which is not a majority";
     assert!(found.starts_with(minority), "{found}");
-    assert_eq!(hint, "the network is cut; `heal` mends it");
+    assert_eq!(hint, "the network is partitioned; `heal` restores it");
     let del = ["redis-cli -p 7000 cluster delslots 0", "wait until 7000 state ok within 5s"];
     let [_, found, _] = failure(FORMED, &del);
-    assert_eq!(found, "found: 7000 says fail: 1 slot is assigned to no node");
+    assert_eq!(found, "found: 7000 reports fail: 1 slot is unassigned");
 }
 
 #[test]
@@ -118,7 +118,7 @@ fn who_waits_too_short_for_a_failure_hears_of_the_node_timeout() {
 fn nodes_that_do_not_agree_are_shown_where() {
     let steps = ["redis-cli -p 7000 cluster delslots 5", "expect nodes agree"];
     let [_, found, _] = failure(FORMED, &steps);
-    assert_eq!(found, "found: slot 5: 7000 says none; 7001, 7002 say 7000");
+    assert_eq!(found, "found: slot 5: 7000 reports none; 7001, 7002 report 7000");
 }
 
 #[test]

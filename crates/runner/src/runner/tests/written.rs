@@ -1,4 +1,4 @@
-//! What a scenario is written out as does the same as the scenario.
+//! Tests that a fault schedule written out as steps behaves like the pattern that generated it.
 
 use std::collections::BTreeSet;
 
@@ -16,7 +16,7 @@ fn run(name: &str, text: &[u8], until: Option<Time>) -> Summary {
     runner::run(&plan, &Options { until, ..Options::default() }, &mut Silence).summary
 }
 
-/// The fingerprint of six nodes that meet these steps.
+/// Returns the fingerprint of running the steps on a six-node cluster.
 fn of_steps(steps: Vec<String>) -> u64 {
     let text = format!(
         "cluster = {{ masters = 3, replicas-per-master = 1, formed = true }}\nscript.steps = {steps:?}"

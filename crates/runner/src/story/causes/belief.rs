@@ -1,4 +1,4 @@
-//! Why a node believes something of another one, or of itself.
+//! Finds the causes of changes in a node's view of its peers and of itself.
 
 use crate::story::Turn;
 use crate::story::causes::Tracer;
@@ -9,18 +9,19 @@ use sim_node::effect::notice::NodeRole;
 use sim_store::id::NodeIx;
 use sim_store::time::Span;
 
-/// A node tells of what it was told to do when it has saved it, which takes less.
+/// The maximum delay between a command and the resulting notice, which is emitted after nodes.conf
+/// is saved.
 const SAVING: Span = Span::millis(100);
 
 impl Tracer<'_> {
-    /// What has led to a belief.
+    /// Returns the causes of a change in a node's view.
     pub(super) fn of_belief(&self, turn: &Turn, node: NodeNo, notice: Notice) -> Vec<usize> {
         let memory = &self.memory;
         match notice {
             Notice::Role { of, role: NodeRole::Replica(_) }
                 if self.find(of) == Some(node) && memory.last(Fact::Heir(of)).is_some() =>
             {
-                // A master that was away hears only then that a replica has taken its place.
+                // A returning master learns of the failover only once it is back.
                 memory.each_of([Fact::Heir(of), Fact::Back(node)])
             }
             Notice::Role { of, .. } | Notice::ConfigEpoch { of, .. } => {
@@ -70,20 +71,20 @@ impl Tracer<'_> {
         }
     }
 
-    /// The beginning of a migration of slots, if nothing was ordered since.
+    /// Returns the start of a slot migration, unless the node has received an admin command since.
     fn migration_begun(&self, node: NodeNo, from: NodeIx, to: NodeIx) -> Option<usize> {
         let begun = self.memory.last(Fact::Migration(from, to));
         begun.filter(|&begun| self.memory.last(Fact::Order(node)).is_none_or(|at| at < begun))
     }
 
-    /// Why a migration of slots has failed, as one of the two nodes sees it: it was given up by order, one of them was
-    /// replaced, or they do not hear each other.
+    /// Returns why a slot migration failed, from the view of one participant: a command cancelled
+    /// it, a participant was replaced, or the two lost contact.
     fn end_of_migration(&self, node: NodeNo, from: NodeIx, to: NodeIx) -> Vec<usize> {
         let Some(begun) = self.memory.last(Fact::Migration(from, to)) else { return Vec::new() };
         let ends = [from, to].map(|end| self.find(end));
         let other = ends.into_iter().flatten().find(|&end| end != node);
         let both = || [node].into_iter().chain(other);
-        // A failover that was ordered ends it before there is another master.
+        // A manual failover aborts the migration before the replica is promoted.
         let replicas = self.view.nodes().filter(|(_, its)| match its.role() {
             NodeRole::Replica(Some(master)) => master == from || master == to,
             _ => false,
@@ -104,7 +105,8 @@ impl Tracer<'_> {
         found
     }
 
-    /// Why a node believes something of another one: because that one says so of itself, or by order.
+    /// Returns why a node changed its view of a peer: either an admin command, or a change that the
+    /// peer announced.
     fn word_of(&self, turn: &Turn, node: NodeNo, of: Option<NodeNo>) -> Vec<usize> {
         let memory = &self.memory;
         let is_order = |&at: &usize| {

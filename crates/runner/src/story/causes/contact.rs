@@ -1,4 +1,4 @@
-//! Why a node hears nothing from another one, and why it hears it again.
+//! Finds the causes of lost and restored contact between two nodes.
 
 use crate::story::Act;
 use crate::story::causes::Tracer;
@@ -8,7 +8,7 @@ use sim_engine::world::Fault;
 use sim_store::id::NodeIx;
 use sim_store::time::Time;
 
-/// What a fault does to one direction between two nodes.
+/// The effect of a fault on one direction of the path between two nodes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum PathEffect {
     Cut,
@@ -16,8 +16,8 @@ enum PathEffect {
 }
 
 impl Tracer<'_> {
-    /// Why a node has heard nothing from another one since then: what began first of all that is enough
-    /// for it; if there is nothing, what made messages late.
+    /// Returns why a node has received nothing from a peer since `since`. Prefers the earliest
+    /// fault that explains it fully, and falls back to the latest one that delays messages.
     pub(super) fn silence(&self, node: NodeNo, about: NodeNo, since: Time) -> Vec<usize> {
         let memory = &self.memory;
         let gone = memory.last(Fact::Gone(about)).filter(|_| !self.view.node(about).answers());
@@ -33,7 +33,7 @@ impl Tracer<'_> {
         if !astray.is_empty() {
             return astray;
         }
-        // A node that stood still, or was away, has not answered, or has not heard the answer.
+        // If either node was stalled or down, the reply was not sent or not processed.
         memory.latest_of([node, about].into_iter().flat_map(|who| {
             let other = if who == node { about } else { node };
             let own = [Fact::Stalled(who), Fact::Back(who), Fact::Hampered(who), Fact::Sleep(who)];
@@ -41,7 +41,8 @@ impl Tracer<'_> {
         }))
     }
 
-    /// The fault that has cut one direction, if that was so at any time since then.
+    /// Returns the fault that cut the path from `from` to `to`, if it was cut at any time since
+    /// `since`.
     fn cut(&self, from: NodeNo, to: NodeNo, since: Time) -> Option<usize> {
         let mut cut = None;
         for &at in self.memory.cuts.iter().rev() {
@@ -56,7 +57,8 @@ impl Tracer<'_> {
         cut
     }
 
-    /// With what a node began to think that another one fails.
+    /// Returns the event with which a node first flagged a peer as PFAIL or FAIL in the current
+    /// episode.
     pub(super) fn first_doubt(&self, node: NodeNo, about: NodeIx) -> Vec<usize> {
         let memory = &self.memory;
         let since = memory.last(Fact::Relief(node, about));
@@ -65,8 +67,8 @@ impl Tracer<'_> {
         lasting.min().or(doubts.last().copied()).into_iter().collect()
     }
 
-    /// Why a node thinks well of another one again: what had kept them apart is over. If nothing is, it was
-    /// only late, and what had made it so is behind the suspicion.
+    /// Returns the recovery that let a node clear a peer's failure flag. If there is none, the peer
+    /// was only slow, and the flag itself is returned.
     pub(super) fn relief(&self, node: NodeNo, about: NodeIx) -> Vec<usize> {
         let memory = &self.memory;
         let doubt = memory.latest_of([Fact::Suspicion(node, about), Fact::Failure(node, about)]);
@@ -94,14 +96,14 @@ impl Tracer<'_> {
         over.map_or(doubt, |over| vec![over])
     }
 
-    /// Why a process has done nothing for a while.
+    /// Returns why a process stalled.
     pub(super) fn standstill(&self, node: NodeNo) -> Vec<usize> {
         let its = [Fact::Sleep(node), Fact::Back(node), Fact::Hampered(node), Fact::Order(node)];
         self.memory.latest_of(its)
     }
 }
 
-/// What a fault does to the direction from one node to another, if it does anything.
+/// Returns the effect of a fault on the path from `from` to `to`, if it has one.
 fn way(fault: &Fault, from: NodeNo, to: NodeNo) -> Option<PathEffect> {
     let is_named = |pairs: &[(Site, Site)]| pairs.contains(&(Site::Node(from), Site::Node(to)));
     match fault {

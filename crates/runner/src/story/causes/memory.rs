@@ -1,4 +1,4 @@
-//! What is remembered of the turns before one: the latest of each kind.
+//! Indexes the most recent event of each kind, for use in causal tracing.
 
 use std::collections::BTreeMap;
 
@@ -11,91 +11,85 @@ use sim_node::effect::notice::NodeRole;
 use sim_store::id::NodeIx;
 use sim_store::time::Span;
 
-/// Something of which the latest turn is remembered.
+/// A key under which the most recent matching event is stored.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Fact {
-    /// A process is gone, or stands still.
+    /// The process exited or was paused.
     Gone(NodeNo),
-    /// It is there again.
+    /// The process started or was resumed.
     Back(NodeNo),
-    /// It was told to end, or was ended.
+    /// The process was killed or signalled to stop.
     Struck(NodeNo),
-    /// It is to die at some point.
+    /// A crash point was armed.
     Armed(NodeNo),
-    /// It has stood still.
     Stalled(NodeNo),
-    /// Its disk, clock or address is not as it was.
+    /// A fault changed the node's disk speed, clock or address.
     Hampered(NodeNo),
-    /// It has another address.
     Moved(NodeNo),
-    /// A node looks for another one at an address that it does not have any more.
+    /// The first node has a stale address for the second.
     Astray(NodeNo, NodeNo),
-    /// What it has on its disk was changed.
+    /// A fault changed the node's files.
     Disk(NodeNo),
-    /// It was told at the terminal to do nothing for a while.
+    /// The node received DEBUG SLEEP.
     Sleep(NodeNo),
-    /// What one node sends to another is late, or lost now and then.
+    /// Messages from the first node to the second are delayed, dropped or held.
     Hindered(NodeNo, NodeNo),
-    /// A node suspects another one.
+    /// The node flagged the peer as PFAIL.
     Suspicion(NodeNo, NodeIx),
-    /// It has it in FAIL.
+    /// The node marked the peer as FAIL.
     Failure(NodeNo, NodeIx),
-    /// It does neither any more.
+    /// The node cleared the peer's PFAIL or FAIL flag.
     Relief(NodeNo, NodeIx),
-    /// The same, whichever the other node is.
+    /// The node cleared the PFAIL or FAIL flag of any peer.
     AnyRelief(NodeNo),
-    /// A node has heard from another one that a third one fails.
+    /// The node received a failure report. The other fields are the failing node and the reporter.
     Report(NodeNo, NodeIx, NodeIx),
-    /// The cluster is ok for a node, or is not.
+    /// The node's cluster state changed.
     State(NodeNo),
-    /// A node will ask for votes.
     Candidate(NodeNo),
-    /// It asks for votes.
     Election(NodeNo),
-    /// A node votes for another one.
+    /// The node voted for the given replica.
     Vote(NodeNo, NodeIx),
-    /// A replica was promoted to take a node's place.
+    /// A replica was promoted to replace this master.
     Heir(NodeIx),
-    /// A node's replica is its replica no more.
+    /// This master lost one of its replicas.
     Deserted(NodeIx),
-    /// A node's own role, slots or epoch have changed.
+    /// The node's own role, slots or config epoch changed.
     Own(NodeNo),
-    /// Slots have another owner for a node.
+    /// The owner of some slots changed in the node's view.
     Slots(NodeNo),
-    /// All keys of some slots begin to go from a node to another one.
+    /// An atomic slot migration started between the two nodes.
     Migration(NodeIx, NodeIx),
-    /// An administrator has told a node something.
+    /// The node received an admin command.
     Order(NodeNo),
-    /// A node knows another one.
     Known(NodeNo, NodeIx),
 }
 
-/// The latest turn of each fact, and all that was done to the network.
+/// The most recent event for each fact, and the history of network cuts.
 #[derive(Debug, Default)]
 pub(super) struct LatestFacts {
     latest: BTreeMap<Fact, usize>,
-    /// What has cut or mended the network.
+    /// The events that cut or healed network paths.
     pub(super) cuts: Vec<usize>,
 }
 
 impl LatestFacts {
-    /// The latest turn of a fact.
     pub(super) fn last(&self, fact: Fact) -> Option<usize> {
         self.latest.get(&fact).copied()
     }
 
-    /// The latest of some facts.
+    /// Returns the single most recent event among the facts, if any.
     pub(super) fn latest_of(&self, facts: impl IntoIterator<Item = Fact>) -> Vec<usize> {
         let turns = facts.into_iter().filter_map(|fact| self.last(fact));
         turns.max().into_iter().collect()
     }
 
-    /// All of some facts that there are.
+    /// Returns the most recent event for each fact that has occurred.
     pub(super) fn each_of(&self, facts: impl IntoIterator<Item = Fact>) -> Vec<usize> {
         facts.into_iter().filter_map(|fact| self.last(fact)).collect()
     }
 
-    /// Takes note of a turn; `view` is how things were before it.
+    /// Records an event. `view` is the state before it.
     pub(super) fn remember(&mut self, story: &Story<'_>, view: &View, at: usize, turn: &Turn) {
         if let Act::Fault(Fault::Partition(_) | Fault::Cut(_) | Fault::Mend(_) | Fault::Heal) =
             turn.act
@@ -152,7 +146,7 @@ fn of_fault(fault: &Fault) -> Vec<Fact> {
     }
 }
 
-/// Whether a fault only takes an earlier one back.
+/// Returns true if a fault only reverts an earlier one.
 pub(super) fn is_repair(fault: &Fault) -> bool {
     match *fault {
         Fault::Heal | Fault::Mend(_) | Fault::Release(..) => true,

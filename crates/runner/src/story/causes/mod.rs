@@ -1,7 +1,9 @@
-//! What has led to each turn: back to a fault, a command, or the start of a process.
-//! Most of it stands in the evidence that notices carry: which reports were counted, which votes, which sender told
-//! it. The rest is looked up in what was so at that moment: a node that does not answer is gone, or the network
-//! between the two is cut. A cause always stands before what it has led to.
+//! Traces each event back to a fault, a command or a process start.
+//!
+//! Most causes come from the evidence in notices: the failure reports and votes that were counted,
+//! or the sender of a message. The others are inferred from the state at the time. For example, a
+//! peer times out because it is down or because the path to it is cut. A cause always precedes its
+//! effect.
 
 mod belief;
 mod contact;
@@ -20,14 +22,14 @@ use sim_node::effect::{Exit, Notice};
 use sim_store::id::NodeIx;
 use sim_store::time::{Span, Time};
 
-/// The causes of all turns. Turns are called by their numbers.
+/// The causal graph of a story. Events are identified by their indices.
 #[derive(Debug)]
 pub struct Causes {
     because: Vec<Vec<usize>>,
 }
 
 impl Causes {
-    /// Looks for the causes of everything that has happened.
+    /// Computes the causes of every event.
     #[must_use]
     pub fn of(story: &Story<'_>) -> Causes {
         let view = story.opening().clone();
@@ -44,13 +46,13 @@ impl Causes {
         Causes { because }
     }
 
-    /// What has led to a turn directly.
+    /// Returns the direct causes of an event.
     #[must_use]
     pub fn because(&self, turn: usize) -> &[usize] {
         self.because.get(turn).map_or(&[], Vec::as_slice)
     }
 
-    /// Some turns and everything that has led to them.
+    /// Returns the given events and all their transitive causes.
     #[must_use]
     pub fn all(&self, turns: impl IntoIterator<Item = usize>) -> BTreeSet<usize> {
         let mut all = BTreeSet::new();
@@ -63,7 +65,8 @@ impl Causes {
         all
     }
 
-    /// Which of some lines have led to each of them directly: between them are only turns that stand in no line.
+    /// Returns the direct causes of each row, as row indices. Causal chains are followed through
+    /// events that belong to no row.
     #[must_use]
     pub fn links(&self, lines: &[&[usize]]) -> Vec<Vec<usize>> {
         let places = lines.iter().enumerate();
@@ -85,7 +88,8 @@ impl Causes {
         lines.iter().enumerate().map(before).collect()
     }
 
-    /// The first of the turns behind another one that nothing has led to, although it was not done from outside.
+    /// Returns the earliest event in the causal history of `turn` that has no cause and is not
+    /// external.
     #[must_use]
     pub fn gap(&self, story: &Story<'_>, turn: usize) -> Option<usize> {
         let is_gap = |at: &usize| self.because(*at).is_empty() && !story.turns[*at].is_deed();
@@ -94,7 +98,7 @@ impl Causes {
 }
 
 impl Turn {
-    /// Whether it was done from outside, so that there is nothing behind it to look for.
+    /// Returns true if the event was caused from outside the cluster, which makes it a root cause.
     #[must_use]
     pub fn is_deed(&self) -> bool {
         match self.act {
@@ -108,7 +112,7 @@ impl Turn {
     }
 }
 
-/// Goes through the turns, and knows what was so before each.
+/// Replays the events in order while tracking the state before each one.
 struct Tracer<'s> {
     story: &'s Story<'s>,
     view: View,
@@ -116,13 +120,13 @@ struct Tracer<'s> {
 }
 
 impl Tracer<'_> {
-    /// The node that has or had a name.
+    /// Returns the node that has or had this ID.
     fn find(&self, name: NodeIx) -> Option<NodeNo> {
         self.story.node(name)
     }
 
     fn causes(&self, turn: &Turn) -> Vec<usize> {
-        // A fault may come while redis-cli is at work.
+        // Do not blame the running command if a fault hit the node at the same moment.
         if let Some(typed) = turn.typed.filter(|_| !self.is_struck(turn)) {
             return vec![typed];
         }
@@ -137,20 +141,21 @@ impl Tracer<'_> {
             }
             Act::Crashed(node) => self.death(node, None),
             Act::Ended(node, exit) => self.death(node, exit),
-            // What it finds on its disk, it tells when it starts.
+            // State loaded from disk is caused by the process start.
             Act::Notice(node, _) if turn.is_found => self.memory.each_of([Fact::Back(node)]),
             Act::Notice(node, notice) => self.of_notice(turn, node, notice),
         }
     }
 
-    /// Whether something is done to a node's process just then.
+    /// Returns true if the event is a process start or exit that coincides with a fault on that
+    /// process.
     fn is_struck(&self, turn: &Turn) -> bool {
         let struck = turn.act.node().and_then(|node| self.memory.last(Fact::Struck(node)));
         turn.act.ends_or_begins() && struck.is_some_and(|at| self.story.turns[at].at == turn.at)
     }
 
-    /// What has ended a process: its crash, what was done to it since it started or had waited for it, or
-    /// something on its disk that it cannot live with.
+    /// Returns the cause of a process exit: a crash, a fault since its start, an armed crash point,
+    /// or a fatal problem with its files.
     fn death(&self, node: NodeNo, exit: Option<Exit>) -> Vec<usize> {
         let memory = &self.memory;
         let crash = memory.last(Fact::Gone(node)).filter(|_| !self.view.node(node).answers());
@@ -207,7 +212,7 @@ impl Tracer<'_> {
         }
     }
 
-    /// What another node thinks of a node, where this one has it from there.
+    /// Returns the PFAIL or FAIL event behind a failure flag that the node learned from a peer.
     fn hearsay(&self, turn: &Turn, node: NodeNo, about: NodeIx) -> Vec<usize> {
         let from = turn.heard_from.into_iter().chain([node]);
         let doubts = from.flat_map(|who| [Fact::Failure(who, about), Fact::Suspicion(who, about)]);

@@ -1,4 +1,4 @@
-//! Why a node refuses clients, and why it serves them again.
+//! Finds the causes of changes in a node's cluster state.
 
 use crate::story::causes::Tracer;
 use crate::story::causes::memory::Fact;
@@ -8,7 +8,7 @@ use sim_node::effect::Notice;
 use sim_node::effect::notice::{Coverage, NodeRole};
 
 impl Tracer<'_> {
-    /// Why a node refuses clients.
+    /// Returns why a node entered `cluster_state:fail`.
     pub(super) fn refusal(&self, turn: &Turn, node: NodeNo, why: Coverage) -> Vec<usize> {
         let (its, memory) = (self.view.node(node), &self.memory);
         let found = match why {
@@ -30,13 +30,13 @@ impl Tracer<'_> {
         if !found.is_empty() {
             return found;
         }
-        // It has changed its mind about others, perhaps as another node has just told it to.
+        // Otherwise the node's view changed for another reason, possibly a message from a peer.
         let who = turn.heard_from.into_iter().chain([node]);
         memory.latest_of(who.flat_map(|it| [Fact::Order(it), Fact::Back(it), Fact::Own(it)]))
     }
 
-    /// Why a node serves clients again: what had kept it from that is over. If nothing is, it had only to
-    /// wait.
+    /// Returns the recovery that let a node return to `cluster_state:ok`. If there is none, the
+    /// node was only waiting out a delay.
     pub(super) fn service(&self, node: NodeNo) -> Vec<usize> {
         let memory = &self.memory;
         let before = memory.last(Fact::State(node));

@@ -1,6 +1,7 @@
 //! Describes the state that a condition examines, for the label of a failed step.
 //!
-//! A description reports facts and never assumes a verdict, so it is equally true for a condition and for its negation.
+//! A description only states facts, so the same text is correct for a condition and for its
+//! negation.
 
 use crate::runner::interpreter::conditions::{
     WatchedCondition, entries_for, epochs_differ, looks, number, status_word,
@@ -12,18 +13,18 @@ use sim_scenario::condition::{Condition, Operand, SIGHTS, Sight};
 use sim_scenario::units::several;
 use sim_store::slot::Slot;
 
-/// The number of nodes that are described if none of them is a counterexample.
+/// The number of nodes to describe when there is no counterexample.
 const DESCRIBED_MAX: usize = 3;
-const NONE_RUNS: &str = "no node runs";
+const NONE_RUNS: &str = "no node is running";
 
 impl WatchedCondition<'_> {
     pub(crate) fn describe(&self, view: &dyn ClusterView, condition: &Condition) -> String {
         let name = |node: &NodeNo| self.plan.name(*node);
         let of_node = |node: &NodeNo, describe: &dyn Fn() -> String| match view.state_ok(*node) {
             Some(_) => format!("{} {}", name(node), describe()),
-            None if view.is_silent(*node) => format!("{} does not answer", name(node)),
+            None if view.is_silent(*node) => format!("{} is not responding", name(node)),
             None if view.is_up(*node) => format!("{} is not in cluster mode", name(node)),
-            None => format!("{} does not run", name(node)),
+            None => format!("{} is not running", name(node)),
         };
         let down_reason = |node| DownReason::of(self.plan, view, node);
         match condition {
@@ -54,7 +55,7 @@ impl WatchedCondition<'_> {
                 format!("{} is {}", name(node), status_word(view.status(*node)))
             }
             Condition::State(node, _) => {
-                of_node(node, &|| format!("says {}", state(&down_reason(*node), false)))
+                of_node(node, &|| format!("reports {}", state(&down_reason(*node), false)))
             }
             Condition::Knows(node, _) => of_node(node, &|| {
                 format!("knows {}", several(view.known_nodes(*node).unwrap_or(0), "node"))
@@ -80,8 +81,8 @@ impl WatchedCondition<'_> {
             }),
             Condition::Key(node, key, _) => match view.key(*node, key) {
                 Some(value) => format!("{} {}", name(node), describe_key(key, &value)),
-                None if view.is_silent(*node) => format!("{} does not answer", name(node)),
-                None => format!("{} does not run", name(node)),
+                None if view.is_silent(*node) => format!("{} is not responding", name(node)),
+                None => format!("{} is not running", name(node)),
             },
             Condition::Output(text) => describe_output(self.output.trim_end(), text),
         }
@@ -101,7 +102,7 @@ impl WatchedCondition<'_> {
         }
     }
 
-    /// The words of the condition language that apply to an entry of a node's table.
+    /// Describes a node table entry using the flag names of the condition language.
     fn flags(&self, view: &dyn ClusterView, peer: &PeerEntry) -> String {
         let sights = SIGHTS.iter().filter(|(_, sight)| looks(peer, *sight));
         let words = sights.map(|&(word, sight)| match (sight, peer.master) {
@@ -131,7 +132,7 @@ impl WatchedCondition<'_> {
         match (Slot::all().find(differs), names.as_slice()) {
             (Some(slot), _) => format!("slot {slot}: {}", self.describe_owners(view, slot)),
             (None, []) => NONE_RUNS.to_owned(),
-            (None, [name]) => format!("only {name} runs"),
+            (None, [name]) => format!("only {name} is running"),
             (None, names) => format!("{} agree", listed(names)),
         }
     }
@@ -141,7 +142,8 @@ impl WatchedCondition<'_> {
         self.plan.roster.members().filter(answers).map(|node| (self.plan.name(node), node))
     }
 
-    /// Groups the running nodes by their answer. `words` formats an answer, and is told if several nodes give it.
+    /// Groups the running nodes by their answer. `words` formats an answer; its second argument is
+    /// true if the group has several nodes.
     fn tally<T: PartialEq>(
         &self,
         view: &dyn ClusterView,
@@ -158,7 +160,7 @@ impl WatchedCondition<'_> {
         }
         let describe = |(answer, names): &(T, Vec<String>)| {
             let several = names.len() > 1;
-            let say = if several { "say" } else { "says" };
+            let say = if several { "report" } else { "reports" };
             format!("{} {say} {}", listed(names), words(answer, several))
         };
         match answers.as_slice() {
@@ -180,9 +182,9 @@ fn describe_output(output: &str, text: &str) -> String {
     let lines: Vec<&str> = output.lines().collect();
     match (lines.iter().find(|line| line.contains(text)), lines.as_slice()) {
         (_, []) => "there was no output".to_owned(),
-        (Some(line), _) => format!("the output has the line: {line}"),
+        (Some(line), _) => format!("the output contains the line: {line}"),
         (None, [line]) => format!("the output was: {line}"),
-        (None, [.., last]) => format!("the output has {} lines, the last is: {last}", lines.len()),
+        (None, [.., last]) => format!("the output has {} lines, ending with: {last}", lines.len()),
     }
 }
 
