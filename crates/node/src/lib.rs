@@ -1,14 +1,15 @@
-//! One Redis process as a pure state machine: inputs in, effects out (see [`effect`]).
+//! A Redis server process as a pure state machine: inputs in, effects out (see [`effect`]).
 //!
-//! *Architecture invariant:* a node never reads a clock, a file or the network, and never sees
-//! another node. It gets what its wall clock says with each input and decides from its own table and
-//! from the packets it got.
+//! *Architecture invariant:* a node never accesses a clock, a file, the network or another node.
+//! Each input carries the node's wall-clock time, and every decision follows from the node's own
+//! state and the packets it has received.
 //!
-//! The modules are layers, lowest first: [`config`] and [`wire`], [`table`], [`effect`], [`bus`], [`persistence`],
-//! [`clients`], [`replication`], `slot_migration`, [`process`]. The bus never sees [`Node`]: it returns decisions, which
-//! `process::bus_driver` applies. Data-type commands are in [`sim_store::commands`].
+//! The modules form layers, lowest first: [`config`] and [`wire`], [`table`], [`effect`], [`bus`],
+//! [`persistence`], [`clients`], [`replication`], `slot_migration`, [`process`]. The bus has no
+//! access to [`Node`]: it returns decisions, which `process::bus_driver` applies. Data type
+//! commands are in [`sim_store::commands`].
 //!
-//! Rules are cited by their number (`§6.3`); `docs/rules.md` lists them.
+//! Comments cite protocol rules by number (`§6.3`). `docs/rules.md` lists them.
 
 /// Logs a formatted line at the `notice` level.
 macro_rules! notice {
@@ -56,63 +57,60 @@ use sim_store::rules::Rule;
 use sim_store::text::log::{Level, Role};
 use sim_store::time::{Millis, Span};
 
-/// How often the cluster cron runs (§1.1).
+/// The interval between runs of `clusterCron` (§1.1).
 const CLUSTER_CRON_PERIOD: Span = Span::millis(100);
 
-/// How often the replication cron runs (A.4).
+/// The interval between runs of `replicationCron` (A.4).
 const REPLICATION_CRON_PERIOD: Span = Span::secs(1);
 
-/// A cron that is this late is worth a notice.
+/// A gap between cron runs longer than this is reported as a stall.
 const STALL: Millis = Millis(300);
 
-/// How often a process tells of its keys and clients, if `loglevel` asks for that (§13.1).
+/// The interval at which key and client counts are logged, if `loglevel` allows it (§13.1).
 const REPORT_PERIOD: Span = Span::secs(5);
 
-/// A Redis process.
+/// A simulated `redis-server` process.
 #[derive(Debug, Clone)]
 pub struct Node {
-    /// The process itself: pid, boot stage, cached clocks, cron.
     pub(crate) process: Process,
-    /// Its configuration as it is now.
     pub config: Config,
-    /// Its side of the cluster bus. That of a plain server is empty, and nothing runs it: ask
-    /// [`cluster`](Node::cluster) first.
+    /// Cluster bus state. It stays empty on a standalone server, so prefer
+    /// [`cluster`](Node::cluster), which returns `None` in that case.
     pub bus: Bus,
-    /// Its keys.
     pub keys: Keyspace,
-    /// Its clients.
     pub(crate) clients: Clients,
-    /// The master that it replicates, and its own replicas.
     pub replication: Replication,
-    /// The slots that it gets from another node, or gives away, with all their keys at once.
+    /// Atomic slot migrations in which this node is the source or the target.
     pub(crate) slot_migration: SlotMigrations,
-    /// What it knows of itself as a program: counters, files, the configuration file.
+    /// Server-wide statistics, persistence state and the config file.
     pub(crate) server: Server,
-    /// The data set that it is loading, if it is.
+    /// The dataset load in progress, if any.
     pub(crate) loading: Option<Loading>,
-    /// Its part of the memory budget.
+    /// This node's share of the simulation's memory budget.
     pub(crate) memory: process::memory::MemoryShare,
 }
 
 impl Node {
-    /// Handles one input: one pass of the event loop, including the work that is done before the
-    /// process sleeps again (§0.1, §0.4).
+    /// Handles one input as one iteration of the event loop, including the `beforeSleep` work
+    /// (§0.1, §0.4).
     pub fn handle(&mut self, input: Input<'_>, ctx: &mut Ctx<'_>) {
         self.disturb(&input);
         let sent_before = ctx.out.effects.len();
         let mut reads_on = false;
-        // The frequent inputs own nothing, and a call to their destructor would cost 1 % of a run.
+        // The most common inputs own no heap data, and calling their destructor costs 1% of run
+        // time.
         let input = ManuallyDrop::new(input);
         match *input {
             Input::BootStep => return self.boot_step(ctx),
             Input::Packet(end, packet) => {
                 self.receive(ctx, &end, packet);
-                // What is sent waits for what is saved, so a save cannot be put off, unless nothing was sent.
+                // Outgoing messages must not leave before a pending config save, so the save can be
+                // postponed only if this packet caused nothing to be sent.
                 let can_wait = packet.kind == MessageType::Fail
                     && self.config.version.has(Rule::FailureActsAtOnce);
                 reads_on = ctx.out.reads_on && (can_wait || !self.bus.must_save());
             }
-            // A process that loads runs no cron (15.37).
+            // `serverCron` does not run during a load or a busy script (15.37).
             Input::Tick if self.is_loading() || self.clients.scripts.are_busy() => {}
             Input::Tick => self.server_cron(ctx),
             Input::LinkLost(end, loss) => {
@@ -142,7 +140,8 @@ impl Node {
         }
     }
 
-    /// Tells observers what has changed in what I know and believe, and that this is all, if it is.
+    /// Publishes changes in this node's view to observers. If `is_all` is set, also ends the batch
+    /// of notices.
     #[inline]
     pub(crate) fn tell_beliefs(&mut self, ctx: &mut Ctx<'_>, is_all: bool) {
         let master_link = self.replication.upstream.is_connected();
@@ -197,32 +196,33 @@ impl Node {
         }
     }
 
-    /// Whether this is a node of a cluster, and no plain server.
+    /// Returns true if cluster mode is enabled.
     #[inline]
     pub(crate) fn in_cluster_mode(&self) -> bool {
         self.config.mode == Mode::Cluster
     }
 
-    /// Its view of the cluster; a plain server has none.
+    /// Returns this node's view of the cluster, or `None` for a standalone server.
     #[must_use]
     pub fn cluster(&self) -> Option<&Bus> {
         self.in_cluster_mode().then_some(&self.bus)
     }
 
-    /// Whether it is a master: by its place in the cluster, or because it has no master.
+    /// Returns true if this node is a master. A standalone server is a master unless it replicates
+    /// another server.
     pub fn is_master(&self) -> bool {
         self.cluster().map_or(self.replication.master.is_none(), Bus::is_master)
     }
 
-    /// How often `serverCron` runs: this long after its last run, plus what the run and the event
-    /// loop took (§0.1.3).
+    /// Returns the nominal interval between runs of `serverCron`. The actual interval also includes
+    /// the time spent in the callback and the event loop (§0.1.3).
     #[must_use]
     #[inline]
     pub fn tick_period(&self) -> Span {
         Span::millis(1_000 / u64::from(self.config.hz.max(1)))
     }
 
-    /// `serverCron` (§0.1.4).
+    /// Runs the periodic tasks in the same order as `serverCron` (§0.1.4).
     fn server_cron(&mut self, ctx: &mut Ctx<'_>) {
         if self.looks_only_after_peers(ctx) {
             return;
@@ -252,9 +252,9 @@ impl Node {
         self.look_ahead();
     }
 
-    /// Tells how many keys and clients there are.
+    /// Logs the number of keys and connected clients.
     fn report(&self, ctx: &mut Ctx<'_>) {
-        /// The smallest hash table. They double when they are full.
+        /// The initial size of a Redis hash table, which doubles whenever it fills up.
         const SMALLEST: usize = 4;
         let (keys, expiring) = (self.keys.len(), self.keys.expiring());
         if keys > 0 {
@@ -270,21 +270,22 @@ impl Node {
         self.log(ctx, Level::Debug, text);
     }
 
-    /// Whether something that is done every so often is due in this cron (§0.1.4).
+    /// Returns true if a task with this period is due in the current cron run, like
+    /// `run_with_period` (§0.1.4).
     fn every(&self, period: Span) -> bool {
         let tick = self.tick_period();
         period <= tick
             || self.process.cron_loops.is_multiple_of(period.as_millis() / tick.as_millis())
     }
 
-    /// Whether the configuration lets a log line of this level through and the line is wanted. Ask first where
-    /// already the preparation of a line costs something.
+    /// Returns true if a line at this level passes `loglevel` and an observer wants it. Check this
+    /// first when the line is expensive to build.
     #[inline]
     pub(crate) fn logs(&self, ctx: &Ctx<'_>, level: Level) -> bool {
         level >= self.config.loglevel && ctx.out.logs(level)
     }
 
-    /// Writes a log line, if the configuration lets it through and it is wanted (§13.1).
+    /// Writes a log line if its level is enabled (§13.1).
     #[inline]
     pub(crate) fn log(&self, ctx: &mut Ctx<'_>, level: Level, text: std::fmt::Arguments<'_>) {
         if self.logs(ctx, level) {
@@ -292,16 +293,17 @@ impl Node {
         }
     }
 
-    /// Writes a line that begins with this letter, in the words of my release.
+    /// Writes a log line with the given role character, reworded to match the simulated release.
     pub(crate) fn log_as(&self, ctx: &mut Ctx<'_>, role: Role, level: Level, text: String) {
         let (level, text) = self.config.version.release().words(level, text);
-        // The line may have a lower level in a later release.
+        // Later releases log some lines at a lower level, so check again.
         if self.logs(ctx, level) {
             ctx.out.effects.push(Effect::Log { level, role, text });
         }
     }
 
-    /// The letter of my log lines: a node is a replica here if a master is configured for replication (§13.1).
+    /// Returns the role character for log lines. It depends on whether replication has a master
+    /// configured, not on the cluster role (§13.1).
     fn log_role(&self) -> Role {
         if self.replication.master.is_some() { Role::Replica } else { Role::Master }
     }

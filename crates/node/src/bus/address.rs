@@ -1,4 +1,5 @@
-//! Addresses: what I announce, what I think mine is, and where others are (§1.2.1, §5.3.1, §5.4).
+//! Node addresses: announcing and detecting the local address, and tracking address changes of
+//! peers (§1.2.1, §5.3.1, §5.4).
 
 use std::net::IpAddr;
 
@@ -10,11 +11,12 @@ use crate::wire::flags::Flags;
 use crate::wire::packet::{MessageType, Packet};
 use sim_store::id::{Endpoint, EndpointIx, Ids};
 
-/// What I announce, and its index, so that a header costs no look-up (§1.2.2).
+/// The announced endpoint and its interned index, cached to avoid a lookup for every header
+/// (§1.2.2).
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Announced(Option<(Endpoint, EndpointIx)>);
 
-/// What a node of this configuration announces (§1.2.1).
+/// Derives the announced address and ports from the configuration (§1.2.1).
 pub(super) fn announced_endpoint(config: &Config) -> Endpoint {
     let or = |announced: u16, real: u16| if announced == 0 { real } else { announced };
     Endpoint {
@@ -26,7 +28,7 @@ pub(super) fn announced_endpoint(config: &Config) -> Endpoint {
 }
 
 impl Bus {
-    /// The endpoint that my headers carry (§1.2.2).
+    /// Returns the endpoint to put in outgoing headers (§1.2.2).
     pub(super) fn announced(&mut self, ids: &mut Ids, config: &Config) -> EndpointIx {
         let wanted = announced_endpoint(config);
         match self.announced.0 {
@@ -49,14 +51,14 @@ impl Bus {
         self.table.set_endpoint(self.myself, endpoint);
     }
 
-    /// The address of a packet's sender: the announced one, else where the connection comes from.
+    /// Returns the sender's announced address, falling back to the peer address of the connection.
     pub(super) fn sender_endpoint(ids: &Ids, end: &LinkEnd, packet: &Packet) -> Endpoint {
         let header = ids.endpoint(packet.endpoint);
         Endpoint { ip: header.ip.or(Some(end.remote_ip)), ..header }
     }
 
-    /// Learns my own address from the connection that a MEET, or the first PING, came in on
-    /// (§5.3.1).
+    /// Takes this node's IP from the local end of the connection. A MEET always updates it, while a
+    /// PING only sets it if it is unknown (§5.3.1).
     pub(super) fn learn_my_address(
         &mut self,
         ctx: &mut BusCtx<'_>,
@@ -75,7 +77,7 @@ impl Bus {
         self.log(ctx, BusLine::MyAddress { ip: end.local_ip });
     }
 
-    /// Follows a change of `cluster-announce-ip` (§7.1).
+    /// Applies a change to `cluster-announce-ip` (§7.1).
     pub(super) fn sync_announced_ip(&mut self, ctx: &mut BusCtx<'_>) {
         if self.announced_ip_seen != ctx.config.announce_ip {
             self.announced_ip_seen = ctx.config.announce_ip;
@@ -83,7 +85,7 @@ impl Bus {
         }
     }
 
-    /// Stores a known sender's address if it changed (§5.4).
+    /// Updates a known sender's address if it has changed, like `nodeUpdateAddressIfNeeded` (§5.4).
     pub(super) fn update_address(
         &mut self,
         ctx: &mut BusCtx<'_>,
@@ -134,7 +136,7 @@ mod tests {
         lab.node(0).config.announce_port = 9_000;
         let ping = lab.message(0, MessageType::Ping);
         assert_eq!(lab.ids.endpoint(ping.endpoint).port, 9_000);
-        assert!(lab.line(0, 0).contains(":7000@17000"), "my own line does not");
+        assert!(lab.line(0, 0).contains(":7000@17000"), "the node's own listing entry should not change");
     }
 
     #[test]
@@ -154,7 +156,7 @@ mod tests {
         assert!(lab.line(0, 0).contains(" 10.0.0.4:"));
         lab.forget_records();
         lab.on_bus(0, |bus, ctx| bus.learn_my_address(ctx, &elsewhere, MessageType::Meet));
-        assert!(lab.line(0, 0).contains(" 10.0.0.9:"), "a MEET always does");
+        assert!(lab.line(0, 0).contains(" 10.0.0.9:"), "MEET should always update the address");
         assert_eq!(lab.saves, [(0, false)]);
     }
 
@@ -163,13 +165,13 @@ mod tests {
         let mut lab = Lab::alone(2);
         lab.node(1).config.announce_ip = Some(ip(9));
         lab.run(100);
-        assert!(lab.line(1, 1).contains(" 10.0.0.10:7000@17000 "), "from the first cron on (§7.1)");
+        assert!(lab.line(1, 1).contains(" 10.0.0.10:7000@17000 "), "the first cron run should apply it (§7.1)");
         lab.act(0, |node, ctx| node.bus.start_handshake(ctx, endpoint(1)));
         lab.run(100);
         assert!(lab.line(1, 1).contains(" 10.0.0.10:7000@17000 "));
         lab.node(1).config.announce_ip = None;
         lab.run(100);
-        assert!(lab.line(1, 1).contains(" :7000@17000 "), "to be detected again (§7.1)");
+        assert!(lab.line(1, 1).contains(" :7000@17000 "), "the address should be unknown again (§7.1)");
     }
 
     #[test]

@@ -1,4 +1,5 @@
-//! What is done before the process sleeps again (§0.4).
+//! Deferred work that runs at the end of an event loop iteration, as in `clusterBeforeSleep`
+//! (§0.4).
 
 use crate::bus::{Bus, BusCtx, PongTo, Todo};
 use sim_store::rules::Rule;
@@ -9,7 +10,7 @@ impl Bus {
         self.todo != Todo::NOTHING
     }
 
-    /// Schedules work for the end of this pass.
+    /// Schedules work for the end of this event loop iteration (`clusterDoBeforeSleep`).
     pub(crate) fn defer(&mut self, work: Todo) {
         self.todo.add(work);
     }
@@ -97,14 +98,15 @@ mod tests {
                 if !linked {
                     peers.iter().for_each(|&ix| node.bus.close_link(ctx, ix));
                 }
-                // The election adds a save to the set while the set is being worked off.
+                // Starting the election schedules a save while the deferred work is already
+                // running.
                 node.bus.todo = Todo::FAILOVER;
             });
             assert!(lab.logged(3, "Starting a failover election for epoch 4."));
             assert_eq!(lab.saves.contains(&(3, true)), linked);
             assert_eq!(lab.node(3).bus.todo.any(Todo::SAVE), !linked);
             lab.run(100);
-            assert!(lab.saves.contains(&(3, true)), "the next input at the latest");
+            assert!(lab.saves.contains(&(3, true)), "the next input should trigger the save");
         }
     }
 }

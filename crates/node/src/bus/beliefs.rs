@@ -1,9 +1,10 @@
-//! What observers are told of roles, slots and epochs in my view.
+//! Publishes a node's view of roles, slots and epochs to observers.
 //!
-//! Roles and slots change in many places, and one packet can change many of them. So observers are told the
-//! difference to what they knew, after each input. Without an observer nothing is remembered.
+//! Roles and slots are modified in many places, and one packet can change many of them. Instead of
+//! instrumenting each place, the node diffs its view against the last published one after every
+//! input. No copy is kept unless an observer is attached.
 //!
-//! When a pass of the event loop is over that has led to any notice, [`Notice::AllTold`] comes last.
+//! Every event loop iteration that emits a notice ends with [`Notice::AllTold`].
 
 use std::collections::BTreeMap;
 
@@ -15,24 +16,25 @@ use crate::table::PeerIx;
 use sim_store::id::NodeIx;
 use sim_store::slot::owners::{OwnedRun, Owners};
 
-/// What observers know.
+/// The view as last published to observers.
 #[derive(Debug, Clone, Default)]
 pub struct Told {
-    /// How many had begun to listen.
+    /// The observer generation that this view was published to. A new observer changes it.
     audience: u32,
-    /// Which topology of the table, and which state of the slots they know.
+    /// The change counters of the node table and the slot map at the time of publication.
     topology: Option<u64>,
     changes: Option<u64>,
     roles: BTreeMap<NodeIx, NodeRole>,
     slots: Owners<NodeIx>,
     master_link: bool,
     settings: Option<Settings>,
-    /// Whether I have told anything since I last said that this is all.
+    /// True if notices have been emitted since the last [`Notice::AllTold`].
     tells: bool,
 }
 
 impl Bus {
-    /// Whether observers know my view as it is, and that this is all. Most inputs change nothing in it.
+    /// Returns true if observers are up to date. This is the fast path, since most inputs leave the
+    /// view unchanged.
     #[inline]
     pub(crate) fn has_told_all(&self, ctx: &Ctx<'_>, config: &Config, master_link: bool) -> bool {
         let Some(told) = &self.told else { return false };
@@ -45,8 +47,8 @@ impl Bus {
             && told.settings == Some(Settings::from(config))
     }
 
-    /// Tells observers what has changed in my view since they last heard of it. One that has just begun is told
-    /// everything. `master_link` says whether my master's stream reaches me.
+    /// Emits a notice for each change since the last call, or the whole view if a new observer has
+    /// attached. `master_link` is true if the replication link is up.
     #[cold]
     pub(crate) fn tell_beliefs(&mut self, ctx: &mut Ctx<'_>, config: &Config, master_link: bool) {
         if self.table.is_empty() {
@@ -78,7 +80,7 @@ impl Bus {
         self.told = Some(told);
     }
 
-    /// Says that this is all, if anything was told.
+    /// Emits [`Notice::AllTold`] if the current batch contains any notices.
     pub(crate) fn end_telling(&mut self, ctx: &mut Ctx<'_>) {
         if let Some(told) = &mut self.told
             && std::mem::take(&mut told.tells)
@@ -121,7 +123,7 @@ impl Bus {
         *told = now;
     }
 
-    /// What a node does in the cluster, in my view.
+    /// Returns the role of a peer in this node's view.
     #[must_use]
     pub fn role(&self, ix: PeerIx) -> NodeRole {
         let flags = self.table.flags(ix);

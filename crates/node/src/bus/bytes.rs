@@ -1,4 +1,4 @@
-//! How many bytes of messages a node has queued and received: CLUSTER INFO tells it since Valkey 9.1.
+//! Bus traffic counters, which `CLUSTER INFO` reports since Valkey 9.1.
 
 use std::fmt::{self, Write as _};
 
@@ -7,23 +7,21 @@ use sim_store::rules::Since;
 
 pub(super) const COUNTS_BYTES: Since = Since::valkey(9, 1);
 
-/// The bytes of both directions.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct BusBytes {
     pub(crate) sent: BytesOneWay,
     pub(crate) received: BytesOneWay,
 }
 
-/// The bytes of one direction.
+/// Byte counts for one direction of traffic.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct BytesOneWay {
     all: u64,
-    /// Those of published messages.
+    /// Bytes in pub/sub messages.
     published: u64,
 }
 
 impl BytesOneWay {
-    /// Counts a message.
     #[inline]
     pub(super) fn add(&mut self, packet: &Packet) {
         let bytes = u64::from(packet.wire_bytes());
@@ -35,7 +33,7 @@ impl BytesOneWay {
 }
 
 impl BusBytes {
-    /// Writes the lines of CLUSTER INFO.
+    /// Appends the byte counters to `CLUSTER INFO` output.
     pub(super) fn write_to(&self, out: &mut String) -> fmt::Result {
         let (sent, received) = (self.sent, self.received);
         for (kind, sent, received) in [

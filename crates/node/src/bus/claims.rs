@@ -1,4 +1,8 @@
-//! Claims of slots: a greater configEpoch wins (§5.6.5-§5.6.8, §5.8, §5.10, §5.11).
+//! Resolves slot ownership claims, where the higher config epoch wins (§5.6.5-§5.6.8, §5.8, §5.10,
+//! §5.11).
+//!
+//! Every PING, PONG and MEET carries the sender's slots and config epoch. The receiver adopts a
+//! newer claim (`clusterUpdateSlotsConfigWith`) and answers a stale one with an UPDATE message.
 
 use std::sync::Arc;
 
@@ -13,27 +17,29 @@ use sim_store::slot::{Slot, SlotSet};
 const LOGS_MOVED_SLOTS: Since = Since::VALKEY;
 const LOGS_SLOT_RANGES: Since = Since::valkey(9, 0);
 
-/// Where the number of slots stands in the record of a node.
+/// The offset of `numslots` in `clusterNode`, which a null dereference reports as the faulting
+/// address.
 const OFFSET_OF_NUMSLOTS: u64 = 0x848;
 
 /// The slots that a claim reassigned.
 #[derive(Debug, Default)]
 struct Rebound {
-    /// How many slots were taken from me, or from my master if I am a replica. If the master is unknown, unassigned
-    /// slots count as its own.
+    /// The number of slots taken from this node, or from its master if it is a replica. If the
+    /// master is unknown, unassigned slots are counted, as in Redis.
     from_my_shard: u16,
-    /// Slots that were mine.
+    /// The slots that this node lost.
     mine: SlotSet,
 
-    /// Whether I keep a slot that I have just imported from the claimer.
+    /// True if this node kept a slot that it recently imported from the claimer.
     defended: bool,
-    /// Slots that nodes of other shards claimed until now, if my release tells of them.
+    /// Ranges that moved between shards, with their previous owner. Only collected for releases
+    /// that log them.
     moved: Vec<(Slot, Slot, PeerIx)>,
 }
 
 impl Bus {
-    /// Whether the slots that a sender claims differ from those that I assign to it, or to its master
-    /// (§5.6.5). Equal sets are made one, so that they are equal at a glance next time.
+    /// Returns true if the claimed slots differ from those recorded for the sender or its master
+    /// (§5.6.5). Equal sets are merged into one `Arc`, so the next check is a pointer comparison.
     fn claim_differs(&mut self, sender: PeerIx, claimed: &Arc<SlotSet>) -> bool {
         let Some(master) = self.slot_speaker(sender) else { return false };
         let mine = &mut self.table.peer_mut(master).slots;
@@ -47,7 +53,8 @@ impl Bus {
         !equal
     }
 
-    /// The first of some slots whose owner has a greater epoch than this, and its owner (§5.6.7, §8.4).
+    /// Returns the first slot in `slots` whose owner has a config epoch above `epoch`, along with
+    /// that owner (§5.6.7, §8.4).
     pub(super) fn newer_owner(&self, slots: &SlotSet, epoch: Epoch) -> Option<(Slot, PeerIx)> {
         let parts = slots.runs().flat_map(|run| self.slots.parts(run));
         let is_claimed = |slot: &Slot| !self.unclaimed.contains(slot);
@@ -56,7 +63,8 @@ impl Bus {
         newer.find_map(|(first, last, owner)| Some((first.up_to(last).find(is_claimed)?, owner)))
     }
 
-    /// The failed owner of some slots that a master claims with the same epoch (`dead-owners-are-told-of`).
+    /// Returns a failed master that owns one of the claimed slots at the same config epoch as the
+    /// sender (`dead-owners-are-told-of`).
     fn dead_rival(&self, sender: PeerIx, packet: &Packet, slots: &SlotSet) -> Option<PeerIx> {
         let tells = self.rules.version.has(Rule::DeadOwnersAreToldOf);
         if !tells || !self.table.flags(sender).is_master() {
@@ -69,7 +77,7 @@ impl Bus {
         })
     }
 
-    /// The slots of a node, as far as it claims them itself.
+    /// Returns a node's slots, excluding those it no longer claims.
     pub(super) fn claimed_slots(&self, of: PeerIx) -> Arc<SlotSet> {
         let slots = &self.table.peer(of).slots;
         if self.unclaimed.is_empty() {
@@ -80,7 +88,7 @@ impl Bus {
         Arc::new(claimed)
     }
 
-    /// Notes which slots a node owns and does not claim any more (since Redis 7.0).
+    /// Records the slots that a node owns but no longer claims (since Redis 7.0).
     fn note_unclaimed(&mut self, claimer: PeerIx, claimed: &SlotSet) {
         if self.rules.version.has(Rule::UnclaimedSlotsAreFree) {
             self.claimed_again(|slot| claimed.contains(slot));
@@ -89,7 +97,8 @@ impl Bus {
         }
     }
 
-    /// Binds every claimed slot to the claimer, unless its owner has the same or a greater epoch (§5.8.3).
+    /// Assigns each claimed slot to the claimer, unless the current owner has an equal or higher
+    /// config epoch (§5.8.3).
     fn rebind(&mut self, claimer: PeerIx, epoch: Epoch, claimed: &SlotSet) -> Rebound {
         let my_shard = self.slot_speaker(self.myself);
         let epochs_count = !self.rules.defects.has(Defect::ClaimsIgnoreEpochs);
@@ -167,7 +176,7 @@ impl Bus {
             });
         }
         self.then(ctx, move |bus, ctx| {
-            // An old packet may carry an epoch that its sender has left behind.
+            // A delayed packet may carry an epoch that the sender no longer has.
             let has_epoch = |ix| bus.table.peer(ix).config_epoch == epoch;
             if is_master && has_epoch(bus.myself) && has_epoch(sender) && bus.is_master() {
                 bus.resolve_epoch_collision(ctx, sender);
@@ -187,7 +196,8 @@ impl Bus {
         self.send_update(ctx, sender, owner);
     }
 
-    /// Adopts a claim, and follows the claimer if it took the last slot of this node's shard (§5.8).
+    /// Applies a slot claim. If it takes the last slot of this node's shard, this node becomes a
+    /// replica of the claimer (`clusterUpdateSlotsConfigWith`, §5.8).
     fn update_slots(&mut self, ctx: &mut BusCtx<'_>, by: PeerIx, epoch: Epoch, claimed: &SlotSet) {
         if by == self.myself {
             return self.log(ctx, BusLine::UpdateAboutMe);
@@ -200,7 +210,7 @@ impl Bus {
         }
         self.tell_of_moved(ctx, by, &rebound.moved);
         let loses = rebound.from_my_shard > 0;
-        // Redis reads the slot count of a master that it does not know.
+        // Redis dereferences a null master pointer in this case.
         let crashes = loses && my_shard.is_none();
         let follows = loses
             && my_shard.is_some_and(|ix| self.table.peer(ix).slot_count == 0)
@@ -226,7 +236,7 @@ impl Bus {
         });
     }
 
-    /// Slots have gone to another shard, so an operator has moved them. I do not give them away any more.
+    /// Logs slots that moved to another shard and clears their migrating state.
     fn tell_of_moved(&mut self, ctx: &mut BusCtx<'_>, to: PeerIx, moved: &[(Slot, Slot, PeerIx)]) {
         let in_ranges = LOGS_SLOT_RANGES.is_in(self.rules.version.release());
         let (id, shard) = self.id_and_shard(ctx.ids, to);
@@ -256,13 +266,14 @@ impl Bus {
         }
     }
 
-    /// The master of my master, if that has become a replica, and I go over to it by this rule.
+    /// Returns the master of this node's master, if this node is a sub-replica and the version rule
+    /// `by` is enabled.
     pub(super) fn grandmaster(&self, by: Rule) -> Option<PeerIx> {
         let top = self.table.peer(self.my_master()?).replica_of()?;
         (self.rules.version.has(by) && top != self.myself).then_some(top)
     }
 
-    /// UPDATE: the sender tells me what another node owns (§5.10).
+    /// Handles an UPDATE message, which carries the slots and config epoch of a third node (§5.10).
     pub(super) fn receive_update(&mut self, ctx: &mut BusCtx<'_>, packet: &Packet) {
         let Body::Update { node, config_epoch, slots } = &packet.body else { return };
         let Some(about) = self.table.find(*node) else { return };

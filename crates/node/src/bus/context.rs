@@ -1,8 +1,9 @@
 //! The boundary between the bus and the rest of the node: read-only facts in, [`Decision`]s out.
 //!
-//! The node applies decisions after the bus has returned. Redis applies them in mid-function, and the order shows: once
-//! a node follows a master, its log lines have another role letter and its packets another offset. So whatever comes
-//! after a call that may decide something goes through [`Bus::then`], which postpones it if a decision is pending.
+//! The node applies decisions after the bus has returned. Redis applies them mid-function, and the
+//! order is observable: once a node replicates a master, its log lines show a different role and
+//! its packets a different offset. Any code that follows a call that may make a decision must
+//! therefore go through [`Bus::then`], which postpones it while a decision is pending.
 
 use std::borrow::Borrow;
 use std::ops::{Deref, DerefMut};
@@ -47,19 +48,19 @@ pub(crate) enum Decision {
     Crash(Bug),
 }
 
-/// The state of replication, as far as the bus depends on it.
+/// The parts of the replication state that the bus depends on.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct ReplicationStatus {
     /// Whether a master is configured. This can lag behind the role on the bus (§7.5).
     pub(crate) has_master: bool,
     pub(crate) is_connected: bool,
-    /// Whether the dataset came from this shard, however long ago.
+    /// True if the dataset was synced from this shard at some point.
     pub(crate) has_synced: bool,
     /// The Unix time of the last contact with the master (§8.2.2).
     pub(crate) last_contact: i64,
     /// The offset of this node's own stream.
     pub(crate) offset: u64,
-    /// The offset processed of the master's stream.
+    /// The offset up to which the master's stream has been applied.
     pub(crate) processed_offset: u64,
     /// The offset that a replica announces and is ranked by (§8.3).
     pub(crate) rank_offset: u64,
@@ -74,7 +75,7 @@ pub(crate) enum BusStep {
     Resume(Continuation),
 }
 
-/// The context of one call into the bus. It allocates only when something is decided.
+/// The context for one call into the bus. It allocates only when a decision is made.
 pub(crate) struct BusCtx<'a> {
     base: Ctx<'a>,
     pub(super) config: &'a Config,
@@ -82,7 +83,7 @@ pub(crate) struct BusCtx<'a> {
     pub(super) cached_time: Millis,
     replication: ReplicationStatus,
     steps: Vec<BusStep>,
-    /// The number of effects at the first decision.
+    /// The number of effects that had been emitted when the first decision was made.
     effects_at_decision: usize,
 }
 
@@ -114,7 +115,7 @@ impl<'a> BusCtx<'a> {
         &self.replication
     }
 
-    /// Returns true if a line of this level passes `loglevel` and has a reader.
+    /// Returns true if a line at this level passes `loglevel` and an observer wants it.
     #[inline]
     pub(super) fn logs(&self, level: Level) -> bool {
         level >= self.config.loglevel && self.out.logs(level)

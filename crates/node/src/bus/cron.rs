@@ -1,4 +1,9 @@
-//! The cluster cron, ten times a second (§7).
+//! `clusterCron`, which runs every 100 ms (§7).
+//!
+//! Each run expires handshakes, reconnects missing links, sends pings, flags unresponsive peers as
+//! PFAIL and, on a replica, advances any failover. Redis scans every peer on every run. This module
+//! visits only the peers that may need attention, and a property test checks that the result is the
+//! same.
 
 use crate::bus::{Bus, BusCtx, BusLine, Decision, Todo};
 use crate::config::Config;
@@ -8,13 +13,13 @@ use crate::wire::packet::MessageType;
 use sim_store::rules::Rule;
 use sim_store::time::Millis;
 
-/// Every so many crons a random node is pinged (§1.1).
+/// A random peer is pinged once in this many cron runs (§1.1).
 const RANDOM_PING_CRONS: u64 = 10;
-/// Of so many draws the one that was silent for longest is pinged (§1.1).
+/// The number of peers sampled for a random ping. The one with the oldest pong is chosen (§1.1).
 const RANDOM_PING_DRAWS: u32 = 5;
 
 impl Bus {
-    /// One run of the cluster cron (§7).
+    /// Runs `clusterCron` once (§7).
     pub(crate) fn cluster_cron(&mut self, ctx: &mut BusCtx<'_>) {
         self.cron_iteration += 1;
         self.sync_announced_ip(ctx);
@@ -31,7 +36,8 @@ impl Bus {
         self.end_cluster_cron(ctx, suspects);
     }
 
-    /// The part of the cluster cron that is about peers, when nothing else has to be done (§7.1-§7.4).
+    /// A fast path for `cluster_cron` that only checks peers, used when no other work is due
+    /// (§7.1-§7.4).
     pub(crate) fn look_after_peers(&mut self, ctx: &mut BusCtx<'_>) {
         self.cron_iteration += 1;
         let topology = self.table.topology();
@@ -43,7 +49,8 @@ impl Bus {
         }
     }
 
-    /// The part of the cron after the peer checks (§7.5-§7.8).
+    /// Runs the replication, failover and state update steps that follow the peer checks
+    /// (§7.5-§7.8).
     fn end_cluster_cron(&mut self, ctx: &mut BusCtx<'_>, suspects: bool) {
         self.follow_known_master(ctx);
         self.then(ctx, Bus::time_out_manual_failover);
@@ -68,7 +75,7 @@ impl Bus {
         }
     }
 
-    /// Pings the node that was silent for longest among a few drawn ones (§7.3).
+    /// Samples a few peers and pings the one with the oldest pong (§7.3).
     fn ping_at_random(&mut self, ctx: &mut BusCtx<'_>) {
         let Some(ix) = self.draw_silent() else { return };
         let Some(link) = self.table.link(ix) else { return };
@@ -77,8 +84,9 @@ impl Bus {
         self.send_heartbeat(ctx, link, Some(ix), MessageType::Ping);
     }
 
-    /// Looks at every peer that may need a ping, a new link, or PFAIL, in table order (§7.4): peers that were silent
-    /// for half a timeout, have a ping pending or are anything else than well. Returns whether PFAIL was set.
+    /// Checks, in table order, every peer that may need a ping, a new link or the PFAIL flag
+    /// (§7.4). Healthy peers with a recent pong and no pending ping are skipped. Returns true if
+    /// any peer was newly flagged as PFAIL.
     fn check_peers(&mut self, ctx: &mut BusCtx<'_>) -> bool {
         #[cfg(test)]
         if self.naive {
@@ -104,7 +112,7 @@ impl Bus {
         suspects
     }
 
-    /// The silence after which a peer may need a ping (§7.4.3).
+    /// Returns the time since the last pong after which a peer is due for a ping (§7.4.3).
     pub(crate) fn ping_interval(config: &Config) -> Millis {
         config.node_timeout.half() + Millis(1)
     }
@@ -125,7 +133,8 @@ impl Bus {
         self.master_to_replace(config).is_none() && !self.is_needed_elsewhere(config)
     }
 
-    /// Looks at one peer (§7.4.2-§7.4.6). Returns whether PFAIL was set.
+    /// Pings one peer, closes its link or flags it as PFAIL, as needed (§7.4.2-§7.4.6). Returns
+    /// true if PFAIL was set.
     fn check_peer(&mut self, ctx: &mut BusCtx<'_>, ix: PeerIx, now: Millis) -> bool {
         let timeout = ctx.config.node_timeout;
         let table = &self.table;
@@ -154,15 +163,15 @@ impl Bus {
         silence > timeout && !flags.is_failing() && self.set_pfail(ctx, ix, silence)
     }
 
-    /// Pings a peer if I have a link to it. Says whether I have.
+    /// Pings a peer. Returns false if there is no link to it.
     fn ping(&mut self, ctx: &mut BusCtx<'_>, ix: PeerIx) -> bool {
         let Some(link) = self.table.link(ix) else { return false };
         self.send_heartbeat(ctx, link, Some(ix), MessageType::Ping);
         true
     }
 
-    /// A replica that does not replicate yet begins as soon as it knows its master's address: this is
-    /// how replication starts after a restart (§7.5).
+    /// Starts replication if this node is a replica with no master configured and the master's
+    /// address is known. This is how replication resumes after a restart (§7.5).
     fn follow_known_master(&mut self, ctx: &mut BusCtx<'_>) {
         if self.is_master() || ctx.replication().has_master {
             return;
@@ -174,7 +183,8 @@ impl Bus {
         }
     }
 
-    /// Draws a few nodes; of those that could be pinged, the one whose last pong is oldest (§7.3).
+    /// Samples a few nodes and returns the one with the oldest pong, ignoring any that have no link
+    /// or a pending ping (§7.3).
     fn draw_silent(&mut self) -> Option<PeerIx> {
         let mut lottery = self.table.lottery(&mut self.gossip_draws);
         let mut silent: Option<(Millis, PeerIx)> = None;
@@ -218,7 +228,7 @@ mod tests {
         }
     }
 
-    /// §7.4 to the letter: every peer, every time.
+    /// A literal implementation of §7.4 that scans every peer on every run.
     pub(super) fn check_peers_naively(bus: &mut Bus, ctx: &mut BusCtx<'_>) -> bool {
         let mut suspects = false;
         for ix in bus.table.order().to_vec() {
@@ -265,7 +275,7 @@ mod tests {
         suspects
     }
 
-    /// A run of a small cluster through faults; everything that left a process, and when.
+    /// Runs a small cluster through `faults` and returns a trace of all packets and log lines.
     fn story(naive: bool, timeout: i64, faults: &[(usize, u8, u64)]) -> Vec<String> {
         let mut lab = Lab::formed(4, 1, timeout);
         for node in 0..5 {
@@ -332,11 +342,11 @@ mod tests {
         let link = lab.node(0).bus.table.link(peer);
         let waited = lab.run_until(5_000, |lab| lab.node(0).bus.table.link(peer).is_none());
         let age = lab.now.millis() - lab.node(0).bus.table.ping_sent(peer);
-        assert!((501..=601).contains(&age.0), "{age} ms after the ping, {waited} after the cut");
+        assert!((501..=601).contains(&age.0), "closed {age} ms after the ping, {waited} ms after the partition");
         lab.run(100);
         assert!(lab.node(0).bus.table.link(peer).is_some_and(|new| Some(new) != link));
         let waited = lab.run_until(5_000, |lab| lab.node(0).bus.table.link(peer).is_none());
-        assert!((1_000..1_102).contains(&waited), "once per timeout at most, {waited}");
+        assert!((1_000..1_102).contains(&waited), "the link should be recycled at most once per timeout, but took {waited} ms");
     }
 
     #[test]
@@ -390,12 +400,12 @@ mod tests {
         let mut lab = Lab::formed(3, 0, 1_000);
         lab.run(4_000);
         lab.isolate(0);
-        // A node that no other one hears has lost the majority as soon as it suspects the others.
+        // An isolated node loses the majority as soon as it flags the others as PFAIL.
         lab.run_until(3_000, |lab| !lab.node(0).bus.state_ok);
         let (one, other) = (lab.peer(0, 1), lab.peer(0, 2));
         let table = &lab.node(0).bus.table;
         assert!([one, other].iter().all(|&ix| table.flags(ix).any(Flags::PFAIL)));
-        // Nothing new happens but that time goes by: only the cron can find the state ok again.
+        // No packets arrive from here on, so only the cron can restore the `ok` state.
         lab.act(0, |node, _| {
             node.bus.table.clear_flags(one, Flags::PFAIL);
             node.bus.table.clear_flags(other, Flags::PFAIL);
@@ -430,11 +440,11 @@ mod tests {
         bus.table.set_pong_received(young, Millis(2_000));
         let picks: Vec<Option<PeerIx>> = (0..500).map(|_| bus.draw_silent()).collect();
         let count = |who| picks.iter().filter(|&&pick| pick == who).count();
-        assert!(count(Some(old)) > 3 * count(Some(young)), "it is usually among the five");
+        assert!(count(Some(old)) > 3 * count(Some(young)), "the oldest peer should usually be among the five samples");
         bus.table.set_ping_sent(old, Millis(5));
         let picks: Vec<Option<PeerIx>> = (0..500).map(|_| bus.draw_silent()).collect();
-        assert!(!picks.contains(&Some(old)), "who is being pinged is left out");
-        assert!(picks.contains(&None), "five draws may all be useless (15.35)");
+        assert!(!picks.contains(&Some(old)), "a peer with a pending ping should be skipped");
+        assert!(picks.contains(&None), "all five samples can be unusable (15.35)");
     }
 
     #[test]
@@ -460,7 +470,7 @@ mod tests {
         assert!(lab.saves.contains(&(1, false)));
         let ping = lab.message(1, MessageType::Ping);
         lab.hear(0, 1, &ping);
-        assert!(lab.line(0, 1).contains(" slave,nofailover "), "and others copy it (§5.6.1)");
+        assert!(lab.line(0, 1).contains(" slave,nofailover "), "peers should copy the flag (§5.6.1)");
         lab.node(1).config.replica_no_failover = false;
         lab.run(100);
         let ping = lab.message(1, MessageType::Ping);

@@ -1,4 +1,4 @@
-//! The bus in words: CLUSTER NODES and CLUSTER INFO (§10.1, §10.2).
+//! Formats the replies to `CLUSTER NODES` and `CLUSTER INFO` (§10.1, §10.2).
 
 use std::fmt::{self, Write};
 
@@ -15,7 +15,7 @@ const SHOWS_FAILED_NODES: Since = Since::valkey(9, 0);
 const SHOWS_BUFFER_LIMIT: Since = Since::redis(7, 0);
 const SHOWS_SLOT_MIGRATIONS: Since = Since::redis(8, 4);
 
-/// How many slots are in which condition (§10.1).
+/// Slot counts grouped by the failure state of the owner (§10.1).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 struct SlotCounts {
     ok: u32,
@@ -24,30 +24,29 @@ struct SlotCounts {
 }
 
 impl Bus {
-    /// A node's id.
     #[must_use]
     pub fn id_of(&self, ids: &Ids, ix: PeerIx) -> NodeId {
         ids.id(self.table.node(ix))
     }
 
-    /// One node's line of CLUSTER NODES, without the newline (§10.2).
+    /// Returns one node's `CLUSTER NODES` line, without the newline (§10.2).
     #[must_use]
     pub fn node_line(&self, ids: &Ids, ix: PeerIx) -> String {
         written(|out| self.listing(ids).write_line_of(out, ix))
     }
 
-    /// The lines of CLUSTER NODES, each with its newline (§10.2).
+    /// Returns the full `CLUSTER NODES` output (§10.2).
     #[must_use]
     pub fn nodes_text(&self, ids: &Ids) -> String {
         written(|out| self.listing(ids).write_to(out, false))
     }
 
-    /// A replica shows its master's epoch (§10.2).
+    /// Returns the config epoch to display. For a replica, this is its master's epoch (§10.2).
     fn shown_epoch(&self, ix: PeerIx) -> Epoch {
         self.table.peer(self.slot_speaker(ix).unwrap_or(ix)).config_epoch
     }
 
-    /// The text of CLUSTER INFO (§10.1).
+    /// Returns the `CLUSTER INFO` output (§10.1).
     #[must_use]
     pub fn info_text(&self) -> String {
         written(|out| self.write_info(out))
@@ -78,7 +77,7 @@ impl Bus {
             out.write_str("total_cluster_links_buffer_limit_exceeded:0\r\n")?;
         }
         if SHOWS_SLOT_MIGRATIONS.is_in(release) {
-            // Slots are not moved atomically here.
+            // These counters are not modelled and are always zero.
             for counter in [
                 "active_tasks",
                 "active_trim_running",
@@ -94,7 +93,7 @@ impl Bus {
         Ok(())
     }
 
-    /// How many nodes are suspected and have failed, and how many of them are masters with slots.
+    /// Writes the number of PFAIL and FAIL nodes, overall and among masters with slots.
     fn write_failed_nodes(&self, out: &mut String) -> fmt::Result {
         for (kind, votes) in [("nodes", false), ("voting_nodes", true)] {
             let count = |flag, but| {
@@ -128,7 +127,7 @@ impl Bus {
     }
 }
 
-/// The counters of one direction: types that were never used are left out, the total never is
+/// Writes the message counters for one direction. Zero counters are omitted, except for the total
 /// (§10.1).
 fn write_counters(out: &mut String, way: &str, counters: &[u64; COUNTERS.len()]) -> fmt::Result {
     for (name, &count) in COUNTERS.iter().zip(counters) {
@@ -187,7 +186,7 @@ mod tests {
         let line = lab.line(0, 0);
         let open = format!(" 1-3 7 9-10 [5-<-{0}] [7->-{0}]", id(0));
         assert!(line.ends_with(&open), "{line}");
-        assert_eq!(other, me, "each is the first in its own table");
+        assert_eq!(other, me, "each node should be first in its own table");
     }
 
     #[test]

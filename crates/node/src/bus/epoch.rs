@@ -1,4 +1,4 @@
-//! Epochs: the cluster's logical clock (§2.8, §5.11).
+//! Epochs, the cluster's logical clock: bumping them and resolving collisions (§2.8, §5.11).
 
 use crate::bus::{Bus, BusCtx, BusLine, Todo};
 use crate::effect::{Ctx, Notice};
@@ -9,7 +9,8 @@ use sim_store::rules::{Defect, Rule};
 use sim_store::time::Millis;
 
 impl Bus {
-    /// The greatest epoch known, mine or that of any node (§2.8.1).
+    /// Returns the highest of `currentEpoch` and all known config epochs (`clusterGetMaxEpoch`,
+    /// §2.8.1).
     #[must_use]
     pub fn max_epoch(&self) -> Epoch {
         let table = &self.table;
@@ -17,7 +18,8 @@ impl Bus {
         greatest.unwrap_or_default().max(self.current_epoch)
     }
 
-    /// The epoch that the cluster is in when this one has been assigned to a node (§9.16).
+    /// Returns the value of `currentEpoch` after a node is assigned the config epoch `assigned`
+    /// (§9.16).
     pub(super) fn epoch_after(&self, assigned: Epoch) -> Epoch {
         if self.rules.defects.has(Defect::AssignedEpochsAreForgotten) {
             return self.current_epoch;
@@ -25,27 +27,27 @@ impl Bus {
         self.current_epoch.max(assigned)
     }
 
-    /// A node has this configEpoch now.
+    /// Sets a node's config epoch and notifies observers.
     pub(super) fn set_config_epoch(&mut self, ctx: &mut Ctx<'_>, ix: PeerIx, epoch: Epoch) {
         self.table.peer_mut(ix).config_epoch = epoch;
         ctx.out.belief(|| Notice::ConfigEpoch { of: self.table.node(ix), epoch });
     }
 
-    /// The cluster is in this epoch now.
+    /// Sets `currentEpoch` and notifies observers.
     pub(super) fn set_current_epoch(&mut self, ctx: &mut Ctx<'_>, epoch: Epoch) {
         self.current_epoch = epoch;
         ctx.out.belief(|| Notice::CurrentEpoch(epoch));
     }
 
-    /// Takes the next epoch for myself.
+    /// Increments `currentEpoch` and adopts it as this node's config epoch.
     fn take_next_epoch(&mut self, ctx: &mut Ctx<'_>) -> Epoch {
         self.set_current_epoch(ctx, self.current_epoch.next());
         self.set_config_epoch(ctx, self.myself, self.current_epoch);
         self.current_epoch
     }
 
-    /// Takes a new configEpoch without asking other nodes, unless mine is already the greatest. Returns whether it
-    /// did (§2.8.2).
+    /// Takes a new config epoch without an election, unless this node already has the highest one.
+    /// Returns true if the epoch changed (`clusterBumpConfigEpochWithoutConsensus`, §2.8.2).
     pub(crate) fn bump_epoch_without_consensus(&mut self, ctx: &mut BusCtx<'_>) -> bool {
         let mine = self.table.peer(self.myself).config_epoch;
         if mine != Epoch(0) && mine == self.max_epoch() || self.election_comes_first(ctx) {
@@ -60,8 +62,8 @@ impl Bus {
         true
     }
 
-    /// Whether a replica of mine, which has asked for votes, may be about to win, or have won without my knowledge
-    /// (`elections-come-first`).
+    /// Returns true if one of this node's replicas has requested votes and may be about to win, or
+    /// may already have won unnoticed (`elections-come-first`).
     fn election_comes_first(&self, ctx: &BusCtx<'_>) -> bool {
         let Some((heir, asked)) = self.heir_asked.filter(|_| self.is_master()) else {
             return false;
@@ -71,13 +73,14 @@ impl Bus {
             && (ctx.now.millis() < over || !self.has_said_since(heir, over))
     }
 
-    /// Whether a node has said something since then, or is not known any more.
+    /// Returns true if `node` has sent a packet since `then`, or is no longer in the table.
     fn has_said_since(&self, node: NodeIx, then: Millis) -> bool {
         let table = &self.table;
         table.find(node).is_none_or(|ix| table.peer(ix).data_received >= then)
     }
 
-    /// Makes room for epochs that others have taken and I have not heard of, in versions that have one of these rules.
+    /// Advances `currentEpoch` well past any epoch that this node may have missed, if one of
+    /// `rules` is enabled.
     pub(super) fn leap(&mut self, ctx: &mut BusCtx<'_>, rules: &[Rule]) {
         const MISSED: u64 = 100;
         if rules.iter().any(|&rule| self.rules.version.has(rule)) {
@@ -86,7 +89,8 @@ impl Bus {
         }
     }
 
-    /// Two masters have the same configEpoch: the one with the smaller id moves (§5.11).
+    /// Resolves a config epoch collision between two masters. The one with the smaller node ID
+    /// takes a new epoch (`clusterHandleConfigEpochCollision`, §5.11).
     pub(super) fn resolve_epoch_collision(&mut self, ctx: &mut BusCtx<'_>, other: PeerIx) {
         let theirs = self.id_of(ctx.ids, other);
         let they_move = theirs <= self.id_of(ctx.ids, self.myself);
@@ -95,7 +99,7 @@ impl Bus {
         }
     }
 
-    /// Takes another epoch, because this node has mine (§5.11).
+    /// Takes a new config epoch because the current one collides with that of `other` (§5.11).
     pub(super) fn leave_epoch(&mut self, ctx: &mut BusCtx<'_>, other: PeerIx) {
         if self.rules.defects.has(Defect::CollisionsStay) {
             return;
@@ -114,7 +118,7 @@ impl Bus {
         }
     }
 
-    /// CLUSTER SET-CONFIG-EPOCH, after its checks (§9.16).
+    /// Applies an already validated `CLUSTER SET-CONFIG-EPOCH` (§9.16).
     pub(crate) fn assign_epoch(&mut self, ctx: &mut BusCtx<'_>, epoch: Epoch) {
         self.set_config_epoch(ctx, self.myself, epoch);
         self.set_current_epoch(ctx, self.epoch_after(epoch));
@@ -215,7 +219,7 @@ mod tests {
         lab.isolate(0);
         let ping = lab.message(0, MessageType::Ping);
         lab.hear(1, 0, &ping);
-        assert_eq!(lab.node(1).bus.current_epoch, Epoch(2), "the greater id stays");
+        assert_eq!(lab.node(1).bus.current_epoch, Epoch(2), "the node with the greater ID should keep its epoch");
         lab.forget_records();
         let ping = lab.message(1, MessageType::Ping);
         lab.hear(0, 1, &ping);
@@ -261,6 +265,6 @@ mod tests {
         lab.node(3).bus.table.peer_mut(me).config_epoch = Epoch(9);
         assert!(lab.node(3).bus.info_text().contains("cluster_my_epoch:1\r\n"));
         assert_eq!(lab.message(3, MessageType::Ping).config_epoch, Epoch(1));
-        assert_eq!(lab.node(3).bus.max_epoch(), Epoch(9), "but it counts");
+        assert_eq!(lab.node(3).bus.max_epoch(), Epoch(9), "the replica's own epoch should count towards the maximum");
     }
 }

@@ -1,7 +1,25 @@
-//! Failure detection: what others report, PFAIL, FAIL, and back (§6).
+//! Failure detection: how a node goes from reachable to PFAIL to FAIL, and back (§6).
 //!
-//! PFAIL is my own opinion of a node that the cron finds silent (§6.1). FAIL is the majority's and is only ever
-//! decided when gossip from a master arrives (§6.3).
+//! 1. **PFAIL is a local suspicion.** The cron calls `set_pfail` when a PING has been pending for
+//!    longer than the node timeout and no other packet has arrived from the peer in that time
+//!    (§6.1).
+//! 2. **Gossip collects failure reports.** Heartbeats list all of the sender's PFAIL nodes. When a
+//!    master gossips a node as PFAIL or FAIL, `update_failure_report` records one report for that
+//!    master. The report expires after twice the node timeout, and is removed earlier if the master
+//!    gossips the node as healthy (§6.4).
+//! 3. **A quorum turns PFAIL into FAIL.** Each time a report arrives, `mark_failing_if_needed`
+//!    checks that this node has itself flagged the peer as PFAIL, and that the unexpired reports,
+//!    plus one if this node is a master, reach `size / 2 + 1`. Here `size` is the number of masters
+//!    with slots (§6.3).
+//! 4. **FAIL is broadcast.** Receivers mark the node as FAIL immediately, without a quorum of their
+//!    own (`receive_fail`, §5.10).
+//! 5. **A PONG clears the flags.** PFAIL is cleared immediately, and so is FAIL on a replica or a
+//!    master without slots. A master with slots stays in FAIL for twice the node timeout, which
+//!    gives its replicas time to fail over (§6.5).
+//!
+//! Redis 6.2 evaluates the quorum only when gossip from a master arrives, so the only master of a
+//! cluster can never be marked as FAIL. Version rules change when the quorum is evaluated and whose
+//! reports count.
 
 use crate::bus::{Bus, BusCtx, BusLine, Todo};
 use crate::effect::notice::{FailEvidence, Suspicion};
@@ -12,11 +30,11 @@ use crate::wire::packet::{Body, MessageType, Packet};
 use sim_store::rules::{Defect, Rule, Since};
 use sim_store::time::Millis;
 
-/// Nodes without slots log a suspicion as a notice.
+/// Since this release, nodes without slots log PFAIL at the `notice` level.
 const LOGS_SUSPICIONS: Since = Since::VALKEY;
 
 impl Bus {
-    /// Adds or renews a report; returns whether it is new (§6.4).
+    /// Adds or refreshes a failure report. Returns true if the report is new (§6.4).
     fn add_report(&mut self, about: PeerIx, reporter: PeerIx, now: Millis) -> bool {
         self.table.change_reports(about, |reports| {
             match reports.iter_mut().find(|report| report.reporter == reporter) {
@@ -30,7 +48,7 @@ impl Bus {
         })
     }
 
-    /// Drops reports about a node that are too old (§6.4).
+    /// Removes the expired failure reports about a node (§6.4).
     fn purge_reports(&mut self, ctx: &mut BusCtx<'_>, about: PeerIx) {
         if self.rules.defects.has(Defect::ReportsNeverExpire) {
             return;
@@ -40,7 +58,8 @@ impl Bus {
         self.drop_reports(ctx, about, |report| now - report.time > valid);
     }
 
-    /// Takes back what `reporter` said about a node; returns whether it had said anything (§6.4).
+    /// Removes the failure report that `reporter` made about a node. Returns true if there was one
+    /// (§6.4).
     pub(super) fn remove_report(
         &mut self,
         ctx: &mut Ctx<'_>,
@@ -51,7 +70,8 @@ impl Bus {
             && self.drop_reports(ctx, about, |report| report.reporter == reporter)
     }
 
-    /// Drops those reports about a node that are over; returns whether there were any.
+    /// Removes the failure reports about a node that match `is_over`. Returns true if any were
+    /// removed.
     fn drop_reports(
         &mut self,
         ctx: &mut Ctx<'_>,
@@ -71,7 +91,7 @@ impl Bus {
         })
     }
 
-    /// The masters that report a failure, where they are a majority.
+    /// Returns the masters that made up the quorum, for the FAIL notice.
     fn verdict(&self, ctx: &mut Ctx<'_>, about: PeerIx) -> FailEvidence {
         let reports = self.table.fail_reports(about).iter().map(|report| report.reporter);
         let me = self.is_master().then_some(self.myself);
@@ -82,7 +102,7 @@ impl Bus {
         }
     }
 
-    /// Puts a node into FAIL (§6.3, §5.10).
+    /// Replaces PFAIL with FAIL and records the time (§6.3, §5.10).
     fn set_fail(&mut self, ctx: &Ctx<'_>, ix: PeerIx) {
         self.table.clear_flags(ix, Flags::PFAIL);
         self.table.set_flags(ix, Flags::FAIL);
@@ -90,7 +110,8 @@ impl Bus {
         self.todo.add(Todo::UPDATE | Todo::SAVE);
     }
 
-    /// How many masters say that a node fails (§6.4).
+    /// Returns the number of valid failure reports about a node, after removing expired ones
+    /// (§6.4).
     pub(crate) fn failure_report_count(&mut self, ctx: &mut BusCtx<'_>, about: PeerIx) -> u32 {
         if !self.table.is_reported(about) {
             return 0;
@@ -105,7 +126,8 @@ impl Bus {
         self.table.fail_reports(about).len() as u32
     }
 
-    /// A master says that a node fails, or that it does not (§5.9.2).
+    /// Adds or removes the failure report of `reporter` according to a gossip entry, and checks the
+    /// quorum if the node is reported as failing (§5.9.2).
     pub(super) fn update_failure_report(
         &mut self,
         ctx: &mut BusCtx<'_>,
@@ -130,7 +152,8 @@ impl Bus {
                 let (by, node) = (ctx.ids.id(by), ctx.ids.id(its));
                 self.log(ctx, BusLine::ReportedFailing { by, node });
             }
-            // Since Valkey 9 what a replica says counts for nothing, and is a reason to count again.
+            // Since Valkey 9, a report from a replica triggers the quorum check even though it does
+            // not count.
             if counts || in_seconds {
                 self.mark_failing_if_needed(ctx, about);
             }
@@ -141,7 +164,8 @@ impl Bus {
         }
     }
 
-    /// I think that this node fails, after it has been silent for so long (§6.1).
+    /// Flags a peer as PFAIL after it has been unresponsive for `unanswered` (§6.1). Always returns
+    /// true.
     pub(super) fn set_pfail(
         &mut self,
         ctx: &mut BusCtx<'_>,
@@ -173,7 +197,8 @@ impl Bus {
         true
     }
 
-    /// Puts a node into FAIL if I think that it fails and the majority of masters does (§6.3).
+    /// Marks a node as FAIL if it is flagged as PFAIL locally and a majority of masters report it
+    /// as failing (`markNodeAsFailingIfNeeded`, §6.3).
     fn mark_failing_if_needed(&mut self, ctx: &mut BusCtx<'_>, ix: PeerIx) {
         let flags = self.table.flags(ix);
         if !flags.any(Flags::PFAIL) || flags.any(Flags::FAIL) || self.may_not_judge(ctx) {
@@ -189,23 +214,23 @@ impl Bus {
         }
     }
 
-    /// Whether I may not judge others, in versions in which not every node may: I know too little of the cluster
-    /// (`newcomers-decide-nothing`), or what I suspect may be due to my own loss of the network
+    /// Returns true if a version rule forbids this node to mark others as FAIL, because it is new
+    /// to the cluster (`newcomers-decide-nothing`) or was recently isolated
     /// (`minorities-decide-nothing`).
     fn may_not_judge(&self, ctx: &BusCtx<'_>) -> bool {
         self.rules.version.has(Rule::NewcomersDecideNothing) && self.is_new_here()
             || self.was_cut_off(ctx, Rule::MinoritiesDecideNothing)
     }
 
-    /// Whether I may have missed what the others know, and what I suspect may be due to my own loss of the network, in
-    /// versions in which this rule makes that matter.
+    /// Returns true if `rule` is enabled and this node was recently stalled or in a minority, so
+    /// that its PFAIL flags may only reflect its own isolation.
     pub(super) fn was_cut_off(&self, ctx: &BusCtx<'_>, rule: Rule) -> bool {
         let answered = Millis(ctx.config.node_timeout.0 / 2);
         self.rules.version.has(rule)
             && ctx.now.millis() - self.among_minority.max(self.stalled) < answered
     }
 
-    /// Puts a node into FAIL and tells all others (§6.3).
+    /// Marks a node as FAIL and broadcasts a FAIL message (§6.3).
     pub(super) fn mark_failing(&mut self, ctx: &mut BusCtx<'_>, ix: PeerIx) {
         let node = self.id_of(ctx.ids, ix);
         self.log(ctx, BusLine::MarkedFailing { node });
@@ -223,7 +248,8 @@ impl Bus {
         self.broadcast(ctx, MessageType::Fail, &body);
     }
 
-    /// The sender says that a node is in FAIL (§5.10).
+    /// Handles a FAIL message. Any known sender is trusted, and no local PFAIL flag is required
+    /// (§5.10).
     pub(super) fn receive_fail(
         &mut self,
         ctx: &mut BusCtx<'_>,
@@ -244,7 +270,8 @@ impl Bus {
         }
     }
 
-    /// A node answered on my own link: what I held against it is over, or nearly (§5.6.3).
+    /// Handles a PONG on the outbound link: clears PFAIL, or clears FAIL if §6.5 allows it
+    /// (§5.6.3).
     pub(super) fn receive_pong(&mut self, ctx: &mut BusCtx<'_>, ix: PeerIx) {
         self.table.set_pong_received(ix, ctx.now.millis());
         self.table.set_ping_sent(ix, Millis::NEVER);
@@ -258,7 +285,8 @@ impl Bus {
         }
     }
 
-    /// Takes a node that answers out of FAIL, unless a replica may still take its place (§6.5).
+    /// Clears FAIL on a node that is reachable again, unless it is a master that a replica may
+    /// still be about to replace (`clearNodeFailureIfNeeded`, §6.5).
     fn clear_fail_if_needed(&mut self, ctx: &mut BusCtx<'_>, ix: PeerIx) {
         let flags = self.table.flags(ix);
         let slots = self.table.peer(ix).slot_count;

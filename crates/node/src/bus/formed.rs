@@ -1,8 +1,8 @@
-//! A cluster that starts formed: every node begins as if it had loaded a nodes.conf that lists
-//! them all (§12.3).
+//! Starts a cluster already formed, as if every node had loaded a `nodes.conf` that lists all
+//! members (§12.3).
 //!
-//! What all of them begin with is worked out once and shared: a thousand nodes with a thousand
-//! entries each are not to look anything up a million times.
+//! The initial state is computed once and shared. Otherwise a 1,000-node cluster would need a
+//! million lookups to start.
 
 use std::sync::Arc;
 
@@ -16,7 +16,7 @@ use crate::wire::section::GivenNames;
 use sim_store::id::{Ids, NodeId};
 use sim_store::time::{Millis, Span};
 
-/// What every node of a cluster that starts formed has on its disk.
+/// The initial `nodes.conf` contents shared by all nodes of a pre-formed cluster.
 #[derive(Debug)]
 pub struct FormedCluster {
     members: Vec<FormedMember>,
@@ -34,17 +34,17 @@ struct FormedMember {
 }
 
 impl FormedCluster {
-    /// A cluster of these members. `ids` must be those of the run.
+    /// Builds a cluster from its members. `ids` must be the simulation's ID table.
     ///
     /// # Panics
-    /// If a member is listed twice, replicates a node that is not listed, or claims a slot that
-    /// another one claims.
+    /// Panics if a member is listed twice, replicates an unlisted node, or claims a slot that
+    /// another member claims.
     #[must_use]
     pub fn new(ids: &mut Ids, members: Vec<NodesConfEntry>) -> FormedCluster {
         let index = |id: NodeId| {
             let at = members.iter().position(|member| member.id == id);
-            // Formations name masters by their place in them.
-            PeerIx::nth(at.expect("a master is a member"))
+            // Formations refer to masters by member index, so the lookup cannot fail.
+            PeerIx::nth(at.expect("the master should be a cluster member"))
         };
         let masters: Vec<Option<PeerIx>> =
             members.iter().map(|member| member.master.map(index)).collect();
@@ -76,24 +76,24 @@ impl FormedCluster {
         }
     }
 
-    /// The same cluster, in which these members have names.
+    /// Sets the hostnames and human-readable names of members.
     pub fn with_names(self, given_names: Vec<(NodeId, Arc<GivenNames>)>) -> FormedCluster {
         FormedCluster { given_names, ..self }
     }
 
-    /// The names of members that have some.
     pub fn given_names(&self) -> &[(NodeId, Arc<GivenNames>)] {
         &self.given_names
     }
 
-    /// The same cluster with this currentEpoch, unless a member has a greater config epoch.
+    /// Raises `currentEpoch` to at least `epoch`.
     #[must_use]
     pub fn at_least_in(mut self, epoch: Epoch) -> FormedCluster {
         self.current_epoch = self.current_epoch.max(epoch);
         self
     }
 
-    /// The text of the nodes.conf that a member begins with, written at this time (§12.1).
+    /// Returns the initial `nodes.conf` of member `me` as if saved at `written`, or `None` if it is
+    /// not a member (§12.1).
     #[must_use]
     pub fn config_text(&self, me: NodeId, written: Millis) -> Option<String> {
         self.entries().find(|entry| entry.id == me)?;
@@ -102,17 +102,17 @@ impl FormedCluster {
         Some(format!("{lines}vars currentEpoch {} lastVoteEpoch 0\n", self.current_epoch))
     }
 
-    /// The members, in the order of their indices.
+    /// Iterates over the members in index order.
     pub fn entries(&self) -> impl Iterator<Item = &NodesConfEntry> {
         self.members.iter().map(|member| &member.entry)
     }
 }
 
 impl Bus {
-    /// Begins as a member of a formed cluster.
+    /// Initialises the view as member `me` of a pre-formed cluster.
     ///
     /// # Errors
-    /// If I am not one of them.
+    /// Returns an error if `me` is not a member.
     pub(crate) fn join_formed(
         &mut self,
         ids: &Ids,
@@ -151,8 +151,8 @@ impl Bus {
         }
     }
 
-    /// Starts in steady state: `links` lead to the members, all of which answered recently, and the cron has run
-    /// `cron_runs` times.
+    /// Puts the node in a steady state: `links` connect it to the members, all of which have
+    /// replied recently, and the cron has run `cron_runs` times.
     pub(crate) fn settle(
         &mut self,
         ctx: &mut BusCtx<'_>,
@@ -173,9 +173,10 @@ impl Bus {
     }
 }
 
-/// For how long at most nothing was heard of a peer in a cluster that has settled. A peer that is silent for half of
-/// the timeout is pinged, and one of so many is each second (§7.3, §7.4). In between, most hear of a pong from
-/// others: silences are the more frequent the nearer they are to half of this.
+/// Returns the maximum age of a peer's last pong in a steady-state cluster.
+///
+/// A peer is pinged after half the node timeout, and one random peer is pinged every second (§7.3,
+/// §7.4). Gossip also advances pong times, so ages cluster around half of this maximum.
 fn longest_silence(node_timeout: Millis, nodes: usize) -> Span {
     let due = u64::try_from(node_timeout.half().0).unwrap_or(0);
     Span::millis(due).min(Span::secs(nodes.saturating_sub(1) as u64))

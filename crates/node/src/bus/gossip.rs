@@ -1,8 +1,8 @@
-//! Gossip: the nodes that a PING speaks of, and what its receiver makes of it (§4.4, §5.9).
+//! The gossip section of heartbeats: choosing entries to send and merging received ones (§4.4,
+//! §5.9).
 //!
-//! This is the loop that a large cluster spends its time in: each packet of a thousand nodes carries
-//! a hundred entries. Drawing and merging touch nothing but the small arrays of the
-//! [table](crate::table).
+//! This is the hot path in a large cluster, since every packet in a 1,000-node cluster carries 100
+//! entries. Sampling and merging touch only the compact arrays of the [table](crate::table).
 
 use crate::bus::{Bus, BusCtx, BusLine, Decision};
 use crate::table::{Drawn, PeerIx, Quota, Table};
@@ -13,14 +13,14 @@ use sim_store::rules::{Defect, Rule};
 use sim_store::text::log::Level;
 use sim_store::time::Millis;
 
-/// A pong may be this far in the future of my cached clock (§5.9.2).
+/// The maximum time by which a gossiped pong may be ahead of the cached clock (§5.9.2).
 const PONG_TOLERANCE: Millis = Millis(500);
 
-/// With so many entries it is faster to draw most of them in one pass over all nodes.
+/// From this many entries on, it is faster to sample most of them in a single pass over all nodes.
 const MANY: usize = 20;
 
 impl Bus {
-    /// Chooses the nodes that a message speaks of (§4.4).
+    /// Fills the gossip section with a random sample of nodes, followed by the PFAIL nodes (§4.4).
     pub(super) fn select_gossip(&mut self, drawn: &mut Drawn, section: &mut Section) {
         self.draw_gossip(drawn, section);
         if self.pfail_nodes > 0 {
@@ -32,7 +32,8 @@ impl Bus {
         }
     }
 
-    /// A node that has missed the announcement of a failure needs the reports of others (`failed-owners-are-gossiped`).
+    /// Appends every failed master that still owns slots, so that a node that missed the FAIL
+    /// message can collect failure reports (`failed-owners-are-gossiped`).
     #[cold]
     fn append_failed_owners(&self, section: &mut Section) {
         let table = &self.table;
@@ -43,7 +44,7 @@ impl Bus {
         }
     }
 
-    /// Draws nodes at random (§4.4).
+    /// Samples a tenth of the known nodes, but at least three, like `clusterSendPing` (§4.4).
     fn draw_gossip(&mut self, memory: &mut Drawn, section: &mut Section) {
         let known = self.table.len();
         let mut hoped_for = known.saturating_sub(2);
@@ -83,7 +84,7 @@ impl Bus {
         }
     }
 
-    /// Nodes in PFAIL are always spoken of, as far as the last cron counted them (§4.4).
+    /// Collects the PFAIL nodes to gossip, up to the number counted by the last cron run (§4.4).
     fn append_pfail(&self, chosen: &mut Vec<PeerIx>) {
         let hidden = Flags::HANDSHAKE | Flags::NOADDR;
         let failing = self.table.order().iter().copied().filter(|&ix| {
@@ -95,18 +96,18 @@ impl Bus {
     }
 }
 
-/// What becomes of a draw (§4.4).
+/// The outcome of sampling one node for the gossip section (§4.4).
 enum Suitability {
-    /// It is lost.
+    /// The node is skipped and the attempt is used up.
     Skipped,
-    /// It is lost, and there is one node less to be hoped for.
+    /// The node is skipped, and `freshnodes` is also decremented.
     Useless,
-    /// The node can be spoken of.
+    /// The node can be included.
     Usable,
 }
 
 impl Table {
-    /// Looks closer at a node that cannot be spoken of briefly (§4.4).
+    /// Classifies a sampled node that the fast path could not handle (§4.4).
     fn suitability(&self, ix: PeerIx) -> Suitability {
         if self.is_fit(ix) {
             return Suitability::Usable;
@@ -119,8 +120,8 @@ impl Table {
 }
 
 impl Bus {
-    /// Merges what a sender says of others (§5.9). An unknown sender is believed only about nodes that I know already
-    /// (§5.3.2).
+    /// Merges a received gossip section (`clusterProcessGossipSection`, §5.9). Gossip from an
+    /// unknown sender cannot add nodes (§5.3.2).
     pub(super) fn merge_gossip(
         &mut self,
         ctx: &mut BusCtx<'_>,
@@ -164,7 +165,7 @@ impl Bus {
         }
     }
 
-    /// Merges an entry when the sender or I think that the node fails (§5.9.2).
+    /// Merges an entry on the slow path, for a node that either side considers failing (§5.9.2).
     #[cold]
     fn merge_doubtful(
         &mut self,
@@ -194,7 +195,7 @@ impl Bus {
         }
     }
 
-    /// A failing node that others reach at another address is tried there (§5.9.2).
+    /// Switches a failing node to the address at which the sender can reach it (§5.9.2).
     fn try_other_address(&mut self, ctx: &mut BusCtx<'_>, ix: PeerIx, gossip: &Gossip) {
         let mine = ctx.ids.endpoint(self.table.endpoint(ix));
         let theirs = ctx.ids.endpoint(gossip.endpoint);
@@ -209,7 +210,7 @@ impl Bus {
         }
     }
 
-    /// Adds a node that I hear of for the first time (§5.9.3).
+    /// Adds a node discovered through gossip (§5.9.3).
     #[cold]
     fn add_gossiped(&mut self, ctx: &mut BusCtx<'_>, gossip: &Gossip) {
         let cached_seconds = ctx.cached_time.0 / 1_000;
@@ -264,7 +265,7 @@ mod tests {
         let me = lab.node(0).bus.myself;
         let counts: Vec<usize> = (0..200).map(|_| chosen(&mut lab, 0).len()).collect();
         assert_eq!(counts.iter().max(), Some(&1));
-        assert!(counts.contains(&0), "all three draws may fall on myself");
+        assert!(counts.contains(&0), "all three samples can hit the sender itself");
         assert!((0..50).all(|_| !chosen(&mut lab, 0).contains(&me)));
     }
 
@@ -277,7 +278,7 @@ mod tests {
             for _ in 0..50 {
                 let chosen = chosen(&mut lab, 0);
                 let distinct: BTreeSet<PeerIx> = chosen.iter().copied().collect();
-                assert_eq!(distinct.len(), chosen.len(), "nobody twice");
+                assert_eq!(distinct.len(), chosen.len(), "entries should be distinct");
                 most = most.max(chosen.len());
             }
             assert_eq!(most, wanted);
@@ -309,7 +310,7 @@ mod tests {
             node.bus.close_link(ctx, isolated);
         });
         let spoken_of: BTreeSet<PeerIx> = (0..100).flat_map(|_| chosen(&mut lab, 0)).collect();
-        assert_eq!(spoken_of, [lost, isolated].into(), "slots make up for a link");
+        assert_eq!(spoken_of, [lost, isolated].into(), "a slot owner should be gossiped even without a link");
         lab.node(0).bus.del_node_slots(isolated);
         let spoken_of: BTreeSet<PeerIx> = (0..100).flat_map(|_| chosen(&mut lab, 0)).collect();
         assert_eq!(spoken_of, [lost].into());
@@ -323,7 +324,7 @@ mod tests {
         lab.node(0).bus.table.set_flags(failing, Flags::FAIL);
         lab.node(0).bus.table.set_flags(suspected, Flags::PFAIL);
         let before: Vec<Vec<PeerIx>> = (0..50).map(|_| chosen(&mut lab, 0)).collect();
-        assert!(before.iter().all(|all| !all.contains(&suspected)), "not before the next cron");
+        assert!(before.iter().all(|all| !all.contains(&suspected)), "PFAIL should not be gossiped before the next cron run");
         assert!(before.iter().any(|all| all.contains(&failing)));
         assert!(before.iter().any(|all| !all.contains(&failing)));
         lab.node(0).bus.pfail_nodes = 1;
@@ -344,7 +345,8 @@ mod tests {
         assert_eq!(gossip.flags, Flags::MASTER);
     }
 
-    /// Lets 0 hear from 1 that 2 has answered in a certain second.
+    /// Delivers gossip from node 1 to node 0 with a pong time for node 2, and returns the pong time
+    /// that node 0 then stores.
     fn tell(lab: &mut Lab, flags: Flags, second: i64) -> Millis {
         let mut ping = lab.message(1, MessageType::Ping);
         let entry = lab.gossip(2, flags);
@@ -354,7 +356,7 @@ mod tests {
         lab.node(0).bus.table.pong_received(peer)
     }
 
-    /// Three quiet nodes, and the present second.
+    /// Returns three idle nodes, node 2's index in node 0's table, and the current Unix time.
     fn quiet() -> (Lab, PeerIx, i64) {
         let mut lab = Lab::formed(3, 0, 15_000);
         lab.run(400);
@@ -370,7 +372,7 @@ mod tests {
     fn a_later_pong_counts_whoever_has_seen_it_5_9_2() {
         let (mut lab, _, now) = quiet();
         assert_eq!(tell(&mut lab, Flags::MASTER, now - 5), Millis((now - 5) * 1_000));
-        assert_eq!(tell(&mut lab, Flags::MASTER, now - 9), Millis((now - 5) * 1_000), "not older");
+        assert_eq!(tell(&mut lab, Flags::MASTER, now - 9), Millis((now - 5) * 1_000), "the pong time should not go backwards");
         assert_eq!(tell(&mut lab, Flags::MASTER, now), Millis(now * 1_000));
     }
 
@@ -416,7 +418,7 @@ mod tests {
         lab.hear(0, 1, &ping);
         assert_eq!(lab.find(0, 9).map(|ix| lab.node(0).bus.table.flags(ix)), Some(entry.flags));
         assert!(lab.line(0, 9).contains(" 10.0.0.10:7000@17000 slave,fail - 0 0 0 disconnected"));
-        assert!(lab.saves.is_empty(), "and nothing is saved");
+        assert!(lab.saves.is_empty(), "adding a gossiped node should not trigger a save");
     }
 
     #[test]

@@ -1,4 +1,5 @@
-//! How strangers become members, and how an impostor is found out (§3.8, §5.5).
+//! The handshake that adds a node to the cluster, and the sender ID check on outbound links (§3.8,
+//! §5.5).
 
 use crate::bus::{Bus, BusCtx, BusLine, Todo};
 use crate::effect::{Ctx, LinkEnd, Notice};
@@ -9,12 +10,12 @@ use sim_store::id::{Endpoint, Ids, NodeId};
 use sim_store::rules::{Defect, Rule};
 use sim_store::time::Millis;
 
-/// A handshake lasts a node timeout, but not less than this (§1.1).
+/// The handshake timeout is the node timeout, but at least this long (§1.1).
 const MIN_HANDSHAKE_TIMEOUT: Millis = Millis(1_000);
 
 impl Bus {
-    /// Begins to meet the node at an address, unless that is under way already. Returns whether it began (§3.8.1).
-    /// The plaintext port does not count for the comparison.
+    /// Starts a handshake with the node at `to`. Returns false if one is already in progress for
+    /// the same IP, port and bus port (§3.8.1).
     pub fn start_handshake(&mut self, ctx: &mut Ctx<'_>, to: Endpoint) -> bool {
         let under_way = self.table.census().handshakes > 0
             && self.table.order().iter().any(|&ix| {
@@ -29,7 +30,7 @@ impl Bus {
         !under_way
     }
 
-    /// Whether I am to call an unknown sender of this message (§5.3.2).
+    /// Returns true if a message of this type from an unknown sender starts a handshake (§5.3.2).
     pub(super) fn is_introduced(&self, by: MessageType) -> bool {
         match by {
             MessageType::Meet => !self.rules.defects.has(Defect::MeetingsAreOneSided),
@@ -37,13 +38,13 @@ impl Bus {
         }
     }
 
-    /// An unknown node wants to meet me: I shall call it in turn (§5.3.2).
+    /// Starts the reverse handshake after a MEET from an unknown node (§5.3.2).
     pub(super) fn meet_back(&mut self, ctx: &mut Ctx<'_>, at: Endpoint) -> PeerIx {
         self.todo.add(Todo::SAVE);
         self.add_stranger(ctx, Flags::HANDSHAKE, at)
     }
 
-    /// Adds a node whose id is not known yet under a temporary one.
+    /// Adds a node under a random temporary ID, which is replaced when the handshake completes.
     fn add_stranger(&mut self, ctx: &mut Ctx<'_>, flags: Flags, at: Endpoint) -> PeerIx {
         let temporary = NodeId::random(&mut self.identity_draws);
         let node = ctx.ids.intern(temporary);
@@ -53,19 +54,19 @@ impl Bus {
         ix
     }
 
-    /// The number of nodes that CLUSTER MEET named and that have not answered yet.
+    /// Returns the number of `CLUSTER MEET` targets that have not replied yet.
     #[inline]
     pub(crate) fn pending_meetings(&self) -> usize {
         self.met.len()
     }
 
-    /// Logs that `client` requested the pending meeting at `index`.
+    /// Logs that `client` issued the pending `CLUSTER MEET` at `index`.
     pub(crate) fn log_meeting(&self, ctx: &mut BusCtx<'_>, index: usize, client: &str) {
         let at = ctx.ids.endpoint(self.table.endpoint(self.met[index]));
         self.log(ctx, BusLine::MeetingBegins { at, client });
     }
 
-    /// A node that I was told to meet has sent something under its own name.
+    /// Completes a pending `CLUSTER MEET` once its target sends a packet under its real ID.
     pub(super) fn end_meeting(&mut self, ctx: &mut BusCtx<'_>, sender: PeerIx) {
         if let Some(place) = self.met.iter().position(|&met| met == sender) {
             self.met.remove(place);
@@ -74,7 +75,7 @@ impl Bus {
         }
     }
 
-    /// Deletes nodes whose handshake takes too long (§3.8.7).
+    /// Deletes nodes whose handshake has timed out (§3.8.7).
     pub(super) fn expire_handshakes(&mut self, ctx: &mut BusCtx<'_>) {
         if self.table.census().handshakes == 0 {
             return;
@@ -93,7 +94,8 @@ impl Bus {
         }
     }
 
-    /// Checks which node answers on a link of mine. Returns whether the packet is to be processed further (§5.5).
+    /// Checks the sender ID of a packet received on an outbound link. Returns true if processing
+    /// should continue (§5.5).
     pub(super) fn identify(
         &mut self,
         ctx: &mut BusCtx<'_>,
@@ -121,7 +123,7 @@ impl Bus {
         sender.is_none()
     }
 
-    /// A stranger has told its id (§3.8.4).
+    /// Replaces the temporary ID with the real one and clears the HANDSHAKE flag (§3.8.4).
     fn complete_handshake(&mut self, ctx: &mut BusCtx<'_>, peer: PeerIx, packet: &Packet) {
         let (from, node) = (self.id_of(ctx.ids, peer), ctx.ids.id(packet.sender));
         self.log(ctx, BusLine::Renamed { from, to: node });
@@ -135,7 +137,7 @@ impl Bus {
         self.todo.add(Todo::SAVE);
     }
 
-    /// Another node answers at a node's address: the node is not there any more (§5.5.4).
+    /// Flags a node as NOADDR because a different node replied at its address (§5.5.4).
     fn lose_address(&mut self, ctx: &mut BusCtx<'_>, peer: PeerIx) {
         let node = self.id_of(ctx.ids, peer);
         let age = ctx.now.millis() - self.table.history(peer).ctime;
@@ -169,7 +171,7 @@ mod tests {
     fn two_nodes_meet_and_know_each_other_3_8() {
         let mut lab = Lab::alone(2);
         meet(&mut lab, 0, 1);
-        assert_eq!(lab.find(0, 1), None, "the id is not known yet");
+        assert_eq!(lab.find(0, 1), None, "the ID should not be known yet");
         lab.run(250);
         for (node, other) in [(0, 1), (1, 0)] {
             let peer = lab.peer(node, other);
@@ -180,7 +182,7 @@ mod tests {
         assert!(lab.logged(0, &format!("Handshake with node {} completed.", id(1))));
         assert!(lab.logged(1, "IP address for this node updated to 10.0.0.2"));
         assert_eq!(lab.count(0, 1, MessageType::Meet), 1);
-        assert_eq!(lab.count(1, 0, MessageType::Meet), 0, "only who was asked to sends MEET");
+        assert_eq!(lab.count(1, 0, MessageType::Meet), 0, "only the initiator should send MEET");
         let saved = lab.saved[0].clone().unwrap();
         assert!(saved.contains(&id(1).to_string()));
     }
@@ -213,7 +215,7 @@ mod tests {
         meet(&mut lab, 0, 0);
         lab.run(250);
         assert_eq!(lab.node(0).bus.table.len(), 1);
-        assert_eq!(lab.node(0).bus.current_epoch, Epoch(0), "I do not collide with myself");
+        assert_eq!(lab.node(0).bus.current_epoch, Epoch(0), "a node should not collide with itself");
     }
 
     #[test]
@@ -223,7 +225,7 @@ mod tests {
         lab.act(0, |node, ctx| node.bus.start_handshake(ctx, nowhere));
         lab.node(0).config.node_timeout = sim_store::time::Millis(300);
         lab.run(1_000);
-        assert_eq!(lab.node(0).bus.table.len(), 2, "a second is the least");
+        assert_eq!(lab.node(0).bus.table.len(), 2, "the timeout should be at least one second");
         lab.run(200);
         assert_eq!(lab.node(0).bus.table.len(), 1);
     }
@@ -320,7 +322,7 @@ mod tests {
         lab.run(50);
         lab.forget_records();
         meet(&mut lab, 0, 1);
-        assert_eq!(lab.count(0, 1, MessageType::Meet), 0, "not before the cron");
+        assert_eq!(lab.count(0, 1, MessageType::Meet), 0, "MEET should not be sent before the cron runs");
         lab.run(101);
         let first = lab.sent.iter().find(|sent| (sent.from, sent.to) == (0, 1)).unwrap();
         assert_eq!(first.packet.kind, MessageType::Meet);
@@ -331,7 +333,7 @@ mod tests {
         let mut lab = Lab::alone(2);
         meet(&mut lab, 0, 1);
         lab.run_until(200, |lab| lab.count(0, 1, MessageType::Meet) == 1);
-        assert_eq!(lab.find(1, 0), None, "it has a temporary name");
+        assert_eq!(lab.find(1, 0), None, "the node should still have a temporary ID");
         assert_eq!(lab.handshakes(1).len(), 1);
         lab.run_until(101, |lab| lab.find(1, 0).is_some());
         let said = lab.sent.iter().filter(|sent| (sent.from, sent.to) == (1, 0));

@@ -1,5 +1,5 @@
-//! Names that operators give to nodes, and that nodes tell each other: a host name for clients (since Redis 7.0), and a
-//! name for people, which stands in logs (since Redis 7.2).
+//! Announced node names: the hostname for clients (since Redis 7.0) and the human-readable name for
+//! logs (since Redis 7.2).
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,22 +14,19 @@ use sim_store::rules::Since;
 
 const HAS_HOST_NAMES: Since = Since::redis(7, 0);
 
-/// The names of nodes that have some.
+/// The announced names of each node. Nodes without names have no entry.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct HostNames(BTreeMap<NodeIx, Arc<GivenNames>>);
 
 impl Bus {
-    /// The names that a node was given, if it was given any.
     pub(super) fn names_of(&self, ix: PeerIx) -> Option<&Arc<GivenNames>> {
         self.host_names.0.get(&self.table.node(ix))
     }
 
-    /// The host name of a node, if it has one.
     pub(crate) fn host_name(&self, ix: PeerIx) -> Option<&str> {
         self.names_of(ix).map(|names| names.host.as_str()).filter(|name| !name.is_empty())
     }
 
-    /// Whether any node has a name.
     pub(super) fn has_names(&self) -> bool {
         !self.host_names.0.is_empty()
     }
@@ -46,12 +43,13 @@ impl Bus {
         self.todo.add(Todo::SAVE);
     }
 
-    /// Takes over the names that the configuration gives me.
+    /// Updates this node's names from the configuration.
     pub(super) fn sync_names(&mut self, config: &Config) {
         let (host, human) = configured(config);
         let is_same = match self.names_of(self.myself) {
             Some(names) => names.host == host && names.human == human,
-            // Each cron gets here, and `==` on empty strings takes a hundred nanoseconds where memcmp uses AVX-512.
+            // This runs on every cron, and comparing empty strings with `==` takes about 100 ns
+            // when `memcmp` uses AVX-512.
             None => host.is_empty() && human.is_empty(),
         };
         if !is_same {
@@ -60,7 +58,7 @@ impl Bus {
         }
     }
 
-    /// Takes over the names of the nodes of a cluster that I know.
+    /// Loads the names of known nodes, if this release supports hostnames.
     pub(crate) fn know_names(&mut self, ids: &mut Ids, names: Vec<(NodeId, Arc<GivenNames>)>) {
         if HAS_HOST_NAMES.is_in(self.rules.version.release()) {
             let names = names.into_iter().map(|(id, names)| (ids.intern(id), names));
@@ -69,14 +67,14 @@ impl Bus {
     }
 }
 
-/// The host name and the name for people that a configuration gives. Either may be empty.
+/// Returns the configured hostname and human-readable name. Either may be empty.
 fn configured(config: &Config) -> (&str, &str) {
     let given = |name| config.kept.get(name).map_or("", String::as_str);
     (given("cluster-announce-hostname"), given("cluster-announce-human-nodename"))
 }
 
 impl GivenNames {
-    /// The names that a configuration gives to its node, if it gives any.
+    /// Returns the configured names, or `None` if neither is set.
     pub fn configured(config: &Config) -> Option<GivenNames> {
         GivenNames::some(configured(config))
     }
@@ -86,7 +84,7 @@ impl GivenNames {
         is_named.then(|| GivenNames { host: host.to_owned(), human: human.to_owned() })
     }
 
-    /// The names that stand in a nodes.conf, behind the addresses of their nodes.
+    /// Parses the names that follow each node's address in a `nodes.conf`.
     pub(crate) fn in_nodes_conf(text: &str) -> Vec<(NodeId, Arc<GivenNames>)> {
         let names = text.lines().filter_map(|line| {
             let (id, rest) = line.split_once(' ')?;
@@ -101,7 +99,7 @@ impl GivenNames {
 }
 
 impl Bus {
-    /// A sender tells its names, or that it has none.
+    /// Stores the names in a packet's extensions, or clears the sender's names if there are none.
     pub(super) fn learn_names(&mut self, sender: PeerIx, packet: &Packet) {
         let names = packet.gossip.extensions.names.as_ref();
         if (names.is_some() || self.has_names())
@@ -119,7 +117,7 @@ mod tests {
     use sim_store::resp::{Reply, args};
     use sim_store::rules::Version;
 
-    /// Three masters of a version; the second one has names.
+    /// Returns three masters running `version`, of which node 1 announces both names.
     fn named(version: &str) -> Lab {
         let mut lab = Lab::formed(3, 0, 3_000);
         lab.follow_version(Version::named(version).unwrap());
@@ -135,12 +133,12 @@ mod tests {
         for node in 0..3 {
             let line = lab.line(node, 1);
             assert!(line.contains(" 10.0.0.2:7000@17000,b.example "), "{line}");
-            assert!(!lab.line(node, 2).contains("17000,"), "it has none");
+            assert!(!lab.line(node, 2).contains("17000,"), "node 2 has no hostname");
         }
         let taken_back = args(["CONFIG", "SET", "cluster-announce-hostname", ""]);
         assert_eq!(lab.ask_as(1, CLIENT, taken_back), Reply::ok());
         lab.run(4_000);
-        assert!(!lab.line(0, 1).contains("17000,"), "it was taken back");
+        assert!(!lab.line(0, 1).contains("17000,"), "the hostname should have been removed");
     }
 
     #[test]

@@ -1,12 +1,13 @@
-//! The connections on which other nodes ping me, and nodes that introduce themselves again.
+//! Tracks inbound bus links, and repeats MEET when a peer has none.
 //!
-//! Since Redis 7.0 a node has one such connection: a new one ends the one before it. So what a kernel has tried to deliver
-//! since before a partition is lost if the node has connected anew by then.
+//! Since Redis 7.0, a node keeps one inbound link per peer and closes the old one when the peer
+//! reconnects. Packets that the kernel was still retransmitting from before a partition are then
+//! lost.
 //!
-//! In Valkey 8.1 a node minds that it is not pinged.
-//! Whichever node knows me pings me. If I reach a node that does not, it has missed my first message, or has forgotten
-//! me, and I send MEET once more. A forgotten node is taken in at once then: only gossip minds what was forgotten. The others
-//! tell each other of it, and forget it again, until they may add it (§2.9).
+//! Since Valkey 8.1, a reachable peer with no inbound link is assumed to have missed the MEET or
+//! forgotten this node, so MEET is sent again. This re-adds a forgotten node immediately, because
+//! the blacklist applies only to gossip. The other nodes then keep forgetting it until the
+//! blacklist entry expires (§2.9).
 
 use crate::bus::{Bus, BusCtx, BusLine};
 use crate::effect::{Effect, LinkEnd, LinkId};
@@ -16,24 +17,24 @@ use crate::wire::packet::MessageType;
 use sim_store::rules::Rule;
 use sim_store::time::Millis;
 
-/// A node may have no connection to me for a node timeout, but not less than this.
+/// MEET is repeated after a node timeout without an inbound link, but no sooner than this.
 const SHORTEST_SILENCE: Millis = Millis(1_000);
 
-/// The connection on which a node pings me.
+/// The state of one peer's inbound link.
 #[derive(Debug, Clone, Copy)]
 struct Inbound {
-    /// The last one, while it is open.
+    /// The most recent inbound link, if it is still open.
     link: Option<LinkId>,
-    /// Since when there is none, or when the node was sent MEET for that.
+    /// The time at which the link was lost or MEET was last repeated.
     missing_since: Millis,
 }
 
-/// How each node pings me.
+/// The inbound link of every peer.
 #[derive(Debug, Clone, Default)]
 pub struct Introductions {
-    /// By place in the table.
+    /// Indexed by `PeerIx`.
     all: Vec<Inbound>,
-    /// When I began to mind it. Until then no connection is missing.
+    /// The time at which tracking started. No link counts as missing before then.
     begun: Option<Millis>,
 }
 
@@ -46,14 +47,14 @@ impl Introductions {
         &mut self.all[place]
     }
 
-    /// A node is not in the table any more. Its place may soon be that of another one.
+    /// Resets the entry of a removed node, because its index may be reused.
     pub(crate) fn forget(&mut self, ix: PeerIx) {
         if let Some(inbound) = self.all.get_mut(usize::from(ix.0)) {
             *inbound = Inbound { link: None, missing_since: Millis::NEVER };
         }
     }
 
-    /// A connection that another node has opened is lost.
+    /// Records the loss of an inbound link.
     pub(super) fn lost(&mut self, link: LinkId, now: Millis) {
         for inbound in self.all.iter_mut().filter(|inbound| inbound.link == Some(link)) {
             *inbound = Inbound { link: None, missing_since: now };
@@ -62,8 +63,8 @@ impl Introductions {
 }
 
 impl Bus {
-    /// A node that I know has pinged me. If it sends MEET while I wait for an answer, my own connection to it does not work any
-    /// more.
+    /// Records the inbound link on which a known node sent a PING or MEET. A MEET that arrives
+    /// while a ping is pending means that the outbound link is broken, so that link is closed.
     pub(super) fn note_ping(
         &mut self,
         ctx: &mut BusCtx<'_>,
@@ -75,7 +76,8 @@ impl Bus {
         if !version.has(Rule::OldConnectionsEnd) && !version.has(Rule::MeetingsAreRepeated) {
             return;
         }
-        // During a planned failover a master pings its replica on the connection that this one has opened.
+        // During a manual failover, the master sends a PING over the replica's outbound link, which
+        // must not be recorded as inbound.
         if end.peer.is_none() {
             let before = self.introductions.of(sender).link.replace(end.id);
             if let Some(old) = before.filter(|&old| old != end.id)
@@ -92,7 +94,7 @@ impl Bus {
         }
     }
 
-    /// Sends MEET to nodes that I reach and that have no connection to me.
+    /// Resends MEET to connected peers that have had no inbound link for too long.
     pub(super) fn introduce_again(&mut self, ctx: &mut BusCtx<'_>) {
         if !self.rules.version.has(Rule::MeetingsAreRepeated) {
             return;
@@ -147,7 +149,7 @@ mod tests {
         }
     }
 
-    /// Seen on Valkey 8.1.8 and 9.1.2.
+    /// Observed on Valkey 8.1.8 and 9.1.2.
     #[test]
     fn a_forgotten_node_that_runs_comes_and_goes_for_a_minute_and_stays_then_2_9() {
         let mut lab = Lab::formed(4, 0, 2_000);

@@ -1,5 +1,5 @@
-//! Rules of later versions that no scenario shows alone: each test has a rule on and off. `tests/all/versions.rs` has
-//! the others.
+//! Tests for version rules that no scenario exercises in isolation. Each test runs with the rule
+//! off and on. The remaining rules are tested in `tests/all/versions.rs`.
 
 use std::sync::Arc;
 
@@ -10,7 +10,8 @@ use crate::wire::packet::{Body, Epoch, MessageType};
 use sim_store::rules::{Rule, Timing, Version};
 use sim_store::time::Millis;
 
-/// A calm cluster of three masters and three replicas whose nodes have this rule, or none of a later version.
+/// Returns a converged cluster of three masters and three replicas, running the default version
+/// plus `rule`.
 fn calm(rule: Option<Rule>) -> Lab {
     let mut lab = Lab::formed(3, 3, 3_000);
     lab.run(4_000);
@@ -19,7 +20,7 @@ fn calm(rule: Option<Rule>) -> Lab {
     lab
 }
 
-/// What something comes to without a rule, and with it.
+/// Runs `experiment` without and then with `rule`, and returns both results.
 fn without_and_with<T>(rule: Rule, experiment: impl Fn(&mut Lab) -> T) -> (T, T) {
     (experiment(&mut calm(None)), experiment(&mut calm(Some(rule))))
 }
@@ -217,7 +218,7 @@ fn keys_of_the_slots_of_other_nodes_are_deleted_at_the_start() {
     assert_eq!(without_and_with(Rule::ForeignKeysAreDeleted, keys), (1, 0));
 }
 
-/// Three masters of this version that know their shards.
+/// Returns three masters running `version`, with shard IDs assigned.
 fn masters(version: &str) -> Lab {
     let mut lab = Lab::formed(3, 0, 3_000);
     lab.run(300);
@@ -267,7 +268,7 @@ fn valkey_tells_of_slots_that_go_to_another_shard() {
             name(names[1]),
             id(2).of_its_shard(),
         );
-        assert!(lab.logged(1, &said), "{said}: {:#?}", lab.lines.last());
+        assert!(lab.logged(1, &said), "{}: {:#?}", said, lab.lines.last());
     }
 }
 

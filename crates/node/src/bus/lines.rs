@@ -1,8 +1,8 @@
-//! What a node logs about its cluster: the level and the text of each line (§13).
+//! The level and text of every cluster log line (§13).
 //!
-//! The texts are data of Redis, to the byte. The first wording of a line is that of Redis 6.2.3; behind `in` stand
-//! releases that word it otherwise, or log it at another level. Behind `only` stand the releases that have a line at all,
-//! if Redis 6.2.3 has not.
+//! The texts match Redis byte for byte. Each entry starts with the Redis 6.2.3 wording. An `in`
+//! clause gives the wording or level for later releases, and an `only` clause restricts a line that
+//! 6.2.3 does not have to the releases that do.
 
 use std::fmt::{self, Write};
 use std::net::IpAddr;
@@ -21,7 +21,7 @@ use sim_store::text::log::{Level, Role};
 use sim_store::text::written;
 use sim_store::time::Millis;
 
-// The releases in the `only` and `in` columns of the table, each with its successors. The first `in` that applies wins.
+// Release ranges for the `only` and `in` clauses below. The first matching `in` clause wins.
 const VALKEY: Since = Since::VALKEY;
 const VALKEY_8_1: Since = Since::valkey(8, 1);
 const VALKEY_9: Since = Since::valkey(9, 0);
@@ -31,20 +31,21 @@ const REDIS_7_4_AND_VALKEY: Since = Since::redis(7, 4).and_valkey(7, 2);
 
 const NAME_DEFAULTS_TO_ADDRESS: Since = Since::valkey(9, 1);
 
-/// One table for all lines. What is behind a text is worked out only if the line is written.
+/// Generates [`BusLine`] from a table of log lines. Format arguments are evaluated only when the
+/// line is written.
 macro_rules! lines {
     ($(
         $line:ident $({ $($field:ident: $kind:ty),+ })? $(only $having:ident)?
             = $level:ident($($text:tt)+) $(, in $releases:ident = $its_level:ident($($its_text:tt)+))*;
     )+) => {
-        /// A line about the cluster.
+        /// A cluster log line and its arguments.
         #[derive(Debug, Clone, Copy)]
         pub(crate) enum BusLine<'a> {
             $($line $({ $($field: $kind),+ })?,)+
         }
 
         impl BusLine<'_> {
-            /// Whether a release has this line.
+            /// Returns true if `release` logs this line.
             fn is_in(&self, release: Release) -> bool {
                 match self {
                     $($(BusLine::$line { .. } => $having.is_in(release),)?)+
@@ -75,7 +76,7 @@ macro_rules! lines {
 }
 
 lines! {
-    // Starting up (§12.3, §13.3).
+    // Startup (§12.3, §13.3).
     UnknownVariable { name: &'a str } = Warning("Skipping unknown cluster config variable '{name}'");
     ConfigLoaded { me: NodeId } = Notice("Node configuration loaded, I'm {me}");
     NoConfig { me: NodeId } = Notice("No cluster configuration found, I'm {me}");
@@ -106,7 +107,7 @@ lines! {
     Gossip { about: NodeId, at: Endpoint, flags: Flags }
         = Debug("GOSSIP {about} {}:{}@{} {flags}", at.ip_text(), at.port, at.cport);
 
-    // Members and their addresses (§3.8, §5.3, §5.5).
+    // Membership and addresses (§3.8, §5.3, §5.5).
     MeetingBegins { at: Endpoint, client: &'a str } only VALKEY_8_1
         = Notice("Cluster meet {}:{} (user request from '{client}').", at.ip_text(), at.port);
     MeetingRepeated { node: NodeId } only VALKEY_8_1
@@ -289,7 +290,7 @@ lines! {
 }
 
 impl Bus {
-    /// Writes a line about the cluster, as my release words it, if it is wanted.
+    /// Writes a cluster log line in the wording of the simulated release, if its level is enabled.
     #[inline(always)]
     pub(crate) fn log(&self, ctx: &mut BusCtx<'_>, line: BusLine<'_>) {
         if ctx.out.log_level.is_some() && ctx.logs(line.level(ctx.config.version.release())) {
@@ -317,7 +318,8 @@ impl Bus {
 }
 
 impl BusLine<'_> {
-    /// Whether later versions warn of it, too: most of what 6.2.3 warns of is a notice there.
+    /// Returns true if the line is still a warning in later versions, which demote most 6.2.3
+    /// warnings to notices.
     fn is_trouble(&self) -> bool {
         matches!(
             self,
@@ -338,7 +340,7 @@ impl BusLine<'_> {
         )
     }
 
-    /// Whether the name of a node stands behind its id in later versions.
+    /// Returns true if later versions append the node name to each ID in this line.
     fn names_nodes(&self) -> bool {
         !matches!(
             self,
@@ -351,8 +353,8 @@ impl BusLine<'_> {
 }
 
 impl Bus {
-    /// Puts the name of each node behind its id, as later versions do. If no operator has given it any, that is empty, or
-    /// its address from Valkey 9.1 on.
+    /// Appends the node name in parentheses to each node ID in `line`. An unset name is empty, or
+    /// the node's address since Valkey 9.1.
     fn with_names(&self, ctx: &BusCtx<'_>, line: &str) -> String {
         const DIGITS: usize = 40;
         let has_address = NAME_DEFAULTS_TO_ADDRESS.is_in(ctx.config.version.release());
@@ -377,7 +379,7 @@ impl Bus {
     }
 }
 
-/// A shard as log lines and nodes.conf name it.
+/// A shard ID, as shown in log lines and `nodes.conf`.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct ShardId(pub(crate) NodeId);
 
@@ -407,7 +409,7 @@ impl fmt::Display for Obstacle {
     }
 }
 
-/// The address that a debug line prints for the node of a link: a number that tells nodes apart.
+/// A fake `clusterNode` pointer for debug log lines, distinct for each node.
 struct Pointer(Option<PeerIx>);
 
 impl fmt::Display for Pointer {

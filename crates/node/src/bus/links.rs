@@ -1,4 +1,4 @@
-//! My outbound links, and those that others open to me (§3).
+//! Opening, accepting and closing bus links (§3).
 
 use crate::bus::{Bus, BusCtx, BusLine};
 use crate::effect::{Ctx, Effect, LinkEnd, LinkLoss};
@@ -10,7 +10,7 @@ use sim_store::rules::Rule;
 use sim_store::time::Millis;
 
 impl Bus {
-    /// Closes my link to a node, if there is one (§3.6).
+    /// Closes the outbound link to a node, if there is one (§3.6).
     pub(super) fn close_link(&mut self, ctx: &mut Ctx<'_>, ix: PeerIx) {
         if let Some(link) = self.table.link(ix) {
             self.table.set_link(ix, None);
@@ -21,7 +21,7 @@ impl Bus {
         }
     }
 
-    /// Begins to connect to every node that I have no link to (§3.1).
+    /// Starts connecting to every node that has no outbound link (§3.1).
     pub(super) fn connect_missing(&mut self, ctx: &mut BusCtx<'_>) {
         let mut from = 0;
         for _ in 0..self.table.census().unlinked {
@@ -31,7 +31,8 @@ impl Bus {
         }
     }
 
-    /// Begins to connect. The link exists from now on, although the peer has not answered yet (§3.1.3).
+    /// Starts a non-blocking connect. As in Redis, the link exists before the connection is
+    /// established (§3.1.3).
     fn connect(&mut self, ctx: &mut BusCtx<'_>, ix: PeerIx) {
         let now = ctx.now.millis();
         let to = ctx.ids.endpoint(self.table.endpoint(ix));
@@ -47,14 +48,15 @@ impl Bus {
         ctx.out.effects.push(Effect::Connect { link, peer: ix, to });
     }
 
-    /// My connection to a peer is established: the first packet leaves at once (§3.2).
+    /// Handles an established outbound connection by sending the first PING or MEET
+    /// (`clusterLinkConnectHandler`, §3.2).
     ///
     /// # Panics
-    /// If it is not my link to the peer that it was opened for.
+    /// Panics if `end` is not the current outbound link to its peer.
     pub(crate) fn link_up(&mut self, ctx: &mut BusCtx<'_>, end: &LinkEnd) {
-        // The node that accepts a connection is told so by another input.
-        let peer = end.peer.expect("only the opener is told that a link is up");
-        assert_eq!(self.table.link(peer), Some(end.id), "a closed link never comes up");
+        // The accepting side receives `Input::Accepted` instead.
+        let peer = end.peer.expect("LinkUp should only be delivered for outbound links");
+        assert_eq!(self.table.link(peer), Some(end.id), "LinkUp was delivered for a closed link");
         let before = self.table.ping_sent(peer);
         let meet = self.table.flags(peer).any(Flags::MEET);
         let kind = if meet { MessageType::Meet } else { MessageType::Ping };
@@ -67,7 +69,7 @@ impl Bus {
         self.log(ctx, BusLine::Connecting { node, to });
     }
 
-    /// A connection failed, or the other side closed it (§3.2, §3.6).
+    /// Handles a connection that failed or was closed by the peer (§3.2, §3.6).
     pub(crate) fn link_lost(&mut self, ctx: &mut BusCtx<'_>, end: &LinkEnd, loss: LinkLoss) {
         match (loss, end.peer) {
             (LinkLoss::Refused, Some(peer)) => {
@@ -83,7 +85,7 @@ impl Bus {
         }
     }
 
-    /// A peer has opened a link to me. The link is not assigned to any node (§3.3).
+    /// Handles a new inbound link, which is not associated with any node (§3.3).
     pub(crate) fn link_accepted(&mut self, ctx: &mut BusCtx<'_>, end: &LinkEnd) {
         let (ip, port) = (end.remote_ip, end.remote_port);
         self.log(ctx, BusLine::Accepting { ip, port });
@@ -110,7 +112,7 @@ mod tests {
         assert!(lab.line(0, 1).contains(" connected "));
         lab.run(1_600);
         let peer = lab.peer(0, 1);
-        assert!(!lab.node(0).bus.table.ping_sent(peer).is_never(), "and it is pinged (15.2)");
+        assert!(!lab.node(0).bus.table.ping_sent(peer).is_never(), "a connecting link should be pinged (15.2)");
     }
 
     #[test]

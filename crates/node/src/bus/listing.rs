@@ -1,8 +1,9 @@
-//! What CLUSTER NODES and nodes.conf say of all nodes (§10.2), kept until it is read.
+//! A snapshot of the node table that is formatted lazily as `CLUSTER NODES` output or `nodes.conf`
+//! (§10.2).
 //!
-//! A node saves its nodes.conf much more often than the file is read. So a save only takes down what the text is made
-//! of: the names of nodes and the owners of slots are shared with the node until either of them changes, and the rest
-//! is a few words for each node.
+//! A node saves `nodes.conf` far more often than the file is read, so a save only takes a snapshot.
+//! Node IDs and slot owners are shared copy-on-write, and the remaining state is a few words per
+//! node.
 
 use std::collections::BTreeSet;
 use std::fmt::{self, Write};
@@ -20,25 +21,25 @@ use sim_store::slot::Slot;
 use sim_store::text::push_number;
 use sim_store::time::Millis;
 
-/// Few lines of CLUSTER NODES are longer.
+/// A typical upper bound on the length of a `CLUSTER NODES` line, used to size the buffer.
 const LINE_BYTES: usize = 160;
 
-/// What a process knew of all nodes at one moment, as far as CLUSTER NODES tells it.
+/// A snapshot of the state that `CLUSTER NODES` shows.
 #[derive(Debug)]
 pub(crate) struct Listing {
-    /// In table order.
+    /// The nodes, in table order.
     nodes: Arc<[Listed]>,
-    /// By index.
+    /// Indexed by `PeerIx`.
     states: Vec<LineState>,
     slots: SlotMap,
     myself: PeerIx,
-    /// By index: the ids of shards, if the text shows them.
+    /// Shard IDs indexed by `PeerIx`. Empty if the output does not show them.
     shards: Vec<NodeId>,
-    /// By index: what operators call the nodes. Empty if none has a name.
+    /// Announced names indexed by `PeerIx`. Empty if no node has a name.
     names: Vec<Option<Arc<GivenNames>>>,
 }
 
-/// What changes all the time.
+/// The frequently changing fields of a node's line.
 #[derive(Debug, Clone, Copy)]
 struct LineState {
     ping_sent: Millis,
@@ -49,11 +50,11 @@ struct LineState {
     connected: bool,
 }
 
-/// What is looked up while lines are written.
+/// Lookup tables built for formatting a listing.
 struct Index {
-    /// By index.
+    /// Indexed by `PeerIx`.
     ids: Vec<Option<NodeId>>,
-    /// Runs of slots, node by node.
+    /// Slot ranges, sorted by owner.
     runs: Vec<(PeerIx, Slot, Slot)>,
 }
 
@@ -70,7 +71,7 @@ impl Index {
 }
 
 impl Bus {
-    /// Takes down what CLUSTER NODES says now.
+    /// Takes a snapshot of the current `CLUSTER NODES` state.
     pub(super) fn listing(&self, ids: &Ids) -> Listing {
         let table = &self.table;
         let state = |at| {
@@ -102,14 +103,14 @@ impl Bus {
 }
 
 impl Listing {
-    /// Lets each line name the shard of its node.
+    /// Adds each node's shard ID to the listing.
     pub(super) fn with_shards(mut self, bus: &Bus, ids: &Ids) -> Listing {
         let shard = |at| bus.shard_id(ids, PeerIx::nth(at)).id();
         self.shards = (0..self.states.len()).map(shard).collect();
         self
     }
 
-    /// Writes a line for each node, with its newline.
+    /// Writes one newline-terminated line per node.
     pub(super) fn write_to(&self, out: &mut String, skip_handshake: bool) -> fmt::Result {
         out.reserve(LINE_BYTES * (self.nodes.len() + 1));
         let index = self.index();
@@ -191,7 +192,7 @@ impl Listing {
         if node.ix == self.myself { self.write_open_slots(out, index) } else { Ok(()) }
     }
 
-    /// A replica shows its master's epoch (§10.2).
+    /// Returns the config epoch to display. For a replica, this is its master's epoch (§10.2).
     fn shown_epoch(&self, state: &LineState) -> Epoch {
         let master = state.master.filter(|_| !state.flags.is_master());
         master.map_or(state.epoch, |master| self.state(master).epoch)
@@ -215,7 +216,7 @@ impl Listing {
 }
 
 fn write_ip(out: &mut String, ip: IpAddr) -> fmt::Result {
-    // What every line has is not left to the formatter.
+    // Format IPv4 by hand, because it is on every line and `write!` is slow.
     let IpAddr::V4(ip) = ip else { return write!(out, "{ip}") };
     let [first, rest @ ..] = ip.octets();
     push_number(out, first);

@@ -1,4 +1,4 @@
-//! Nodes that go and are kept out (§2.5, §2.9).
+//! Removing nodes from the table, and the blacklist that keeps forgotten nodes out (§2.5, §2.9).
 
 use crate::bus::{Bus, BusCtx, BusLine, Todo};
 use crate::effect::notice::{FailEvidence, Suspicion};
@@ -10,7 +10,7 @@ use sim_store::id::NodeIx;
 use sim_store::rules::{Defect, Rule};
 
 impl Bus {
-    /// Forgets everything about a node (§2.5).
+    /// Removes a node and every reference to it (`clusterDelNode`, §2.5).
     pub fn remove_node(&mut self, ctx: &mut Ctx<'_>, ix: PeerIx) {
         self.slots.migrating.retain(|_, to| *to != ix);
         self.slots.importing.retain(|_, from| *from != ix);
@@ -32,7 +32,7 @@ impl Bus {
         self.introductions.forget(ix);
         self.forget_sibling(ix);
         self.close_link(ctx, ix);
-        // Its place may soon be that of another node.
+        // The index may be reused for another node.
         if self.manual_failover.replica == Some(ix) {
             self.manual_failover.replica = None;
         }
@@ -40,7 +40,7 @@ impl Bus {
         self.table.remove(ix);
     }
 
-    /// Reports my name, the nodes that I know, and whether the cluster is ok for me.
+    /// Emits notices for this node's ID, every known peer and the cluster state.
     pub(crate) fn announce_all(&self, ctx: &mut Ctx<'_>) {
         if ctx.out.notices {
             ctx.out.notice(Notice::Myself(self.table.node(self.myself)));
@@ -53,7 +53,7 @@ impl Bus {
         }
     }
 
-    /// Reports a node that has just come into my table, and what I think of it.
+    /// Emits notices for a newly added node and its failure flags.
     pub(super) fn announce(&self, ctx: &mut Ctx<'_>, ix: PeerIx) {
         let (node, flags) = (self.table.node(ix), self.table.flags(ix));
         ctx.out.notice(match flags.any(Flags::HANDSHAKE) {
@@ -68,13 +68,14 @@ impl Bus {
         }
     }
 
-    /// Keeps an id out until then, in Unix seconds (§2.9).
+    /// Blacklists an ID until the Unix time `until`, in seconds (§2.9).
     fn blacklist_add(&mut self, node: NodeIx, until: i64, cached_now: i64) {
         self.blacklist_clean(cached_now);
         self.blacklist.insert(node, until);
     }
 
-    /// Whether an id is kept out (§2.9). `cached_now` are the cached Unix seconds (§0.3.2).
+    /// Returns true if an ID is blacklisted (§2.9). `cached_now` is the cached Unix time in seconds
+    /// (§0.3.2).
     pub(super) fn blacklisted(&mut self, node: NodeIx, cached_now: i64) -> bool {
         if self.blacklist.is_empty() {
             return false;
@@ -87,7 +88,8 @@ impl Bus {
         self.blacklist.retain(|_, expiry| *expiry >= cached_now);
     }
 
-    /// Forgets what the sender has forgotten, but for myself and my master.
+    /// Forgets the nodes listed in a packet's forgotten-node extensions, except for this node and
+    /// its master.
     pub(super) fn forget_as_told(&mut self, ctx: &mut BusCtx<'_>, packet: &Packet) {
         for &(node, rest) in &packet.gossip.extensions.forgotten {
             let Some(ix) = self.table.find(node) else { continue };
@@ -102,7 +104,7 @@ impl Bus {
         }
     }
 
-    /// Whether I have just voted for a replica, or for another one of its master.
+    /// Returns true if this node recently voted for `ix` or one of its sibling replicas.
     fn may_win(&self, ctx: &BusCtx<'_>, ix: PeerIx) -> bool {
         let table = &self.table;
         table.peer(ix).replica_of().is_some_and(|master| {
@@ -110,7 +112,8 @@ impl Bus {
         })
     }
 
-    /// CLUSTER FORGET, after its checks: removes a node and keeps it out for a while (§9.17).
+    /// Applies an already validated `CLUSTER FORGET`: removes the node and blacklists its ID
+    /// (§9.17).
     pub(crate) fn forget(&mut self, ctx: &mut BusCtx<'_>, ix: PeerIx, client: &str) {
         self.log(ctx, BusLine::Forgets { node: self.id_of(ctx.ids, ix), client });
         if !self.rules.defects.has(Defect::ForgottenNodesReturn) {
@@ -121,7 +124,7 @@ impl Bus {
         self.remove_node(ctx, ix);
         self.todo.add(Todo::UPDATE | Todo::SAVE);
         if self.rules.version.has(Rule::RestartedNodesAddNone) {
-            // After a failure of the power the node would stand in nodes.conf still.
+            // Without an fsync, the node could reappear in `nodes.conf` after a power failure.
             self.todo.add(Todo::FSYNC);
         }
     }
@@ -157,7 +160,7 @@ mod tests {
         assert_eq!(bus.slots.owner(slot(8_000)), None);
         assert!(bus.table.fail_reports(other).is_empty());
         assert_eq!(bus.table.peer(replica).replica_of(), None);
-        assert!(bus.table.flags(replica).is_replica(), "a replica without a master");
+        assert!(bus.table.flags(replica).is_replica(), "the node should remain a replica");
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! Replica migration: a replica that can be spared goes to a master that has none left (§8.7).
+//! Replica migration: a spare replica moves to a master that has no working replicas left (§8.7).
 
 use crate::bus::{Bus, BusCtx, BusLine, Decision};
 use crate::config::Config;
@@ -8,18 +8,18 @@ use crate::wire::flags::Flags;
 use sim_store::rules::Rule;
 use sim_store::time::Millis;
 
-/// What a replica sees of the replicas of all masters (§7.4.1).
+/// A summary of the replica counts of all masters (§7.4.1).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 struct Spares {
-    /// Masters with slots that have lost all their replicas.
+    /// The number of masters with slots that have lost all their replicas.
     orphaned: u32,
-    /// The greatest number of working replicas that a master has.
+    /// The highest number of working replicas of any master (`max_slaves`).
     most: usize,
-    /// How many my own master has.
+    /// The number of working replicas of this node's master (`this_slaves`).
     mine: usize,
 }
 
-/// What was last seen of them, and which topology and which master of mine that was.
+/// Cached replica counts, keyed by the table's topology counter and this node's master.
 #[derive(Debug, Clone, Default)]
 pub struct Survey {
     of: Option<(u64, Option<PeerIx>)>,
@@ -32,7 +32,7 @@ impl Bus {
         replicas.iter().filter(|&&ix| !self.table.flags(ix).any(without)).count()
     }
 
-    /// What I see of the replicas of all masters; looked at again only after something has changed.
+    /// Returns the replica counts, recomputing them only after a topology change.
     fn spares(&mut self) -> Spares {
         let of = Some((self.table.topology(), self.my_master()));
         if self.survey.of != of {
@@ -63,7 +63,7 @@ impl Bus {
         spares
     }
 
-    /// Looks whether some master needs me more than mine does (§7.7).
+    /// Attempts a replica migration if this replica is a candidate (§7.7).
     pub(super) fn consider_migration(&mut self, ctx: &mut BusCtx<'_>) {
         if self.is_needed_elsewhere(ctx.config) {
             let most = self.spares().most;
@@ -71,10 +71,10 @@ impl Bus {
         }
     }
 
-    /// Whether a master has no replicas and mine has most.
+    /// Returns true if some master is orphaned and this node's master has the most replicas.
     pub(super) fn is_needed_elsewhere(&mut self, config: &Config) -> bool {
-        // A master with fewer than two working replicas cannot be among those that have most of at least two; most
-        // clusters need no look at all masters.
+        // Migration needs at least two working replicas here. Checking that first saves most
+        // clusters a scan of all masters.
         let working = |master| self.working_replicas(master, Flags::FAIL);
         let can_be_spared = self.my_master().is_some_and(|master| working(master) >= 2);
         if !config.allow_replica_migration || !can_be_spared {
@@ -84,7 +84,8 @@ impl Bus {
         spares.orphaned > 0 && spares.most >= 2 && spares.mine == spares.most
     }
 
-    /// Goes to an orphaned master, if it is my turn (§8.7).
+    /// Migrates to an orphaned master if this replica is first in line
+    /// (`clusterHandleSlaveMigration`, §8.7).
     fn migration_step(&mut self, ctx: &mut BusCtx<'_>, most: usize) {
         let Some(master) = self.my_master().filter(|_| self.state_ok) else { return };
         let left = self.working_replicas(master, Flags::FAIL | Flags::PFAIL);
@@ -96,12 +97,13 @@ impl Bus {
         let (target, before) = self.find_target(ctx, most);
         let turns_pass = self.rules.version.has(Rule::DeadReplicasDoNotMigrate);
         let Some(target) = target.filter(|_| before == 0 || turns_pass) else { return };
-        // A connection outlasts the beginning of a partition. So a cautious replica goes when it has just heard its master.
+        // A connection still looks alive early in a partition. With `disconnected-replicas-stay`,
+        // the wait is therefore measured up to the last packet from the master.
         let heard = self.table.peer(master).data_received;
         let now = if is_cautious { heard } else { ctx.now.millis() };
         let orphaned_for = now - self.table.history(target).orphaned_time;
-        // One that is alive may not know that the master has lost its replicas. The next one has its turn when all would
-        // have heard that it went (§7.4.3).
+        // An earlier candidate may be alive but unaware of the orphan. Each later candidate waits
+        // one more node timeout, which is long enough to learn of a migration (§7.4.3).
         let patience = ctx.config.timing().migration_patience();
         if orphaned_for > patience + ctx.config.node_timeout.times(before) {
             self.log(ctx, BusLine::Migrating { to: self.id_of(ctx.ids, target) });
@@ -112,8 +114,9 @@ impl Bus {
         }
     }
 
-    /// The first orphaned master, and how many replicas have their turn before me: those of the masters that have most,
-    /// dead ones included (15.24), go by their ids.
+    /// Returns the first orphaned master and the number of candidates ahead of this replica. The
+    /// candidates are the replicas of the masters with the most replicas, including failed ones
+    /// (15.24), ordered by node ID.
     fn find_target(&mut self, ctx: &BusCtx<'_>, most: usize) -> (Option<PeerIx>, i64) {
         let now = ctx.now.millis();
         let mut target = None;
@@ -152,7 +155,8 @@ mod tests {
     use crate::lab::{Lab, id};
     use sim_store::rules::Version;
 
-    /// Masters 0, 1 and 2 with replicas 3 and 6, 4 and 7, and 5.
+    /// Returns a converged cluster in which master 0 has replicas 3 and 6, master 1 has 4 and 7,
+    /// and master 2 has 5.
     fn calm() -> Lab {
         let mut lab = Lab::formed(3, 5, 1_000);
         lab.run(4_000);
@@ -179,7 +183,7 @@ mod tests {
         assert_eq!(migrated(&lab), [3]);
         assert_eq!(lab.node(3).bus.my_master(), lab.find(3, 2));
         lab.run(20_000);
-        assert_eq!(migrated(&lab), [3], "one is enough");
+        assert_eq!(migrated(&lab), [3], "only one replica should migrate");
         let orphan = lab.peer(2, 2);
         let moved = lab.peer(2, 3);
         assert!(lab.node(2).bus.table.replicas(orphan).contains(&moved));
@@ -213,9 +217,9 @@ mod tests {
         lab.kill(5);
         lab.kill(3);
         lab.run(12_000);
-        assert_eq!(migrated(&lab), [4], "master 1 has most");
+        assert_eq!(migrated(&lab), [4], "master 1 has the most replicas");
 
-        // The same, but the dead 3 was a replica of master 1, too.
+        // Repeat, but with the dead node 3 also listed as a replica of master 1.
         let mut lab = calm();
         lab.kill(5);
         lab.kill(3);
@@ -258,7 +262,7 @@ mod tests {
             lab.node(3).bus.table.flags(gone).any(Flags::FAIL)
         });
         lab.run(110);
-        assert_eq!(migrated(&lab), [3], "it does not wait");
+        assert_eq!(migrated(&lab), [3], "the replica should not wait");
     }
 
     #[test]

@@ -1,13 +1,35 @@
-//! The cluster bus side of a node: membership, slots, failures and elections (§2-§8).
+//! The cluster bus: membership, slot ownership, failure detection and failover (§2-§8).
 //!
-//! What is decided here, one file for each concern of the protocol: which nodes have failed (`failure`, after the
-//! silence that `cron` notices) and whether the cluster is up (`state`); which node owns which slots (`slots`,
-//! `claims`) with which epoch (`epoch`); which replica takes over (`election`, `vote`, `manual_failover`); which
-//! nodes are members (`handshake`, `membership`, `gossip`) and in which role (`roles`, `migration`). `receive` and
-//! `send` are where packets come in and go out, and `persist` writes [`nodes_conf`].
+//! This module corresponds to `cluster.c`. [`Bus`] is `clusterState`, `receive` is
+//! `clusterProcessPacket`, `cron` is `clusterCron` and `before_sleep` is `clusterBeforeSleep`.
 //!
-//! *Architecture invariant:* the bus changes nothing but its own state. It reads the configuration and the state of
-//! replication from its context, and returns decisions such as "follow this master" for the node to apply (`context`).
+//! # From a failure to a failover
+//!
+//! 1. A node flags a peer as PFAIL when a PING has gone unanswered, and nothing else has arrived
+//!    from the peer, for longer than the node timeout (`cron`, §6.1).
+//! 2. Gossip spreads the flag, and receivers record it as a failure report if the sender is a
+//!    master (`gossip`, §5.9).
+//! 3. A node that has flagged the peer as PFAIL and holds reports from a majority of masters marks
+//!    the peer as FAIL and broadcasts that (`failure`, §6.3).
+//! 4. Each replica of a failed master waits for a delay based on its rank, increments
+//!    `currentEpoch` and requests votes (`election`, §8.2).
+//! 5. Each master that owns slots grants at most one vote per epoch (`vote`, §8.4).
+//! 6. The replica that wins a majority adopts the election's epoch as its config epoch, takes over
+//!    the slots and broadcasts a PONG (`election`, §8.6).
+//! 7. The other nodes accept the claim because its config epoch is higher. The old master and its
+//!    remaining replicas then replicate the winner (`claims`, §5.8).
+//!
+//! # Other modules
+//!
+//! - Membership: `handshake`, `membership`, `address`, `links`, `reset`.
+//! - Roles: `roles`, `shards`, `manual_failover`, `migration` (replica migration).
+//! - Slots and epochs: `slots`, `slot_commands`, `open_slots`, `epoch`.
+//! - Cluster state (`ok` or `fail`): `state`.
+//! - Output: `send` (packets), `lines` (log), `describe` (replies), `persist` and [`nodes_conf`].
+//!
+//! *Architecture invariant:* the bus modifies only its own state. It reads the configuration and
+//! the replication status from its context, and returns decisions such as "replicate this master"
+//! for the node to apply (see `context`).
 
 mod address;
 mod before_sleep;
@@ -83,96 +105,99 @@ pub use slots::SlotMap;
 pub use state::MastersSeen;
 pub use todo::Todo;
 
-/// A node's view of the cluster and of its own place in it (§2.6).
+/// A node's view of the cluster, equivalent to `clusterState` in Redis (§2.6).
 #[derive(Debug, Clone)]
 pub struct Bus {
-    /// The rules that I follow, as I was started with them.
+    /// The version rules and injected defects that this node was started with.
     pub rules: Rules,
-    /// All known nodes, myself included.
+    /// All known nodes, including `myself`.
     pub table: Table,
-    /// Myself.
     pub myself: PeerIx,
-    /// The greatest epoch I have heard of.
+    /// The highest epoch this node has seen.
     pub current_epoch: Epoch,
-    /// The epoch in which I last voted.
+    /// The epoch of the most recent vote this node granted.
     pub last_vote_epoch: Epoch,
-    /// `cluster_state`: whether I serve.
+    /// True if `cluster_state` is `ok`.
     pub state_ok: bool,
-    /// Masters with at least one slot, as of the last evaluation of the state (§6.6).
+    /// The number of masters with at least one slot, as of the last state update (§6.6). Quorums
+    /// are computed from this value.
     pub size: u32,
-    /// The owner of each slot, and the slots that are open.
     pub slots: SlotMap,
-    /// What must be done before the process sleeps again (§0.4).
+    /// Work deferred until `clusterBeforeSleep` (§0.4).
     pub todo: Todo,
-    /// Messages queued on links since the start, by type (§4.3).
+    /// The number of messages queued on links since startup, by type (§4.3).
     pub sent: [u64; COUNTERS.len()],
-    /// Messages received since the start, by type (§4.3).
+    /// The number of messages received since startup, by type (§4.3).
     pub received: [u64; COUNTERS.len()],
-    /// How many nodes were in PFAIL when the last cron counted them (§4.4).
+    /// The number of PFAIL nodes counted by the last cron run (§4.4).
     pub pfail_nodes: u32,
-    /// Forgotten ids and when they may come back, in Unix seconds (§2.9).
+    /// Forgotten node IDs and the Unix time, in seconds, at which each ban expires (§2.9).
     pub blacklist: BTreeMap<NodeIx, i64>,
-    /// When the state was first evaluated (§6.6).
+    /// The time of the first cluster state update (§6.6).
     pub first_state_check: Millis,
-    /// When I was last in a minority (§6.6).
+    /// The last time this node was in a minority partition (§6.6).
     pub among_minority: Millis,
-    /// The master whose place I was told to take (`takeovers-have-no-vote`).
+    /// The master that this node replaced with `CLUSTER FAILOVER TAKEOVER`
+    /// (`takeovers-have-no-vote`).
     taken_from: Option<PeerIx>,
-    /// The newest time at which a node has said that another one answered it (`old-messages-are-dropped`).
+    /// The latest pong time that each sender has gossiped about each node
+    /// (`old-messages-are-dropped`).
     newest_pongs: BTreeMap<(NodeIx, NodeIx), u32>,
-    /// The greatest epoch of a master that its replicas have told (`old-messages-are-dropped`).
+    /// The highest config epoch of each master, as reported by its replicas
+    /// (`old-messages-are-dropped`).
     told_epochs: BTreeMap<NodeIx, Epoch>,
-    /// The replica of mine that last asked for votes, and when (`elections-come-first`).
+    /// The last of this node's replicas to request votes, and the time of the request
+    /// (`elections-come-first`).
     heir_asked: Option<(NodeIx, Millis)>,
-    /// When I last went on after I had done nothing for a while (`minorities-decide-nothing`).
+    /// The time at which this node last resumed after a stall (`minorities-decide-nothing`).
     stalled: Millis,
-    /// Until when no node is added by hearsay (`restarted-nodes-add-none`).
+    /// Unknown nodes in gossip are ignored until this time (`restarted-nodes-add-none`).
     hearsay_ignored_until: Millis,
-    /// How often the cluster cron has run (§7.1).
+    /// The number of times `clusterCron` has run (§7.1).
     pub cron_iteration: u64,
-    /// Draws for pings and gossip (§0.6.4).
+    /// The random stream for choosing ping targets and gossip entries (§0.6.4).
     pub gossip_draws: Stream,
-    /// Draws for ids (§0.5).
+    /// The random stream for generating IDs (§0.5).
     pub identity_draws: Stream,
-    /// My last election (§8.1).
     pub election: Election,
-    /// The manual failover that is going on, if any (§8.5).
+    /// Manual failover state (§8.5).
     pub manual_failover: ManualFailover,
-    /// Messages queued since the last pass of the event loop (§0.4).
+    /// The number of messages queued since the last event loop iteration (§0.4).
     pub queued: u32,
-    /// What my headers announce.
+    /// The cached address for outgoing packet headers.
     pub announced: Announced,
-    /// `cluster-announce-ip` as of the last cron (§7.1).
+    /// The value of `cluster-announce-ip` at the last cron run (§7.1).
     pub announced_ip_seen: Option<IpAddr>,
-    /// What I last saw of the replicas of all masters (§7.4.1).
+    /// Cached replica counts of all masters, used for replica migration (§7.4.1).
     pub survey: Survey,
-    /// What I last saw of the masters (§6.6).
+    /// Cached master counts, used to compute the cluster state (§6.6).
     pub masters: MastersSeen,
-    /// Which nodes belong together.
     pub shards: Shards,
-    /// The replicas that know of their master's failure.
+    /// Tracks which sibling replicas have seen their master fail.
     pub siblings: Siblings,
-    /// When other nodes have pinged me.
+    /// Tracks incoming pings, to detect an incomplete handshake.
     pub introductions: Introductions,
-    /// The nodes that I was told to meet, until I hear from them under their own names.
+    /// Targets of `CLUSTER MEET` that have not yet sent a packet under their real ID.
     met: Vec<PeerIx>,
-    /// The slots that I have imported lately, from which node, and until when I defend them (`imports-are-defended`).
+    /// Recently imported slots, each with its source node and the time until which the source's
+    /// claims are rejected (`imports-are-defended`).
     imported: BTreeMap<Slot, (PeerIx, Millis)>,
-    /// Slots whose owner does not claim them any more.
+    /// Slots that their owner no longer claims (`owner_not_claiming_slot` in Redis).
     unclaimed: BTreeSet<Slot>,
-    /// What operators call the nodes.
+    /// Announced hostnames and human-readable node names.
     host_names: HostNames,
-    /// How many bytes of messages I have queued and received.
+    /// Byte counters for `CLUSTER INFO`.
     bytes: BusBytes,
-    /// What observers know of my view, if any listen to that.
+    /// The view as last published to observers, or `None` if there are none.
     pub told: Option<Box<Told>>,
-    /// Makes the cron look at every peer every time, to compare.
+    /// Disables the cron's shortcuts, so that tests can compare it with a full scan of all peers.
     #[cfg(test)]
     pub(crate) naive: bool,
 }
 
 impl Bus {
-    /// A view of nothing, before nodes.conf was read (§2.6). No node is in the table yet, not even myself.
+    /// Creates the state that precedes loading `nodes.conf` (§2.6). The node table is empty and
+    /// does not contain `myself` yet.
     #[must_use]
     pub fn new(
         rules: Rules,
@@ -188,7 +213,7 @@ impl Bus {
             current_epoch: Epoch(0),
             last_vote_epoch: Epoch(0),
             state_ok: false,
-            // Until the state is first evaluated.
+            // This placeholder is visible until the first state update.
             size: if rules.version.release().names_nodes() { 0 } else { 1 },
             slots: SlotMap::default(),
             todo: Todo::NOTHING,
@@ -228,18 +253,18 @@ impl Bus {
         }
     }
 
-    /// Replaces the random streams that decide the timing of the protocol.
+    /// Replaces the random streams that affect protocol timing.
     pub(crate) fn reseed(&mut self, gossip: Stream, election: Stream) {
         (self.gossip_draws, self.election.draws) = (gossip, election);
     }
 
-    /// Whether I am a master.
     #[must_use]
     pub fn is_master(&self) -> bool {
         self.table.flags(self.myself).is_master()
     }
 
-    /// The node that speaks for a node's slots: itself, or its master if it is a replica and that is known.
+    /// Returns the node itself if it is a master, or else its master, if known
+    /// (`clusterNodeGetMaster`).
     #[must_use]
     pub fn slot_speaker(&self, ix: PeerIx) -> Option<PeerIx> {
         match self.table.flags(ix).is_master() {
@@ -248,7 +273,7 @@ impl Bus {
         }
     }
 
-    /// My master, if I am a replica and know it.
+    /// Returns this node's master, or `None` if this node is a master or its master is unknown.
     #[must_use]
     pub fn my_master(&self) -> Option<PeerIx> {
         self.table.peer(self.myself).replica_of()

@@ -1,6 +1,6 @@
-//! nodes.conf: what a process knew of the cluster when it last saved (§12).
+//! The `nodes.conf` file format and its parser (§12).
 //!
-//! A [`NodesConf`] is what such a file says, whichever node reads it.
+//! Parsing is independent of any node. The `persist` module applies the resulting [`NodesConf`].
 
 use std::fmt::Write as _;
 use std::str::FromStr;
@@ -15,57 +15,50 @@ pub use sim_store::text::file::FileText;
 use sim_store::text::written as text_of;
 use sim_store::time::Millis;
 
-/// What a nodes.conf says.
+/// A parsed `nodes.conf`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct NodesConf {
-    /// One entry for each line of a node, in order.
+    /// One entry per node line, in file order.
     pub entries: Vec<NodesConfEntry>,
-    /// `vars currentEpoch`
     pub current_epoch: Epoch,
-    /// `vars lastVoteEpoch`
     pub last_vote_epoch: Epoch,
-    /// Names of variables that Redis does not know.
+    /// The names of unrecognised `vars` entries.
     pub unknown_vars: Vec<String>,
 }
 
-/// What a nodes.conf says of one node.
+/// One node's line in `nodes.conf`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NodesConfEntry {
-    /// Its id.
     pub id: NodeId,
-    /// Its address.
     pub endpoint: Endpoint,
-    /// Its flags, as printed.
     pub flags: Flags,
-    /// Its master.
     pub master: Option<NodeId>,
-    /// Whether a ping was pending.
+    /// True if a ping was pending when the file was saved.
     pub ping_pending: bool,
-    /// Whether it had ever answered.
+    /// True if the node had ever replied with a PONG.
     pub answered: bool,
-    /// Its configEpoch.
     pub config_epoch: Epoch,
-    /// Its slots.
     pub slots: Arc<SlotSet>,
-    /// Slots that are given away, and the nodes that get them.
+    /// Migrating slots and their target nodes.
     pub migrating: Vec<(Slot, NodeId)>,
-    /// Slots that are taken over, and the nodes that give them.
+    /// Importing slots and their source nodes.
     pub importing: Vec<(Slot, NodeId)>,
 }
 
-/// Why a nodes.conf cannot be used (§12.3).
+/// An error in loading `nodes.conf` (§12.3).
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum NodesConfError {
-    /// It is not in the format.
+    /// The file is malformed.
     #[error("Unrecoverable error: corrupted cluster config file.")]
     Corrupted,
-    /// The server crashes when it reads it.
+    /// The real server crashes while loading this file.
     #[error("{0}")]
     Crash(Bug),
 }
 
 impl NodesConfEntry {
-    /// A member of a formed cluster: a master, or a replica of one (then with the master's epoch).
+    /// Creates an entry for a member of a pre-formed cluster. For a replica, `config_epoch` is its
+    /// master's epoch.
     #[must_use]
     pub fn member(
         id: NodeId,
@@ -88,8 +81,8 @@ impl NodesConfEntry {
         }
     }
 
-    /// The line of a node that was connected when the file was written, at this time (§12.1). Open slots are
-    /// left out.
+    /// Formats the entry as a connected node whose last pong was at `written` (§12.1). Open slots
+    /// are omitted.
     #[must_use]
     pub fn line(&self, is_myself: bool, written: Millis) -> String {
         let flags = if is_myself { self.flags | Flags::MYSELF } else { self.flags };
@@ -116,7 +109,7 @@ impl NodesConfEntry {
         })
     }
 
-    /// Reads a line. `knows_me` says whether an earlier one was mine.
+    /// Parses one node line. `knows_me` is true if an earlier line had the `myself` flag.
     fn parse(line: &str, knows_me: bool) -> Result<NodesConfEntry, NodesConfError> {
         let words: Vec<&str> = line.split_ascii_whitespace().collect();
         let [id, endpoint, flags, master, pinged, answered, epoch, _link_state, words @ ..] =
@@ -140,7 +133,7 @@ impl NodesConfEntry {
         Ok(entry)
     }
 
-    /// A run of slots, a single one, or an open one in brackets.
+    /// Parses a slot range, a single slot, or an open slot in brackets.
     fn parse_slots(&mut self, word: &str, slots: &mut SlotSet) -> Result<(), NodesConfError> {
         if let Some(open) = word.strip_prefix('[') {
             let (number, rest) = open
@@ -161,10 +154,10 @@ impl NodesConfEntry {
 }
 
 impl NodesConf {
-    /// Reads the text of a nodes.conf (§12.3). Text after a line that breaks the format is not read.
+    /// Parses a `nodes.conf` (§12.3).
     ///
     /// # Errors
-    /// If the file cannot be used.
+    /// Returns an error for the first line that Redis would reject or crash on.
     pub fn parse(text: &str) -> Result<NodesConf, NodesConfError> {
         let mut conf = NodesConf::default();
         for line in text.lines().filter(|line| !line.is_empty()) {
@@ -200,7 +193,7 @@ fn parse_word<T: FromStr>(word: &str) -> Result<T, NodesConfError> {
     word.parse().map_err(|_| NodesConfError::Corrupted)
 }
 
-/// `<ip>:<port>[@<cport>]`; the address may be empty, or hold colons itself.
+/// Parses `<ip>:<port>[@<cport>]`. The IP may be empty or contain colons.
 fn parse_endpoint(word: &str) -> Result<Endpoint, NodesConfError> {
     let (ip, ports) = word.rsplit_once(':').ok_or(NodesConfError::Corrupted)?;
     let ip = if ip.is_empty() { None } else { Some(parse_word(ip)?) };
@@ -240,7 +233,7 @@ fn parse_slot(word: &str) -> Result<Slot, NodesConfError> {
     slot.ok_or(NodesConfError::Corrupted)
 }
 
-/// The number that a word begins with, or 0: numbers are read without complaint.
+/// Parses the leading digits of `word`, or returns 0 if there are none, like `atoi`.
 fn leading_number(word: &str) -> u64 {
     let digits = word.bytes().take_while(u8::is_ascii_digit);
     digits.fold(0, |number: u64, digit| {
@@ -285,7 +278,7 @@ mod tests {
         let read = entry("127.0.0.1:7000 master - 0 0 1 connected").unwrap();
         assert_eq!((read.endpoint.port, read.endpoint.cport), (7_000, 17_000));
         let read = entry("::1:7000@1 master - 0 0 1 connected").unwrap();
-        assert_eq!(read.endpoint.ip, "::1".parse().ok(), "the last colon counts");
+        assert_eq!(read.endpoint.ip, "::1".parse().ok(), "the port should follow the last colon");
     }
 
     #[test]

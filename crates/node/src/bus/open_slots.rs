@@ -1,4 +1,5 @@
-//! Slots that are being moved (§9.9), as Valkey carries them through failovers and full syncs.
+//! Keeps migrating and importing slots (§9.9) open across failovers and full resyncs, as Valkey
+//! does.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +11,7 @@ use sim_store::rules::Rule;
 use sim_store::slot::Slot;
 
 impl Bus {
-    /// The open slots that my replicas get with a full sync.
+    /// Returns the open slots to send to a replica during a full resync.
     pub(crate) fn open_slots_to_send(&self) -> OpenSlots {
         if !self.rules.version.has(Rule::ReplicasKnowOpenSlots) {
             return OpenSlots::default();
@@ -24,7 +25,8 @@ impl Bus {
         }
     }
 
-    /// Opens the slots that have come with a full sync, as far as I know the nodes at the other side.
+    /// Applies the open slots received in a full resync, skipping those that refer to unknown
+    /// nodes.
     pub(crate) fn open_slots_of_master(&mut self, open: &OpenSlots) {
         if !self.rules.version.has(Rule::ReplicasKnowOpenSlots) {
             return;
@@ -35,7 +37,7 @@ impl Bus {
         slots.importing.extend(open.importing.iter().filter_map(known));
     }
 
-    /// Follows the failover of a node that gives me a slot, or gets one from me.
+    /// Repoints open slots to the new master if their source or target has become a replica.
     pub(super) fn follow_open_slots(&mut self) {
         if !self.rules.version.has(Rule::ImportsFollowFailovers) {
             return;

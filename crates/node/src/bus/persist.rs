@@ -1,4 +1,4 @@
-//! Writing nodes.conf, and taking over the identity that it states (§12).
+//! Saving `nodes.conf`, and restoring the cluster state from it at startup (§12).
 
 use std::fmt::Write as _;
 
@@ -17,11 +17,11 @@ use sim_store::time::Millis;
 
 const FIRST_CONFIG_HAS_PORTS: Since = Since::VALKEY;
 
-/// For how long a forgotten node is not added again (§2.9).
+/// The time for which a forgotten node stays blacklisted (§2.9).
 const FORGOTTEN_FOR: Millis = Millis(60_000);
 
 impl Bus {
-    /// The text of nodes.conf as it is now (§12.1).
+    /// Returns the current contents of `nodes.conf` (§12.1).
     #[must_use]
     pub fn config_text(&self, ids: &Ids) -> FileText {
         let (current, vote) = (self.current_epoch, self.last_vote_epoch);
@@ -37,7 +37,8 @@ impl Bus {
         })
     }
 
-    /// Starts without a nodes.conf, as a master that knows only itself, and writes the first one (§12.3.1, §12.1).
+    /// Starts as a lone master because there is no `nodes.conf`, and saves the first one (§12.3.1,
+    /// §12.1).
     pub(crate) fn begin_alone(&mut self, ctx: &mut BusCtx<'_>, given_id: Option<NodeId>) {
         let me = given_id.unwrap_or_else(|| NodeId::random(&mut self.identity_draws));
         let (node, flags) = (ctx.ids.intern(me), Flags::MYSELF | Flags::MASTER);
@@ -58,10 +59,10 @@ impl Bus {
         self.log(ctx, BusLine::ConfigLoaded { me: self.id_of(ctx.ids, self.myself) });
     }
 
-    /// Takes over what a nodes.conf says (§12.3).
+    /// Restores the cluster state from a parsed `nodes.conf` (`clusterLoadConfig`, §12.3).
     ///
     /// # Errors
-    /// If no entry is mine.
+    /// Returns an error if no entry has the `myself` flag.
     pub(crate) fn load(
         &mut self,
         ids: &mut Ids,
@@ -83,7 +84,8 @@ impl Bus {
         Ok(())
     }
 
-    /// I have been started again and know my cluster (`restarted-nodes-add-none`).
+    /// Ignores unknown nodes in gossip for a minute after a restart, because the blacklist was lost
+    /// (`restarted-nodes-add-none`).
     pub(crate) fn is_back(&mut self, now: Millis) {
         if self.rules.version.has(Rule::RestartedNodesAddNone) {
             self.hearsay_ignored_until = now + FORGOTTEN_FOR;
@@ -122,7 +124,8 @@ impl Bus {
         ix
     }
 
-    /// The epoch of a node whose line is read. In 6.2.3 a replica gets that of its master, which its line shows.
+    /// Returns the config epoch to load for an entry. In Redis 6.2.3 a replica gets its master's
+    /// epoch, because that is the value on its line.
     pub(super) fn loaded_epoch(&self, entry: &NodesConfEntry) -> Epoch {
         match entry.flags.is_replica() && self.rules.version.has(Rule::ReplicasLoadNoEpoch) {
             true => Epoch(0),
@@ -130,7 +133,7 @@ impl Bus {
         }
     }
 
-    /// A node that is named before its own line is known without flags until then (§12.3.3).
+    /// Looks up a node, or adds it without flags if it is referenced before its own line (§12.3.3).
     fn known_or_new(&mut self, ids: &mut Ids, id: NodeId, now: Millis) -> PeerIx {
         let node = ids.intern(id);
         match self.table.find(node) {
@@ -139,15 +142,14 @@ impl Bus {
         }
     }
 
-    /// Writes nodes.conf now (§12.2).
+    /// Saves `nodes.conf` immediately (§12.2).
     pub(crate) fn save_config(&mut self, ctx: &mut Ctx<'_>, fsync: bool) {
         self.todo.clear(if fsync { Todo::SAVE | Todo::FSYNC } else { Todo::SAVE });
         let text = self.config_text(ctx.ids);
         ctx.out.effects.push(Effect::SaveConfig { text, fsync });
     }
 
-    /// After loading, my own ports are those of the running configuration; the address is kept
-    /// (§12.3.11).
+    /// Replaces the ports loaded for this node with the configured ones, keeping the IP (§12.3.11).
     pub(crate) fn take_configured_ports(&mut self, ctx: &mut BusCtx<'_>) {
         let me = self.myself;
         let ip = ctx.ids.endpoint(self.table.endpoint(me)).ip;
@@ -261,8 +263,8 @@ mod tests {
         let recent = |time: Millis| !time.is_never() && now - time < Millis(10);
         assert!(recent(table.ping_sent(pinged)) && table.pong_received(pinged).is_never());
         assert!(recent(table.pong_received(answered)) && table.ping_sent(answered).is_never());
-        assert!(recent(table.history(answered).fail_time), "FAIL begins anew (§12.3.4)");
-        assert_eq!(lab.node(0).bus.current_epoch.0, 2, "the greatest epoch counts (§12.3.10)");
+        assert!(recent(table.history(answered).fail_time), "the FAIL time should restart (§12.3.4)");
+        assert_eq!(lab.node(0).bus.current_epoch.0, 2, "currentEpoch should be the highest epoch (§12.3.10)");
     }
 
     #[test]
@@ -370,6 +372,6 @@ mod tests {
         let peer = lab.peer(0, 2);
         let saved = lab.saves.iter().filter(|(node, _)| *node == 0).count();
         let flags = lab.node(0).bus.table.flags(peer);
-        assert!(saved == 0 || flags.any(Flags::FAIL), "suspicion is not saved either");
+        assert!(saved == 0 || flags.any(Flags::FAIL), "PFAIL should not trigger a save");
     }
 }

@@ -1,4 +1,4 @@
-//! What a packet does to its receiver (§5).
+//! Packet processing, in the same order as `clusterProcessPacket` (§5).
 
 use crate::bus::bytes::COUNTS_BYTES;
 use crate::bus::{Bus, BusCtx, BusLine, Todo};
@@ -15,9 +15,11 @@ pub(crate) enum Publication<'p> {
 }
 
 impl Bus {
-    /// Whether a message was sent before another one that I know of (`old-messages-are-dropped`). Neither the epoch of its
-    /// sender, which the replicas of that one tell as well, nor the time at which another node has last answered it goes
-    /// back.
+    /// Returns true if the packet predates one that was already processed
+    /// (`old-messages-are-dropped`).
+    ///
+    /// A packet is stale if its `currentEpoch` is below the sender's known config epoch, or if it
+    /// gossips an older pong time than the same sender did before.
     fn is_outdated(&mut self, sender: PeerIx, packet: &Packet) -> bool {
         if !self.rules.version.has(Rule::OldMessagesAreDropped) {
             return false;
@@ -36,7 +38,7 @@ impl Bus {
         is_old
     }
 
-    /// Handles a packet (§5.1).
+    /// Processes a packet (§5.1). Returns the pub/sub message to deliver, if it carries one.
     pub(crate) fn receive<'p>(
         &mut self,
         ctx: &mut BusCtx<'_>,
@@ -78,7 +80,7 @@ impl Bus {
         None
     }
 
-    /// What every packet tells of a known sender (§5.1.4, §5.1.5).
+    /// Applies the header fields that every packet from a known sender carries (§5.1.4, §5.1.5).
     fn note_header(&mut self, ctx: &mut BusCtx<'_>, sender: PeerIx, packet: &Packet) {
         let peer = self.table.peer_mut(sender);
         peer.data_received = ctx.now.millis();
@@ -129,7 +131,7 @@ impl Bus {
         });
     }
 
-    /// The part that PING, MEET and PONG have in common (§5.5, §5.6).
+    /// Runs the processing that PING, MEET and PONG share (§5.5, §5.6).
     fn receive_heartbeat(
         &mut self,
         ctx: &mut BusCtx<'_>,
@@ -152,7 +154,7 @@ impl Bus {
             return;
         }
         if let Some(sender) = sender {
-            // §5.6.1, §5.6.2
+            // Update the sender's NOFAILOVER flag and address (§5.6.1, §5.6.2).
             self.set_nofailover(sender, packet.flags.any(Flags::NOFAILOVER));
             if packet.kind == MessageType::Ping && !self.table.flags(sender).any(Flags::HANDSHAKE) {
                 self.update_address(ctx, sender, end, packet);
@@ -212,7 +214,7 @@ mod tests {
         assert!(lab.saves.iter().all(|(node, _)| *node != 0));
         ping.current_epoch = Epoch(5);
         lab.hear(0, 1, &ping);
-        assert_eq!(lab.node(0).bus.current_epoch, Epoch(40), "never lowered");
+        assert_eq!(lab.node(0).bus.current_epoch, Epoch(40), "the epoch should never decrease");
     }
 
     #[test]
@@ -283,7 +285,7 @@ mod tests {
         assert_eq!(lab.saves, [(0, true)]);
         ping.config_epoch = Epoch(3);
         lab.hear(0, 1, &ping);
-        assert_eq!(lab.node(0).bus.table.peer(peer).config_epoch, Epoch(40), "never lowered");
+        assert_eq!(lab.node(0).bus.table.peer(peer).config_epoch, Epoch(40), "the epoch should never decrease");
     }
 
     #[test]
@@ -298,7 +300,7 @@ mod tests {
         lab.hear(0, 1, &ping);
         assert_eq!(lab.node(0).bus.current_epoch, Epoch(3));
         assert_eq!(lab.count(0, 1, MessageType::Pong), 1);
-        assert_eq!(lab.node(0).bus.received[0], before[0] + 1, "it is counted (§5.1.1)");
+        assert_eq!(lab.node(0).bus.received[0], before[0] + 1, "the packet should be counted (§5.1.1)");
     }
 
     #[test]
@@ -325,12 +327,12 @@ mod tests {
         ping.config_epoch = Epoch(9);
         ping.slots = crate::lab::share(0, 3);
         lab.hear(0, 1, &ping);
-        assert!(!lab.node(0).bus.is_master(), "it took all my slots");
+        assert!(!lab.node(0).bus.is_master(), "the claim should have taken every slot");
         let pong = lab.sent.iter().find(|sent| sent.from == 0 && sent.to == 1).unwrap();
         assert_eq!(pong.packet.kind, MessageType::Pong);
         assert!(pong.packet.flags.is_master());
         assert_eq!(pong.packet.slots, crate::lab::share(0, 3));
-        assert_eq!(pong.packet.current_epoch, Epoch(3), "epochs come first (§5.1.5)");
+        assert_eq!(pong.packet.current_epoch, Epoch(3), "epochs should be updated before the reply (§5.1.5)");
     }
 
     #[test]

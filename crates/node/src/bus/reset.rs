@@ -1,4 +1,4 @@
-//! CLUSTER RESET (§9.21), and CLUSTER REPLICATE NO ONE.
+//! `CLUSTER RESET` (§9.21) and `CLUSTER REPLICATE NO ONE`.
 
 use crate::bus::{Bus, BusCtx, BusLine, Decision, ShardId, Todo};
 use crate::effect::Notice;
@@ -10,7 +10,7 @@ use sim_store::rules::Since;
 const SOFT_RESET_LEAVES_SHARD: Since = Since::VALKEY;
 
 impl Bus {
-    /// Forgets the cluster at the request of `client` (§9.21).
+    /// Forgets all other nodes and slot assignments (`clusterReset`, §9.21).
     pub(crate) fn reset_cluster(&mut self, ctx: &mut BusCtx<'_>, hard: bool, client: &str) {
         let (me, version) = (self.myself, self.rules.version);
         self.log(ctx, BusLine::Resets { client });
@@ -44,7 +44,7 @@ impl Bus {
         ctx.decide(Decision::FlushKeys);
     }
 
-    /// I belong to a new shard, alone.
+    /// Moves this node to a new shard with a random ID.
     fn found_another_shard(&mut self, ctx: &mut BusCtx<'_>) {
         let founder = NodeId::random(&mut self.identity_draws);
         self.set_shard(self.myself, Some(ctx.ids.intern(founder)));
@@ -60,7 +60,7 @@ impl Bus {
         self.todo.add(Todo::SAVE | Todo::UPDATE | Todo::FSYNC | Todo::TELL_ALL);
     }
 
-    /// A hard reset: a new id, and epochs from the start (§9.21.5).
+    /// Generates a new node ID and zeroes the epochs, for a hard reset (§9.21.5).
     fn take_new_identity(&mut self, ctx: &mut BusCtx<'_>) {
         self.last_vote_epoch = Epoch(0);
         let id = NodeId::random(&mut self.identity_draws);

@@ -1,5 +1,5 @@
-//! Masters and replicas: which node replicates which, and which master may take in migrating replicas (§2.3, §2.4,
-//! §5.6.4, §5.7, §5.12).
+//! Master and replica roles, replica lists and the MIGRATE_TO flag (§2.3, §2.4, §5.6.4, §5.7,
+//! §5.12).
 
 use crate::bus::{Bus, BusCtx, BusLine, Decision, Todo};
 use crate::effect::end::Bug;
@@ -9,14 +9,14 @@ use crate::wire::packet::Packet;
 use sim_store::rules::Rule;
 
 impl Bus {
-    /// Appends to a master's list of replicas, once (§2.4).
+    /// Appends a replica to a master's list unless it is already there (§2.4).
     pub(super) fn add_replica(&mut self, master: PeerIx, replica: PeerIx) {
         if self.table.add_replica(master, replica) {
             self.table.set_flags(master, Flags::MIGRATE_TO);
         }
     }
 
-    /// Takes a replica from its master's list (§2.4).
+    /// Removes a replica from a master's list (§2.4).
     pub(super) fn remove_replica(&mut self, master: PeerIx, replica: PeerIx) {
         let removed = self.table.remove_replica(master, replica);
         if removed && self.table.replicas(master).is_empty() {
@@ -36,7 +36,7 @@ impl Bus {
         changes
     }
 
-    /// Makes a node a master in my view (§5.7).
+    /// Marks a node as a master (`clusterSetNodeAsMaster`, §5.7).
     #[inline]
     pub fn set_as_master(&mut self, ix: PeerIx) {
         if !self.table.flags(ix).is_master() {
@@ -58,7 +58,7 @@ impl Bus {
         self.todo.add(Todo::SAVE | Todo::UPDATE);
     }
 
-    /// What a sender says of its own role (§5.6.4).
+    /// Updates the sender's role and master from a packet header (§5.6.4).
     pub(super) fn update_role(&mut self, sender: PeerIx, packet: &Packet) {
         let Some(named) = packet.replica_of else {
             self.set_as_master(sender);
@@ -80,7 +80,7 @@ impl Bus {
         }
     }
 
-    /// Makes a node a master in my view (§5.7), and says so if my release does.
+    /// Marks a node as a master and logs the change, in releases that do (§5.7).
     pub(super) fn make_master(&mut self, ctx: &mut BusCtx<'_>, ix: PeerIx) {
         if !self.table.flags(ix).is_master() {
             let (node, shard) = self.id_and_shard(ctx.ids, ix);
@@ -89,8 +89,8 @@ impl Bus {
         self.set_as_master(ix);
     }
 
-    /// Makes myself a replica of another node (§5.12). A node that owns slots, as a replica can by ADDSLOTS, dies of
-    /// it.
+    /// Makes this node a replica of `master` (`clusterSetMaster`, §5.12). As in Redis, an assertion
+    /// crashes the node if it owns slots, which even a replica can after `CLUSTER ADDSLOTS`.
     pub(crate) fn set_my_master(&mut self, ctx: &mut BusCtx<'_>, master: PeerIx) {
         let me = self.myself;
         if master == me {
@@ -110,7 +110,7 @@ impl Bus {
         self.table.peer_mut(me).set_replica_of(Some(master));
         self.add_replica(master, me);
         let is_other_shard = self.rules.version.has_shards() && !self.same_shard(master, me);
-        // A replica that knows the open slots of its shard keeps them for as long as it stays there.
+        // Versions that replicate open slots keep them as long as the node stays in the same shard.
         if is_other_shard || !self.rules.version.has(Rule::ReplicasKnowOpenSlots) && was_master {
             self.slots.close_all();
         }
@@ -132,14 +132,14 @@ impl Bus {
         self.forget_election();
     }
 
-    /// CLUSTER REPLICATE, after its checks (§9.18).
+    /// Applies an already validated `CLUSTER REPLICATE` (§9.18).
     pub(crate) fn replicate(&mut self, ctx: &mut BusCtx<'_>, master: PeerIx) {
         self.set_my_master(ctx, master);
         ctx.decide(Decision::InvalidateData);
         self.todo.add(Todo::UPDATE | Todo::SAVE);
     }
 
-    /// Follows the node that took the last slot of this shard.
+    /// Becomes a replica of the node that took this shard's last slot.
     pub(super) fn follow_new_owner(&mut self, ctx: &mut BusCtx<'_>, owner: PeerIx) {
         let (of, shard) = self.id_and_shard(ctx.ids, owner);
         self.log(ctx, BusLine::NowReplica { of, shard });
@@ -147,7 +147,7 @@ impl Bus {
         self.todo.add(Todo::SAVE | Todo::UPDATE | Todo::FSYNC);
     }
 
-    /// Follows the master of this node's master, which has become a replica.
+    /// Replicates the top-level master directly, because this node has become a sub-replica.
     pub(super) fn follow_grandmaster(&mut self, ctx: &mut BusCtx<'_>, top: PeerIx) {
         self.log(ctx, BusLine::SubReplica { of: self.id_of(ctx.ids, top) });
         self.set_my_master(ctx, top);
@@ -171,7 +171,7 @@ mod tests {
         let bus = &mut lab.node(1).bus;
         assert_eq!(bus.table.replicas(master), [a, b, c]);
         bus.add_replica(master, a);
-        assert_eq!(bus.table.replicas(master), [a, b, c], "once is enough");
+        assert_eq!(bus.table.replicas(master), [a, b, c], "a replica should be listed only once");
         bus.remove_replica(master, b);
         bus.add_replica(master, b);
         assert_eq!(bus.table.replicas(master), [a, c, b]);
@@ -202,7 +202,7 @@ mod tests {
         assert_eq!(bus.my_master(), None);
         bus.todo = Todo::NOTHING;
         bus.set_as_master(me);
-        assert_eq!(bus.todo, Todo::NOTHING, "a master stays what it is");
+        assert_eq!(bus.todo, Todo::NOTHING, "promoting a master should do nothing");
     }
 
     #[test]

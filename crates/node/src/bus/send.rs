@@ -1,7 +1,8 @@
-//! Building and sending messages (§4). Which nodes a PING speaks of is decided in
+//! Building and sending bus messages (§4). Gossip entries are selected in
 //! [`gossip`](super::gossip).
 //!
-//! A message that is "sent" is queued on a link and counted, whether or not it ever arrives (§4.3).
+//! As in Redis, a message counts as sent once it is queued on a link, even if it never arrives
+//! (§4.3).
 
 use std::sync::Arc;
 
@@ -14,17 +15,16 @@ use crate::wire::packet::{Body, MessageType, Packet};
 use sim_store::id::NodeIx;
 use sim_store::rules::Rule;
 
-/// The receivers of a PONG that answers no PING (§4.5).
+/// The recipients of a PONG broadcast (§4.5).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum PongTo {
-    /// All nodes.
     All,
-    /// My replicas, or my master's other replicas.
+    /// The replicas of this node or of its master.
     LocalReplicas,
 }
 
 impl Bus {
-    /// A message with its header filled in (§4.2).
+    /// Creates a message and fills in its header (`clusterBuildMessageHdr`, §4.2).
     pub(crate) fn message(&mut self, ctx: &mut BusCtx<'_>, kind: MessageType) -> Box<Packet> {
         let mut packet = ctx.out.packets.take(kind, self.table.node(self.myself));
         let me = self.table.peer(self.myself);
@@ -71,7 +71,8 @@ impl Bus {
         ctx.out.effects.push(Effect::Send(link, packet));
     }
 
-    /// Sends a PING, PONG or MEET with gossip. `to` is whose link it is, if it is one of mine (§4.4).
+    /// Sends a PING, PONG or MEET with a gossip section (`clusterSendPing`, §4.4). `to` is the peer
+    /// if `link` is an outbound link.
     pub(super) fn send_heartbeat(
         &mut self,
         ctx: &mut BusCtx<'_>,
@@ -96,7 +97,7 @@ impl Bus {
         self.queue(ctx, link, packet);
     }
 
-    /// Sends a PONG to all nodes concerned, each with gossip of its own (§4.5).
+    /// Broadcasts a PONG, with a separate gossip sample for each recipient (§4.5).
     pub(super) fn broadcast_pong(&mut self, ctx: &mut BusCtx<'_>, to: PongTo) {
         for place in 0..self.table.len() {
             let ix = self.table.at(place);
@@ -108,7 +109,7 @@ impl Bus {
         }
     }
 
-    /// Whether a node replicates me or my master (§4.5).
+    /// Returns true if `ix` is a replica of this node or of its master (§4.5).
     fn is_local_replica(&self, ix: PeerIx) -> bool {
         let master = self.table.peer(ix).replica_of();
         self.table.flags(ix).is_replica()
@@ -116,7 +117,7 @@ impl Bus {
             && (master == Some(self.myself) || master == self.my_master())
     }
 
-    /// My link to a node, if broadcasts reach it (§4.5, §4.6).
+    /// Returns the outbound link to a node, unless broadcasts skip that node (§4.5, §4.6).
     fn broadcast_link(&self, ix: PeerIx) -> Option<LinkId> {
         let left_out = self.table.flags(ix).any(Flags::MYSELF | Flags::HANDSHAKE);
         self.table.link(ix).filter(|_| !left_out)
@@ -145,7 +146,7 @@ impl Bus {
         }
     }
 
-    /// Sends a published message to all nodes (§4.7).
+    /// Broadcasts a pub/sub message to all nodes (§4.7).
     pub(crate) fn broadcast_publish(
         &mut self,
         ctx: &mut BusCtx<'_>,
@@ -168,7 +169,8 @@ impl Bus {
         self.multicast(ctx, MessageType::Module, &body, in_shard);
     }
 
-    /// Tells a node what another one owns, if I have a link to it (§5.6.7).
+    /// Sends `to` an UPDATE with the slots and config epoch of `about`, if there is a link
+    /// (§5.6.7).
     pub(super) fn send_update(&mut self, ctx: &mut BusCtx<'_>, to: PeerIx, about: PeerIx) {
         let Some(link) = self.table.link(to) else { return };
         let mut packet = self.message(ctx, MessageType::Update);
@@ -256,7 +258,7 @@ mod tests {
         assert_eq!(lab.node(0).bus.table.ping_sent(peer), lab.now.millis());
         lab.run(5);
         lab.on_bus(0, |bus, ctx| bus.send_heartbeat(ctx, link, Some(peer), MessageType::Ping));
-        assert_eq!(lab.node(0).bus.table.ping_sent(peer), lab.now.millis(), "written over");
+        assert_eq!(lab.node(0).bus.table.ping_sent(peer), lab.now.millis(), "a new ping should overwrite the time");
     }
 
     #[test]
@@ -280,7 +282,7 @@ mod tests {
         let peer = lab.peer(0, 1);
         lab.node(0).bus.table.set_flags(peer, Flags::MEET);
         let told = lab.node(0).bus.table.describe(peer).flags;
-        assert_eq!(told, Flags::MASTER | Flags::MIGRATE_TO | Flags::MEET, "and not MYSELF");
+        assert_eq!(told, Flags::MASTER | Flags::MIGRATE_TO | Flags::MEET, "gossip should not have the MYSELF flag");
     }
 
     #[test]
@@ -309,13 +311,13 @@ mod tests {
             let all = links(ctx.out, kind);
             let own = all.iter().filter(|link| link.is_opener()).count();
             assert!(all.contains(&mine), "{kind:?}");
-            assert_eq!(own, 2, "{kind:?}: to each of the others");
+            assert_eq!(own, 2, "{kind:?} should go to both peers");
         }
         node.with_bus(&mut ctx, |bus, ctx| bus.send_update(ctx, peer, peer));
         assert_eq!(links(ctx.out, MessageType::Update), [mine]);
     }
 
-    /// On which links messages of a type were sent.
+    /// Returns the links on which messages of type `kind` were sent.
     fn links(out: &Outbox, kind: MessageType) -> Vec<LinkId> {
         let sent = |effect: &Effect| match effect {
             Effect::Send(link, packet) if packet.kind == kind => Some(*link),
@@ -329,7 +331,7 @@ mod tests {
         let mut lab = Lab::formed(3, 2, 15_000);
         lab.run(300);
         let unlinked = lab.peer(0, 2);
-        // No node answers there, so the link stays as it is: dialled.
+        // Nothing answers at the handshake address, so the link stays in the connecting state.
         lab.cut.insert((0, 0));
         lab.act(0, |node, ctx| {
             node.bus.start_handshake(ctx, endpoint(9));

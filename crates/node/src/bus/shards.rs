@@ -1,7 +1,7 @@
-//! Shards: nodes that belong together, whichever of them is their master (since Redis 7.2).
+//! Shard IDs, which group a master with its replicas and survive failovers (since Redis 7.2).
 //!
-//! A shard is known by the node that founded it. Each node says in its messages to which one it belongs, and takes over
-//! the shard of its master. Versions before 7.2 know no shards, and remember nothing here.
+//! Internally, a shard is identified by the node that created it. Each node announces its shard in
+//! its packets, and a replica adopts its master's. Versions before 7.2 store nothing here.
 
 use crate::bus::{Bus, BusCtx, BusLine, ShardId, Todo};
 use crate::table::PeerIx;
@@ -13,20 +13,20 @@ use sim_store::slot::Slot;
 
 const LOGS_EMPTY_HANDOVERS: Since = Since::REDIS;
 
-/// The shard of each node, by its place in the table.
+/// The shard of each node, indexed by `PeerIx`.
 #[derive(Debug, Clone, Default)]
 pub struct Shards(Vec<Option<NodeIx>>);
 
 impl Bus {
-    /// The shard of a node, if it has told.
+    /// Returns a node's shard, or `None` if it has not been announced.
     #[must_use]
     pub fn shard(&self, ix: PeerIx) -> Option<NodeIx> {
         self.shards.0.get(usize::from(ix.0)).copied().flatten()
     }
 
-    /// What log lines call the shard of a node.
+    /// Returns the shard ID that log lines show for a node.
     pub(crate) fn shard_id(&self, ids: &Ids, ix: PeerIx) -> ShardId {
-        // A node that has not told counts as the only one of its shard.
+        // A node with no announced shard is treated as a shard of its own.
         ShardId(ids.id(self.shard(ix).unwrap_or(self.table.node(ix))))
     }
 
@@ -34,7 +34,6 @@ impl Bus {
         (self.id_of(ids, ix), self.shard_id(ids, ix))
     }
 
-    /// A node belongs to this shard.
     pub(super) fn set_shard(&mut self, ix: PeerIx, shard: Option<NodeIx>) {
         let place = usize::from(ix.0);
         if self.shards.0.len() <= place {
@@ -46,13 +45,13 @@ impl Bus {
         self.shards.0[place] = shard;
     }
 
-    /// Whether two nodes belong to one shard.
+    /// Returns true if both nodes are known to be in the same shard.
     #[must_use]
     pub(super) fn same_shard(&self, one: PeerIx, other: PeerIx) -> bool {
         self.shard(one).is_some() && self.shard(one) == self.shard(other)
     }
 
-    /// What I begin with: each master has founded the shard that it is in.
+    /// Assigns the initial shards: one for each master and its replicas.
     pub(crate) fn found_shards(&mut self) {
         if !self.rules.version.has_shards() {
             return;
@@ -64,14 +63,15 @@ impl Bus {
         }
     }
 
-    /// The slots that their owners do not claim any more change hands, or come back.
+    /// Removes the slots that match `is_claimed` from the unclaimed set.
     pub(super) fn claimed_again(&mut self, is_claimed: impl Fn(Slot) -> bool) {
         if !self.unclaimed.is_empty() {
             self.unclaimed.retain(|&slot| !is_claimed(slot));
         }
     }
 
-    /// What a sender says of its role (§5.6.4). Returns whether the rest of the message counts.
+    /// Applies the role in the sender's header (§5.6.4). Returns false if the packet is stale and
+    /// must not be processed further.
     pub(super) fn change_role(
         &mut self,
         ctx: &mut BusCtx<'_>,
@@ -100,14 +100,15 @@ impl Bus {
         {
             self.follow_grandmaster(ctx, top);
         }
-        // Not before I have compared my own shard with that of the new master.
+        // This must come after `follow_grandmaster`, which compares the old and new shards.
         if let Some(master) = changed.filter(|_| self.rules.version.has_shards()) {
             self.set_shard(sender, self.shard(master));
         }
         true
     }
 
-    /// A master says that it is a replica now. Returns whether the rest of the message counts.
+    /// Handles a master that now announces itself as a replica. Returns false if the packet is
+    /// stale and must not be processed further.
     fn step_down(
         &mut self,
         ctx: &mut BusCtx<'_>,
@@ -144,7 +145,8 @@ impl Bus {
         }
         let is_replaced = version.has(Rule::ReplacedHeirsGetNothing) && {
             let followed = known.peer(heir).replica_of();
-            // A replica tells the epoch of its master, and the sender may take that for the epoch of the replica (§4.2).
+            // A replica's header carries its master's epoch, which the sender may have mistaken for
+            // the replica's own (§4.2).
             followed.is_some_and(|master| {
                 let epoch = known.peer(master).config_epoch;
                 epoch > said || epoch == said && master != sender
@@ -159,14 +161,15 @@ impl Bus {
         true
     }
 
-    /// A node is no master any more, and keeps the slots that it has in my view.
+    /// Flags a master as a replica without unassigning its slots.
     pub(super) fn becomes_replica(&mut self, node: PeerIx) {
         self.table.clear_flags(node, Flags::MASTER | Flags::MIGRATE_TO);
         self.table.set_flags(node, Flags::REPLICA);
         self.todo.add(Todo::SAVE | Todo::UPDATE);
     }
 
-    /// A sender tells to which shard it belongs. Its replicas go with it, as far as I am one.
+    /// Records the shard that the sender announces. If the sender is this node's master, this node
+    /// adopts the shard too.
     pub(super) fn learn_shard(&mut self, sender: PeerIx, packet: &Packet) {
         let shard = packet.gossip.extensions.shard;
         if shard.is_some() && self.rules.version.has_shards() {
@@ -177,7 +180,7 @@ impl Bus {
         }
     }
 
-    /// A master replicates another node of its shard now: that one has its slots.
+    /// Transfers a demoted master's slots to the node in its shard that it now replicates.
     fn hand_over(
         &mut self,
         ctx: &mut BusCtx<'_>,
@@ -187,7 +190,7 @@ impl Bus {
     ) {
         let mut slots = std::sync::Arc::clone(&self.table.peer(sender).slots);
         if self.rules.version.has(Rule::ClaimedSlotsAreHandedOver) {
-            // The others have moved to a master that I have not heard from yet.
+            // Slots missing from the header have moved to a master whose claim has not arrived yet.
             let moved = slots.without(&packet.slots);
             slots = slots.without(&moved).into();
             for slot in moved.iter() {

@@ -1,7 +1,8 @@
-//! Whether I am the best replica of a master that has failed, and need not wait (Valkey 9.1).
+//! Lets the best-ranked replica of a failed master skip the election delay (Valkey 9.1).
 //!
-//! A replica that knows of its master's failure says so in its messages. If all of them do, news of the failure need
-//! not spread any more. Valkey 9.1.2 does not take the mark back when the replica gets another master.
+//! A replica that has marked its master as FAIL sets a flag in its packets. Once every replica has
+//! set it, there is no need to wait for the FAIL message to spread. Valkey 9.1.2 does not clear the
+//! flag when the replica switches to another master.
 
 use crate::bus::{Bus, BusCtx, BusLine, Todo};
 use crate::table::PeerIx;
@@ -10,16 +11,16 @@ use crate::wire::packet::{Epoch, Packet};
 use sim_store::rules::Rule;
 use sim_store::time::Millis;
 
-/// The replicas that know of their master's failure.
+/// The replicas that have marked their master as FAIL.
 #[derive(Debug, Clone, Default)]
 pub struct Siblings {
-    /// Whether I do.
+    /// True if this node has marked its master as FAIL.
     pub(crate) i_know: bool,
     others: Vec<PeerIx>,
 }
 
 impl Bus {
-    /// Notes whether a sender says that its master has failed.
+    /// Records whether the sender has marked its master as FAIL.
     pub(super) fn note_sibling(&mut self, sender: PeerIx, packet: &Packet) {
         let knows = packet.flags.any(Flags::MASTER_FAILED);
         let others = &mut self.siblings.others;
@@ -29,18 +30,18 @@ impl Bus {
         }
     }
 
-    /// A node is not known any more.
     pub(super) fn forget_sibling(&mut self, ix: PeerIx) {
         self.siblings.others.retain(|&other| other != ix);
     }
 
-    /// Whether a node is a master that owns slots.
+    /// Returns true if a node is a master with at least one slot.
     #[must_use]
     pub(crate) fn owns_slots(&self, ix: PeerIx) -> bool {
         self.table.flags(ix).is_master() && self.table.peer(ix).slot_count > 0
     }
 
-    /// Whether I have the most data, no shard goes before mine, and all replicas of my master know that it has failed.
+    /// Returns true if this replica and its shard both have rank 0, and all replicas of `master`
+    /// have marked it as FAIL.
     pub(super) fn is_best_replica(&self, ctx: &BusCtx<'_>, master: PeerIx) -> bool {
         let knows = |&ix: &PeerIx| match ix == self.myself {
             true => self.siblings.i_know,
@@ -52,7 +53,7 @@ impl Bus {
             && self.table.replicas(master).iter().all(knows)
     }
 
-    /// A node has failed: if it is my master, I may have to act.
+    /// Reacts to a node being marked as FAIL, if that node is this replica's master.
     pub(super) fn master_may_have_failed(&mut self, ix: PeerIx) {
         if self.is_master() || self.my_master() != Some(ix) {
             return;
@@ -65,7 +66,8 @@ impl Bus {
         }
     }
 
-    /// A master shows an epoch that is as great as the one in which I have asked for votes: I cannot win any more.
+    /// Abandons the running election if another node has a config epoch at least as high as the
+    /// election's, since it can no longer be won.
     pub(super) fn note_rival(&mut self, ctx: &mut BusCtx<'_>, rival: PeerIx, newer: Epoch) {
         if !self.rules.version.has(Rule::ElectionsRestart) {
             return;
@@ -80,7 +82,7 @@ impl Bus {
         }
     }
 
-    /// My master has changed, or I have become one: the last election was about something else.
+    /// Resets the election state after a role change, in versions that do so.
     pub(super) fn forget_election(&mut self) {
         if self.rules.version.has(Rule::FailureMarksEnd) {
             self.siblings = Siblings::default();

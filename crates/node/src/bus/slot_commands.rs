@@ -8,7 +8,8 @@ use sim_store::rules::{Defect, Rule, Since};
 use sim_store::slot::Slot;
 use sim_store::time::Millis;
 
-/// A command that waited for a pause to end runs after nodes.conf was saved. Valkey saves again before it broadcasts.
+/// A command that was blocked by a pause runs after `nodes.conf` has been saved, so Valkey saves
+/// again before it broadcasts.
 const SAVES_BEFORE_ANNOUNCING_IMPORT: Since = Since::VALKEY;
 
 /// The actions of CLUSTER SETSLOT.
@@ -21,13 +22,13 @@ pub(crate) enum SlotAction {
 }
 
 impl Bus {
-    /// CLUSTER FLUSHSLOTS (§9.7)
+    /// Applies `CLUSTER FLUSHSLOTS` (§9.7).
     pub(crate) fn flush_slots(&mut self) {
         self.del_node_slots(self.myself);
         self.todo.add(Todo::UPDATE | Todo::SAVE);
     }
 
-    /// CLUSTER ADDSLOTS with an owner, DELSLOTS without (§9.8).
+    /// Applies `CLUSTER ADDSLOTS`, or `CLUSTER DELSLOTS` if `owner` is `None` (§9.8).
     pub(crate) fn set_owner(&mut self, slots: &BTreeSet<Slot>, owner: Option<PeerIx>) {
         for &slot in slots {
             self.slots.importing.remove(&slot);
@@ -39,7 +40,7 @@ impl Bus {
         self.todo.add(Todo::UPDATE | Todo::SAVE);
     }
 
-    /// CLUSTER SETSLOT (§9.9). `has_keys` is true if this node holds keys of the slot.
+    /// Applies `CLUSTER SETSLOT` (§9.9). `has_keys` is true if this node has keys in the slot.
     pub(crate) fn set_slot(
         &mut self,
         ctx: &mut BusCtx<'_>,

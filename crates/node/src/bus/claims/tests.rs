@@ -236,7 +236,7 @@ fn old_claims_are_answered_with_one_update_5_6_7() {
     assert!(lab.logged(0, &text));
     let update = lab.sent.iter().find(|sent| sent.packet.kind == MessageType::Update);
     let Body::Update { config_epoch, slots, .. } = &update.unwrap().packet.body else {
-        panic!("an UPDATE says what a node owns")
+        panic!("expected an UPDATE body")
     };
     assert_eq!((*config_epoch, slots.len()), (Epoch(8), share(2, 3).len()));
 }
@@ -250,11 +250,11 @@ fn a_replica_that_claims_old_slots_is_told_but_takes_none_5_6_5_5_6_7() {
     lab.node(0).bus.table.peer_mut(third).config_epoch = Epoch(8);
     let ping = claim(&mut lab, 4, 7, [6_000, 11_000]);
     lab.hear(0, 4, &ping);
-    assert_eq!(owner(&mut lab, 0, 11_000), Some(2), "a replica binds nothing (§5.6.6)");
+    assert_eq!(owner(&mut lab, 0, 11_000), Some(2), "a replica's claim should be ignored (§5.6.6)");
     assert_eq!(lab.count(0, 4, MessageType::Update), 1);
     let ping = claim(&mut lab, 4, 7, share(1, 3).iter().map(Slot::number));
     lab.hear(0, 4, &ping);
-    assert_eq!(lab.count(0, 4, MessageType::Update), 1, "it speaks as its master does");
+    assert_eq!(lab.count(0, 4, MessageType::Update), 1, "a claim that matches the master's slots needs no UPDATE");
 }
 
 #[test]
@@ -294,7 +294,7 @@ fn my_shard_is_that_of_the_time_before_the_claim_5_8_2() {
     let mut lab = Lab::formed(2, 2, 3_000);
     lab.run(300);
     let winner = lab.peer(2, 1);
-    // A replica's shard is its master: slots of others are none of its business.
+    // Only slots taken from the replica's own master count.
     let ping = claim(&mut lab, 1, 9, (0..8_191).chain(8_192..16_384));
     lab.hear(2, 1, &ping);
     assert_ne!(lab.node(2).bus.my_master(), Some(winner), "one slot is left");

@@ -1,8 +1,23 @@
-//! A replica's election: when to ask for votes, and why not (§8.1-§8.3).
+//! The replica's side of a failover election, as in `clusterHandleSlaveFailover` (§8.1-§8.3).
 //!
-//! The record of an election outlives a change of role, and is never cleared (15.11, 15.12). So a node that must fail
-//! over again soon after it won finds the votes of last time and believes them. That is how the real one behaves,
-//! too.
+//! `failover_step` runs on every cron, and again whenever a vote arrives. It does the following:
+//!
+//! 1. Returns unless the master owns slots and is marked FAIL, or a manual failover is ready.
+//! 2. Returns if the replica has been disconnected for longer than
+//!    `cluster-replica-validity-factor` allows.
+//! 3. Schedules the election after 500 ms, plus up to 500 ms of jitter, plus one second per rank.
+//!    The rank is the number of sibling replicas with a higher replication offset, so the most
+//!    up-to-date replica usually goes first. Some versions use shorter delays.
+//! 4. When the delay expires, increments `currentEpoch` and broadcasts FAILOVER_AUTH_REQUEST. The
+//!    `vote` module lists the reasons why a master may refuse.
+//! 5. Once `size / 2 + 1` masters have voted, adopts the election's epoch as its config epoch,
+//!    takes over the slots and broadcasts a PONG (§8.6).
+//!
+//! An election expires after twice the node timeout (at least 2 s). A new one, with a new epoch, is
+//! scheduled after twice that time.
+//!
+//! As in Redis, the election state is not reset on a role change (15.11, 15.12). A node that has to
+//! fail over again shortly after winning therefore reuses the votes from its previous election.
 
 use crate::bus::{Bus, BusCtx, BusLine, Decision, PongTo, Todo};
 use crate::config::Config;
@@ -16,63 +31,65 @@ use sim_store::rng::Stream;
 use sim_store::rules::{ByRelease, Defect, Rule, Since};
 use sim_store::time::Millis;
 
-/// Seconds between log lines about an obstacle that persists.
+/// The number of seconds between repeated "Currently unable to failover" log lines.
 const DATA_AGE_LOG_PERIOD: ByRelease<i64> = ByRelease(300, &[(Since::redis(7, 2), 10)]);
 const OBSTACLE_LOG_PERIOD: ByRelease<i64> =
     ByRelease(300, &[(Since::redis(7, 2), 10), (Since::VALKEY, 1)]);
 const LOGS_OBSTACLES_AT_ONCE: Since = Since::VALKEY;
 
-/// The record of my last election (§8.1).
+/// The state of this node's latest election: the `failover_auth_*` fields in Redis (§8.1).
 #[derive(Debug, Clone)]
 pub struct Election {
-    /// When it starts or started.
+    /// The time at which the election starts or started (`failover_auth_time`).
     pub time: Millis,
-    /// How long that was or is to be waited for.
+    /// The total delay between scheduling the election and its start.
     pub delay: Millis,
-    /// Whose votes were counted.
+    /// The masters whose votes have been counted.
     pub votes: Vec<NodeIx>,
-    /// Whether votes were asked for.
+    /// True once the vote request has been sent (`failover_auth_sent`).
     pub asked: bool,
-    /// When masters were asked last (`requests-are-repeated`).
+    /// The time at which the request was last sent (`requests-are-repeated`).
     asked_at: Millis,
-    /// How many other replicas know more, as far as I know (§8.3).
+    /// The number of sibling replicas known to have a higher replication offset (§8.3).
     pub rank: u32,
-    /// How many failed shards go before mine, in versions in which shards take turns.
+    /// The number of failed shards that hold their elections first (`shards-take-turns`).
     pub shard_rank: u32,
-    /// Whether votes were demanded although my master may be up for a voter.
+    /// True if the request has the FORCEACK flag, which lets masters vote before they have marked
+    /// the old master as FAIL.
     pub forces: bool,
-    /// The epoch in which I asked.
+    /// The epoch in which votes were requested (`failover_auth_epoch`).
     pub epoch: Epoch,
-    /// Why I did not fail over when I last looked.
+    /// The reason why the last failover attempt could not proceed (`cant_failover_reason`).
     pub obstacle: Option<Obstacle>,
-    /// When that was last logged, in Unix seconds.
+    /// The Unix time, in seconds, at which the reason was last logged.
     pub obstacle_logged: i64,
-    /// Draws for the random part of the delay.
+    /// The random stream for the election delay's jitter.
     pub draws: Stream,
 }
 
-/// Why a replica does not fail over (§8.3b).
+/// The reason why a replica cannot fail over, matching `CLUSTER_CANT_FAILOVER_*` (§8.3b).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Obstacle {
-    /// Its data is too old.
+    /// The replica has been disconnected from its master for too long.
     DataAge,
-    /// The delay is not over.
+    /// The election delay has not elapsed yet.
     WaitingDelay,
-    /// It asked for votes too long ago.
+    /// The election timed out.
     Expired,
-    /// Not enough votes yet.
+    /// The replica does not have a majority of votes yet.
     WaitingVotes,
 }
 
-/// Obstacles are not logged in the first node timeout and this long after the master's failure, but for those of Valkey.
+/// Redis does not log why it cannot fail over until the master has been in FAIL for the node
+/// timeout plus this long. Valkey logs it immediately.
 const OBSTACLE_QUIET: Millis = Millis(5_000);
 
-/// After this time masters are asked for their votes again (`requests-are-repeated`,
+/// The interval between repeated vote requests (`requests-are-repeated`,
 /// `ordered-elections-are-repeated`).
 const ASKED_AGAIN: Millis = Millis(500);
 
 impl Election {
-    /// No election yet (§2.6).
+    /// Creates the initial state, with no election scheduled (§2.6).
     #[must_use]
     pub fn new(draws: Stream) -> Election {
         Election {
@@ -91,7 +108,6 @@ impl Election {
         }
     }
 
-    /// How many votes were counted.
     #[must_use]
     pub fn vote_count(&self) -> u32 {
         self.votes.len() as u32
@@ -99,10 +115,10 @@ impl Election {
 }
 
 impl Bus {
-    /// Decides whether to take my master's place, and takes the next step (§8.2).
+    /// Advances this replica's failover by one step (`clusterHandleSlaveFailover`, §8.2).
     pub(super) fn failover_step(&mut self, ctx: &mut BusCtx<'_>) {
         let now = ctx.now.millis();
-        // Before anything is rescheduled.
+        // As in Redis, the age is computed before the election is rescheduled.
         let mut age = now - self.election.time;
         self.todo.clear(Todo::FAILOVER);
         let Some(master) = self.master_to_replace(ctx.config) else {
@@ -146,7 +162,8 @@ impl Bus {
         self.election_won(ctx);
     }
 
-    /// My master, if it should be replaced and I may do so (§8.2.1).
+    /// Returns this node's master if it needs to be replaced and this replica is allowed to do so
+    /// (§8.2.1).
     pub(super) fn master_to_replace(&self, config: &Config) -> Option<PeerIx> {
         let manual = self.manual_failover.may_go_on();
         if self.is_master() || (config.replica_no_failover && !manual) {
@@ -159,15 +176,16 @@ impl Bus {
         ((failed || manual) && serves).then_some(master)
     }
 
-    /// Whether I have not heard from my master for so long that I should not take its place
-    /// (§8.2.2, §8.2.3).
+    /// Returns true if the replica has been out of contact with its master for too long to be
+    /// promoted (§8.2.2, §8.2.3).
     fn data_is_too_old(&self, ctx: &BusCtx<'_>) -> bool {
         let matters = ctx.config.replica_validity_factor != 0;
         let (age, allowed) = self.data_age(ctx);
         matters && !self.manual_failover.may_go_on() && age > allowed
     }
 
-    /// Whether I have nothing of my master yet, in versions in which that matters (`empty-replicas-wait`).
+    /// Returns true if the replica has never synced with its master and so must not fail over
+    /// (`empty-replicas-wait`).
     pub(super) fn lacks_data(&self, ctx: &BusCtx<'_>) -> bool {
         let replication = ctx.replication();
         self.rules.version.has(Rule::EmptyReplicasWait)
@@ -175,7 +193,7 @@ impl Bus {
             && !replication.has_synced
     }
 
-    /// How old my data is, less a node timeout, and how old it may be.
+    /// Returns the age of the replica's data, less one node timeout, and the maximum age allowed.
     fn data_age(&self, ctx: &BusCtx<'_>) -> (Millis, Millis) {
         let node_timeout = ctx.config.node_timeout.0;
         let silence = ctx.cached_time.0 / 1_000 - ctx.replication().last_contact;
@@ -188,7 +206,7 @@ impl Bus {
         (Millis(age), Millis(allowed))
     }
 
-    /// Sets the time of a new election (§8.2.4).
+    /// Schedules a new election and discards the votes of the previous one (§8.2.4).
     pub(super) fn schedule_election(&mut self, ctx: &mut BusCtx<'_>, master: PeerIx) {
         let (now, timing) = (ctx.now.millis(), ctx.config.timing());
         let (rank, shard_rank) = (self.rank(ctx, master), self.shard_rank(ctx));
@@ -222,7 +240,8 @@ impl Bus {
         self.broadcast_pong(ctx, PongTo::LocalReplicas);
     }
 
-    /// The best replica does not wait, if all know that their master has failed.
+    /// Skips the election delay if this is the best-ranked replica and all its siblings have seen
+    /// the master fail.
     fn ask_at_once_if_best(&mut self, ctx: &mut BusCtx<'_>, master: PeerIx, line: BusLine<'_>) {
         let now = ctx.now.millis();
         if self.rules.version.has(Rule::BestReplicaAsksAtOnce)
@@ -234,7 +253,8 @@ impl Bus {
         }
     }
 
-    /// How many failed shards go before mine: those whose id is smaller.
+    /// Returns the number of failed shards with a smaller shard ID, which hold their elections
+    /// first.
     fn shard_rank(&self, ctx: &BusCtx<'_>) -> u32 {
         if !self.rules.version.has(Rule::ShardsTakeTurns) {
             return 0;
@@ -253,7 +273,8 @@ impl Bus {
         self.table.order().iter().filter(goes_first).count() as u32
     }
 
-    /// How many of my master's other replicas are ahead of me, dead ones included (§8.3, 15.23).
+    /// Returns the number of sibling replicas with a higher replication offset, including failed
+    /// ones (`clusterGetSlaveRank`, §8.3, 15.23).
     pub(super) fn rank(&self, ctx: &BusCtx<'_>, master: PeerIx) -> u32 {
         if self.rules.defects.has(Defect::NoRanks) {
             return 0;
@@ -271,8 +292,8 @@ impl Bus {
         ahead.count() as u32
     }
 
-    /// Waits longer if others turn out to be ahead (§8.2.5). Where shards take turns, waits shorter, too, if they are
-    /// not any more.
+    /// Extends the election delay if the rank has got worse (§8.2.5). With `shards-take-turns`, an
+    /// improved rank also shortens it.
     fn update_rank(&mut self, ctx: &mut BusCtx<'_>, master: PeerIx) {
         match self.rules.version.has(Rule::ShardsTakeTurns) {
             true if self.election.time != ctx.now.millis() => self.change_rank(ctx, master),
@@ -316,7 +337,7 @@ impl Bus {
         self.log(ctx, BusLine::RankRaised { rank, added });
     }
 
-    /// Begins an epoch and asks all masters for their votes (§8.2.8, §4.6).
+    /// Increments `currentEpoch` and broadcasts the vote request (§8.2.8, §4.6).
     pub(super) fn ask_for_votes(&mut self, ctx: &mut BusCtx<'_>) {
         self.leap(ctx, &[Rule::SuccessorsLeap, Rule::ElectionsComeFirst]);
         if !self.rules.defects.has(Defect::ElectionsKeepTheEpoch) {
@@ -342,8 +363,8 @@ impl Bus {
         self.broadcast(ctx, MessageType::AuthRequest, &Body::Empty);
     }
 
-    /// Begins an ordered election anew. The replica of another shard that has taken votes may do the same, so that each waits for
-    /// some time.
+    /// Restarts the election of a manual failover. The random delay avoids splitting the vote again
+    /// with a replica of another shard that is also retrying.
     fn repeat_election(&mut self, ctx: &mut BusCtx<'_>, master: PeerIx) {
         self.schedule_election(ctx, master);
         let election = &mut self.election;
@@ -351,8 +372,8 @@ impl Bus {
         election.time = ctx.now.millis() + Millis(jitter.into());
     }
 
-    /// Asks the masters again that have not voted for me, in versions in which that is done (`requests-are-repeated`). In
-    /// a later epoch they would vote in another election.
+    /// Resends the request to the nodes that have not voted (`requests-are-repeated`). Nothing is
+    /// sent once the epoch has advanced, because the votes would belong to a different election.
     pub(super) fn ask_again(&mut self, ctx: &mut BusCtx<'_>) {
         let (now, election) = (ctx.now.millis(), &self.election);
         if !self.rules.version.has(Rule::RequestsAreRepeated)
@@ -376,7 +397,8 @@ impl Bus {
         self.replace_my_master(ctx, true);
     }
 
-    /// Remembers why I do not fail over, and says so now and then (§8.3b).
+    /// Records why the failover cannot proceed and logs it at a limited rate
+    /// (`clusterLogCantFailover`, §8.3b).
     fn cannot_fail_over(&mut self, ctx: &mut BusCtx<'_>, master: PeerIx, obstacle: Obstacle) {
         let seconds = ctx.now.secs();
         let election = &mut self.election;
@@ -405,7 +427,7 @@ impl Bus {
         }
     }
 
-    /// Says what the obstacle is in numbers, where nothing else has told it.
+    /// Emits a notice with the details of a stale dataset or an expired election.
     fn report_obstacle(&self, ctx: &mut BusCtx<'_>, obstacle: Obstacle) {
         let election = &self.election;
         match obstacle {
@@ -421,7 +443,8 @@ impl Bus {
         }
     }
 
-    /// Promotes this replica, takes its master's slots and announces it (§8.6). `elected` is false for a takeover.
+    /// Promotes this replica, takes over its master's slots and announces the change
+    /// (`clusterFailoverReplaceYourMaster`, §8.6). `elected` is false for a takeover.
     pub(super) fn replace_my_master(&mut self, ctx: &mut BusCtx<'_>, elected: bool) {
         let Some(old) = self.my_master().filter(|_| !self.is_master()) else { return };
         let me = self.myself;
@@ -442,7 +465,8 @@ impl Bus {
         });
         self.then(ctx, |bus, ctx| {
             bus.save_config(ctx, true);
-            // Later versions broadcast in the next pass, when the manual failover is over, so the PONG lacks the PAUSED flag.
+            // Later versions broadcast in the next event loop iteration. The manual failover has
+            // ended by then, so the PONG does not have the PAUSED flag.
             match bus.rules.version.has(Rule::WinnersTellLater) {
                 true => bus.todo.add(Todo::TELL_ALL),
                 false => bus.broadcast_pong(ctx, PongTo::All),

@@ -1,18 +1,18 @@
-//! Elections, rule by rule (§8.2, §8.3).
+//! Tests for failover elections (§8.2, §8.3).
 
 use super::*;
 use crate::lab::{Lab, id};
 use crate::wire::packet::MessageType;
 use sim_store::text::log::Level;
 
-/// Three masters and as many replicas, all connected and in sync.
+/// Returns a converged cluster with three masters and `replicas` synced replicas.
 fn calm(replicas: usize, node_timeout: i64) -> Lab {
     let mut lab = Lab::formed(3, replicas, node_timeout);
     lab.run(4_000);
     lab
 }
 
-/// The lines of a node at the levels that people read, since a number of lines.
+/// Returns a node's log lines at `notice` level or above, starting at line index `from`.
 fn told(lab: &Lab, node: usize, from: usize) -> Vec<String> {
     let lines = lab.lines[from..].iter();
     lines
@@ -89,7 +89,7 @@ fn an_election_waits_500_to_999_ms_and_for_the_cron_15_22() {
     }
     delays.sort_unstable();
     delays.dedup();
-    assert!(delays.len() > 10, "the delay is random");
+    assert!(delays.len() > 10, "the delay should be random");
 }
 
 #[test]
@@ -122,11 +122,11 @@ fn without_ranks_who_knows_less_does_not_wait_8_3() {
     }
 }
 
-/// Pretends that a replica has processed this much of its master's stream.
+/// Overrides the replication offset that a replica has processed.
 fn set_known(lab: &mut Lab, replica: usize, offset: u64) {
     use crate::replication::upstream::Upstream;
     let Upstream::Connected { known, .. } = &mut lab.node(replica).replication.upstream else {
-        panic!("it is not connected")
+        panic!("the replica is not connected")
     };
     known.offset = offset;
 }
@@ -238,7 +238,7 @@ fn an_obstacle_is_told_again_every_300_s_8_3b() {
     let times: Vec<Millis> =
         lab.lines.iter().filter(|l| l.text.starts_with(start)).map(|l| l.at).collect();
     assert_eq!(times.len(), 2);
-    // Whole seconds are compared.
+    // The log period is measured in whole seconds.
     assert!((299_000..301_100).contains(&(times[1] - times[0]).0));
 }
 
@@ -252,7 +252,7 @@ fn a_replica_told_not_to_does_not_fail_over_8_2_1() {
     assert!(starting_with(&told(&lab, 3, from), "Start of election").is_empty());
     assert_eq!(lab.node(3).bus.election.obstacle, None);
     let replica = lab.peer(1, 3);
-    assert!(lab.node(1).bus.table.flags(replica).any(Flags::NOFAILOVER), "peers know");
+    assert!(lab.node(1).bus.table.flags(replica).any(Flags::NOFAILOVER), "peers should see the flag");
 }
 
 #[test]
@@ -290,7 +290,7 @@ fn without_a_majority_votes_are_asked_for_again_every_4_timeouts_8_2() {
         .collect();
     assert!(times.len() >= 4, "{times:?}");
     for pair in times.windows(2) {
-        // 4 s after the time that was set, which lies up to a second after the line.
+        // The retry comes 4 s after the scheduled start, which is up to 1 s after the log line.
         assert!((4_500..=5_100).contains(&(pair[1] - pair[0]).0), "{times:?}");
     }
     let lines = told(&lab, 3, from);
@@ -298,7 +298,7 @@ fn without_a_majority_votes_are_asked_for_again_every_4_timeouts_8_2() {
     assert!(!starting_with(&lines, text).is_empty());
     let text = "Currently unable to failover: Failover attempt expired.";
     assert!(!starting_with(&lines, text).is_empty());
-    assert!(lab.node(3).bus.current_epoch.0 >= 6, "each attempt begins an epoch");
+    assert!(lab.node(3).bus.current_epoch.0 >= 6, "each attempt should increment the epoch");
 }
 
 #[test]
@@ -307,7 +307,8 @@ fn stale_votes_win_the_next_election_at_once_with_the_old_epoch_15_11() {
     lab.kill(0);
     lab.run_until(5_000, |lab| lab.node(3).bus.is_master());
     let won = lab.node(3).bus.election.time;
-    // It follows another master, which fails within two timeouts of the election.
+    // The winner is made a replica of another master, which fails within two node timeouts of the
+    // election.
     let other = lab.peer(3, 1);
     lab.act(3, |node, ctx| {
         node.bus.del_node_slots(node.bus.myself);
@@ -321,6 +322,6 @@ fn stale_votes_win_the_next_election_at_once_with_the_old_epoch_15_11() {
     lab.on_bus(3, Bus::failover_step);
     let lines = told(&lab, 3, from);
     assert!(lines[0].starts_with("Failover election won"), "{lines:#?}");
-    assert!(starting_with(&lines, "configEpoch set to").is_empty(), "the epoch is the old one");
+    assert!(starting_with(&lines, "configEpoch set to").is_empty(), "the old epoch should be reused");
     assert!(lab.sent.iter().all(|sent| sent.packet.kind != MessageType::AuthRequest));
 }

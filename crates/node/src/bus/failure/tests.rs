@@ -4,7 +4,7 @@ use crate::wire::packet::Packet;
 use sim_store::rules::Version;
 use sim_store::text::log::Level;
 
-/// A PING of a node that calls another one failing.
+/// Builds a PING from `by` that gossips `about` as PFAIL.
 fn accusation(lab: &mut Lab, by: usize, about: usize) -> Box<Packet> {
     let mut ping = lab.message(by, MessageType::Ping);
     let entry = lab.gossip(about, Flags::MASTER | Flags::PFAIL);
@@ -40,7 +40,7 @@ fn a_peer_that_can_reach_me_is_never_pfail_6_1() {
     let mut lab = Lab::formed(3, 0, 1_000);
     lab.run(2_000);
     let peer = lab.peer(0, 2);
-    // What 0 sends to 2 is lost, but not the other way round.
+    // Drop packets from 0 to 2, but not from 2 to 0.
     lab.cut.insert((0, 2));
     for _ in 0..100 {
         let pong = lab.message(2, MessageType::Pong);
@@ -48,7 +48,7 @@ fn a_peer_that_can_reach_me_is_never_pfail_6_1() {
         lab.run(100);
         assert!(!lab.node(0).bus.table.flags(peer).is_failing());
     }
-    assert!(!lab.node(0).bus.table.ping_sent(peer).is_never(), "its answers never come");
+    assert!(!lab.node(0).bus.table.ping_sent(peer).is_never(), "the ping should still be pending");
 }
 
 #[test]
@@ -76,14 +76,14 @@ fn a_majority_of_masters_makes_it_fail_6_3() {
     lab.forget_records();
     let ping = accusation(&mut lab, 1, 4);
     lab.hear(0, 1, &ping);
-    assert!(lab.node(0).bus.table.flags(peer).any(Flags::PFAIL), "two of five");
+    assert!(lab.node(0).bus.table.flags(peer).any(Flags::PFAIL), "two of five is not a quorum");
     let ping = accusation(&mut lab, 2, 4);
     lab.hear(0, 2, &ping);
     let flags = lab.node(0).bus.table.flags(peer);
     assert!(flags.any(Flags::FAIL) && !flags.any(Flags::PFAIL));
     assert!(lab.logged(0, &format!("Marking node {} as failing (quorum reached).", id(4))));
     for other in 1..5 {
-        assert_eq!(lab.count(0, other, MessageType::Fail), 1, "everybody is told");
+        assert_eq!(lab.count(0, other, MessageType::Fail), 1, "FAIL should be broadcast to every node");
     }
     let text = format!("FAIL message received from {} about {}", id(0), id(4));
     assert!(lab.logged(3, &text));
@@ -110,7 +110,7 @@ fn a_replica_can_count_the_votes_but_has_none_6_3() {
     let peer = suspect(&mut lab, 3, 2);
     let ping = accusation(&mut lab, 0, 2);
     lab.hear(3, 0, &ping);
-    assert!(lab.node(3).bus.table.flags(peer).any(Flags::PFAIL), "one of three");
+    assert!(lab.node(3).bus.table.flags(peer).any(Flags::PFAIL), "one of three is not a quorum");
     let ping = accusation(&mut lab, 1, 2);
     lab.hear(3, 1, &ping);
     assert!(lab.node(3).bus.table.flags(peer).any(Flags::FAIL));
@@ -130,7 +130,8 @@ fn the_word_of_a_replica_does_not_count_5_9_2() {
     }
 }
 
-/// Seen on Valkey 8.1.8 and 9.1.2: after a takeover the old master repeats what it had said as a master.
+/// Observed on Valkey 8.1.8 and 9.1.2: after a takeover, the demoted master repeats the report that
+/// it made as a master.
 #[test]
 fn since_valkey_9_the_word_of_a_replica_is_a_reason_to_count_again() {
     for (version, fails) in [("valkey-8.1", false), ("valkey-9.1", true)] {
@@ -184,7 +185,7 @@ fn a_report_is_renewed_taken_back_or_expires_6_4() {
     lab.isolate(0);
     lab.now = sim_store::time::Wall(lab.now.0 + 6_000_000);
     lab.on_bus(0, |bus, ctx| bus.update_failure_report(ctx, a, peer, true));
-    assert_eq!(reports(&mut lab), 2, "two timeouts old is not too old");
+    assert_eq!(reports(&mut lab), 2, "a report should still be valid at exactly two timeouts");
     lab.now = sim_store::time::Wall(lab.now.0 + 1_000);
     assert_eq!(reports(&mut lab), 1);
     lab.on_bus(0, |bus, ctx| bus.update_failure_report(ctx, a, peer, false));
@@ -218,7 +219,7 @@ fn a_fail_message_is_believed_at_once_5_10() {
     assert!(noticed.clone().any(|(_, notice)| matches!(notice, Notice::Fail { .. })));
     lab.forget_records();
     lab.hear(0, 1, &fail);
-    assert!(lab.lines.iter().all(|line| line.level < Level::Notice), "once is enough");
+    assert!(lab.lines.iter().all(|line| line.level < Level::Notice), "a repeated FAIL should not be logged");
 }
 
 #[test]
@@ -254,7 +255,7 @@ fn suspicion_ends_with_an_answer_without_a_word_5_6_3() {
     lab.forget_records();
     let pong = lab.message(2, MessageType::Pong);
     lab.hear(0, 2, &pong);
-    assert!(lab.node(0).bus.table.flags(peer).any(Flags::PFAIL), "only on my own link");
+    assert!(lab.node(0).bus.table.flags(peer).any(Flags::PFAIL), "only a PONG on the outbound link should clear PFAIL");
     lab.hear_on_own_link(0, 2, &pong);
     assert!(!lab.node(0).bus.table.flags(peer).is_failing());
     assert!(lab.lines.iter().all(|line| line.level < Level::Verbose));
@@ -315,7 +316,7 @@ fn a_single_master_never_marks_its_replica_6_3_1() {
     lab.kill(1);
     lab.run(10_000);
     let peer = lab.peer(0, 1);
-    assert!(lab.node(0).bus.table.flags(peer).any(Flags::PFAIL), "for ever");
+    assert!(lab.node(0).bus.table.flags(peer).any(Flags::PFAIL), "the replica should stay in PFAIL");
 }
 
 #[test]

@@ -1,7 +1,12 @@
-//! Manual failover: a replica and its master agree on the moment (§8.5, §9.15).
+//! Manual failover with `CLUSTER FAILOVER` (§8.5, §9.15).
 //!
-//! The replica asks; the master stops writing and says how far its stream goes; the replica waits
-//! until it has processed all of it, and then has itself elected although the master is well.
+//! 1. The replica sends MFSTART to its master.
+//! 2. The master pauses writes and sends its replication offset with the PAUSED flag.
+//! 3. The replica waits until it has applied the stream up to that offset.
+//! 4. The replica starts an election immediately. The FORCEACK flag lets masters vote even though
+//!    the old master has not failed.
+//!
+//! `FORCE` skips the first three steps, and `TAKEOVER` also skips the election.
 
 use crate::bus::{Bus, BusCtx, BusLine, Decision, Todo};
 use crate::effect::{LinkId, Notice};
@@ -12,48 +17,47 @@ use sim_store::resp3::Reply;
 use sim_store::rules::{Defect, Rule};
 use sim_store::time::Millis;
 
-/// A manual failover, on either side of it (§8.1).
+/// Manual failover state on either the master or the replica: the `mf_*` fields in Redis (§8.1).
 #[derive(Debug, Clone, Copy, Default)]
 pub struct ManualFailover {
-    /// When it is given up; never = none is going on.
+    /// The deadline, or `Millis::NEVER` if no manual failover is in progress.
     pub end: Millis,
-    /// Replica: whether nothing need be waited for any more.
+    /// On the replica, true once the election may start.
     pub can_start: bool,
-    /// Master: the replica that wants my place.
+    /// On the master, the replica that requested the failover.
     pub replica: Option<PeerIx>,
-    /// Replica: where the paused master's stream ends.
+    /// On the replica, the offset reported by the paused master.
     pub master_offset: Option<u64>,
 }
 
-/// The ways of CLUSTER FAILOVER (§9.15).
+/// The variants of `CLUSTER FAILOVER` (§9.15).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum FailoverMode {
-    /// With the master's help.
+    /// The default, which coordinates with the master so that no writes are lost.
     Agreed,
-    /// FORCE: without the master, with the votes of the others.
+    /// `FORCE`: holds an election without contacting the master.
     Force,
-    /// The same, because the master is about to exit (since Valkey 9.0).
+    /// `FORCE`, requested by a master that is shutting down (since Valkey 9.0).
     ForcedByMaster,
-    /// TAKEOVER: without asking any node.
+    /// `TAKEOVER`: promotes the replica without an election.
     Takeover,
 }
 
-/// How it is begun.
+/// The first action of a manual failover.
 enum FailoverStart {
     TakeOver,
     Force,
-    /// By asking the master, to which this is my link.
+    /// Sends MFSTART to the master on this link.
     Ask(LinkId),
 }
 
 impl ManualFailover {
-    /// Whether one is going on.
     #[must_use]
     pub fn runs(&self) -> bool {
         !self.end.is_never()
     }
 
-    /// Whether the replica may have itself elected now.
+    /// Returns true if a manual failover is in progress and its election may start.
     #[must_use]
     pub fn may_go_on(&self) -> bool {
         self.runs() && self.can_start
@@ -61,14 +65,15 @@ impl ManualFailover {
 }
 
 impl Bus {
-    /// The replica that wants my place. The cron pings it each time, so that it hears of the end of the stream at
-    /// once (§7.4.4).
+    /// Returns the replica that this master is handing over to. The cron pings it on every run so
+    /// that it receives the paused offset promptly (§7.4.4).
     pub(super) fn successor(&self) -> Option<PeerIx> {
         let manual = self.manual_failover;
         manual.replica.filter(|_| manual.runs() && self.is_master())
     }
 
-    /// Starts CLUSTER FAILOVER for `client`, or returns why it cannot start (§9.15, §8.5.1).
+    /// Starts `CLUSTER FAILOVER` for `client`, or returns an error reply if a precondition fails
+    /// (§9.15, §8.5.1).
     pub(crate) fn start_manual_failover(
         &mut self,
         ctx: &mut BusCtx<'_>,
@@ -137,7 +142,7 @@ impl Bus {
         }
     }
 
-    /// MFSTART: a replica wants my place. I stop writing and tell it how far my stream goes (§5.10).
+    /// Handles MFSTART by pausing writes and sending the replication offset to the replica (§5.10).
     pub(super) fn manual_failover_asked(
         &mut self,
         ctx: &mut BusCtx<'_>,
@@ -161,7 +166,7 @@ impl Bus {
         });
     }
 
-    /// The paused master has said how far its stream goes (§5.1.5d).
+    /// Records the replication offset from the paused master's first PAUSED packet (§5.1.5d).
     pub(super) fn note_paused_offset(
         &mut self,
         ctx: &mut BusCtx<'_>,
@@ -181,7 +186,8 @@ impl Bus {
         self.log(ctx, BusLine::PausedOffset { offset });
     }
 
-    /// Looks whether all of the paused master's stream is processed (§8.5.6).
+    /// Allows the election to start once the replica has reached the paused master's offset
+    /// (`clusterHandleManualFailover`, §8.5.6).
     pub(super) fn manual_failover_step(&mut self, ctx: &mut BusCtx<'_>) {
         let manual = self.manual_failover;
         if !manual.runs() || manual.can_start {
@@ -202,7 +208,7 @@ impl Bus {
         self.log(ctx, BusLine::StreamProcessed);
     }
 
-    /// Gives up a manual failover that takes too long (§7.6).
+    /// Aborts a manual failover that has passed its deadline (§7.6).
     pub(super) fn time_out_manual_failover(&mut self, ctx: &mut BusCtx<'_>) {
         let manual = self.manual_failover;
         if manual.runs() && manual.end < ctx.now.millis() {
@@ -211,7 +217,8 @@ impl Bus {
         }
     }
 
-    /// Forgets the manual failover (§8.5.8). In 6.2.3 the pause goes on until it expires.
+    /// Clears the manual failover state (§8.5.8). In Redis 6.2.3, clients stay paused until the
+    /// pause expires.
     pub(super) fn reset_manual_failover(&mut self, ctx: &mut BusCtx<'_>) {
         if self.manual_failover.runs() {
             ctx.decide(Decision::ExpirePause);

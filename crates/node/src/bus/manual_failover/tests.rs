@@ -1,4 +1,4 @@
-//! Manual failovers, rule by rule.
+//! Tests for manual failover (§8.5).
 
 use super::*;
 use crate::clients::client::Pause;
@@ -18,7 +18,8 @@ fn fail_over(lab: &mut Lab, replica: usize, mode: FailoverMode) -> Reply {
     lab.on_bus(replica, |bus, ctx| bus.start_manual_failover(ctx, mode, ""))
 }
 
-/// What a node told people since some line, without what replication says.
+/// Returns a node's log lines at `notice` level or above since line `from`, excluding those about
+/// replication.
 fn told(lab: &Lab, node: usize, from: usize) -> Vec<String> {
     let about_replication = [
         "MASTER <-> REPLICA",
@@ -62,7 +63,7 @@ fn the_whole_of_a_manual_failover_takes_no_cron_8_5_7() {
     let mut lab = calm();
     let (from, start) = (lab.lines.len(), lab.now);
     assert_eq!(fail_over(&mut lab, 4, FailoverMode::Agreed), Reply::ok());
-    assert_eq!(lab.now, start, "all of it happens between two crons");
+    assert_eq!(lab.now, start, "the failover should complete between two cron runs");
     assert_eq!(
         told(&lab, 4, from),
         [
@@ -87,7 +88,7 @@ fn the_whole_of_a_manual_failover_takes_no_cron_8_5_7() {
                 id(4)
             ),
         ],
-        "the paused master votes as well"
+        "the paused master should also vote"
     );
     assert_eq!(told(&lab, 0, from), [granted]);
     assert_eq!(lab.node(1).bus.my_master(), lab.find(1, 4));
@@ -104,7 +105,7 @@ fn only_a_replica_that_knows_its_master_can_fail_over_9_15() {
     );
     let master = lab.peer(4, 1);
     lab.node(4).bus.table.set_flags(master, Flags::PFAIL);
-    assert_eq!(fail_over(&mut lab, 4, FailoverMode::Force), Reply::ok(), "PFAIL is no matter");
+    assert_eq!(fail_over(&mut lab, 4, FailoverMode::Force), Reply::ok(), "PFAIL should not block the command");
     lab.node(4).bus.table.set_flags(master, Flags::FAIL);
     assert_eq!(
         error(fail_over(&mut lab, 4, FailoverMode::Agreed)),
@@ -123,7 +124,7 @@ fn force_waits_for_the_next_cron_15_31() {
     let mut lab = calm();
     let start = lab.now;
     assert_eq!(fail_over(&mut lab, 4, FailoverMode::Force), Reply::ok());
-    assert!(!lab.node(4).bus.is_master(), "OK means that it has begun");
+    assert!(!lab.node(4).bus.is_master(), "OK should only mean that the failover has started");
     lab.run_until(100, |lab| lab.node(4).bus.is_master());
     assert!(lab.now > start);
     assert_eq!(lab.count(4, 1, MessageType::MfStart), 0);
@@ -133,7 +134,7 @@ fn force_waits_for_the_next_cron_15_31() {
 fn takeover_asks_nobody_and_bumps_the_epoch_if_it_is_not_the_greatest_15_31() {
     let mut lab = calm();
     fail_over(&mut lab, 4, FailoverMode::Takeover);
-    assert!(lab.node(4).bus.is_master(), "at once");
+    assert!(lab.node(4).bus.is_master(), "the takeover should be immediate");
     assert_eq!(lab.count(4, 0, MessageType::AuthRequest), 0);
     let me = lab.node(4).bus.myself;
     assert_eq!(lab.node(4).bus.table.peer(me).config_epoch, Epoch(4));
@@ -144,7 +145,7 @@ fn takeover_asks_nobody_and_bumps_the_epoch_if_it_is_not_the_greatest_15_31() {
     lab.node(4).bus.table.peer_mut(me).config_epoch = Epoch(3);
     let from = lab.lines.len();
     fail_over(&mut lab, 4, FailoverMode::Takeover);
-    assert_eq!(lab.node(4).bus.table.peer(me).config_epoch, Epoch(3), "still the greatest");
+    assert_eq!(lab.node(4).bus.table.peer(me).config_epoch, Epoch(3), "the highest epoch should not be bumped");
     assert_eq!(told(&lab, 4, from), ["Taking over the master (user request)."]);
 }
 
@@ -159,7 +160,7 @@ fn a_replica_that_lags_waits_for_the_end_of_the_stream_8_5_6() {
     let from = lab.lines.len();
     lab.run(2_200);
     for node in [1, 4] {
-        assert_eq!(told(&lab, node, from), ["Manual failover timed out."], "after 5 s");
+        assert_eq!(told(&lab, node, from), ["Manual failover timed out."], "both sides should time out after 5 s");
     }
     assert!(!lab.node(4).bus.manual_failover.runs());
 }
@@ -206,11 +207,11 @@ fn a_second_one_too_soon_wins_with_stale_votes_and_is_undone_15_12() {
             "Failover election won: I'm the new master.",
         ]
     );
-    assert_eq!(lab.count(4, 0, MessageType::AuthRequest), requests, "nobody was asked");
+    assert_eq!(lab.count(4, 0, MessageType::AuthRequest), requests, "no votes should be requested");
     lab.run(3_000);
     let text =
         format!("Configuration change detected. Reconfiguring myself as a replica of {}", id(1));
-    assert!(told(&lab, 4, from).contains(&text), "the real master's next packet undoes it");
+    assert!(told(&lab, 4, from).contains(&text), "the real master's next packet should undo the failover");
     let start = "Full resync from master: ";
     assert!(lab.lines[from..].iter().any(|l| l.node == 4 && l.text.starts_with(start)));
 }
@@ -221,7 +222,7 @@ fn a_second_one_between_two_and_four_timeouts_is_stuck_expired_15_12() {
     fail_over(&mut lab, 4, FailoverMode::Agreed);
     lab.run(600);
     fail_over(&mut lab, 1, FailoverMode::Agreed);
-    // Its election was 4.0 s to 8.0 s ago: two to four timeouts.
+    // The previous election is now between two and four node timeouts (4 to 8 s) old.
     lab.run(3_500);
     let from = lab.lines.len();
     fail_over(&mut lab, 4, FailoverMode::Agreed);
@@ -263,10 +264,10 @@ fn a_master_that_is_asked_pauses_writes_and_says_so_at_once_8_5_2() {
         .filter(|sent| (sent.from, sent.packet.kind) == (1, MessageType::Ping))
         .map(|sent| sent.packet.paused)
         .collect();
-    assert_eq!(pings, [true], "to the replica, and it says that writes are paused");
+    assert_eq!(pings, [true], "the replica should get one PING with the PAUSED flag");
 }
 
-/// Seen on the bus of each server.
+/// The expected values were observed on the bus of each real server.
 #[test]
 fn a_new_master_tells_the_others_before_its_order_is_done_or_after_that_8_5_8() {
     for (name, is_paused) in [
@@ -308,7 +309,7 @@ fn the_pause_outlives_the_failover_8_5_4() {
     lab.run(9_900);
     assert_eq!(lab.node(1).clients.pause, Some(Pause::Writes));
     lab.run(300);
-    assert_eq!(lab.node(1).clients.pause, None, "ten seconds are over");
+    assert_eq!(lab.node(1).clients.pause, None, "the pause should end after ten seconds");
 }
 
 #[test]
@@ -342,7 +343,7 @@ fn a_second_request_starts_all_over_8_5_8() {
     fail_over(&mut lab, 4, FailoverMode::Agreed);
     let manual = lab.node(4).bus.manual_failover;
     assert_eq!(manual.end, end + Millis(1_000));
-    assert_eq!(manual.master_offset, Some(214), "the offset was asked for again");
+    assert_eq!(manual.master_offset, Some(214), "the offset should be requested again");
 }
 
 #[test]
@@ -354,7 +355,7 @@ fn each_side_says_that_time_is_up_8_5_9() {
     lab.run(5_200);
     let text = "Manual failover timed out.";
     assert!(told(&lab, 4, from).contains(&text.to_owned()));
-    assert!(!told(&lab, 1, from).contains(&text.to_owned()), "it was never asked");
+    assert!(!told(&lab, 1, from).contains(&text.to_owned()), "the master never received MFSTART");
 }
 
 #[test]
