@@ -1,6 +1,6 @@
-//! What the bus itself costs: idle formed clusters of several sizes, without an engine around them.
+//! Benchmarks the cluster bus alone, on idle clusters of several sizes and without the engine.
 //!
-//! `cargo bench --bench bus` prints how many times faster than real time they run.
+//! `cargo bench --bench bus` prints the speed as a multiple of real time.
 
 use std::collections::VecDeque;
 use std::net::{IpAddr, Ipv4Addr};
@@ -167,7 +167,7 @@ impl Cluster {
         }
     }
 
-    /// Every node ticks once in each 100 ms, spread evenly.
+    /// Ticks every node once per 100 ms, with the ticks spread evenly.
     fn run(&mut self, millis: u64) {
         let count = self.nodes.len() as u64;
         let start = self.now;
@@ -182,7 +182,7 @@ impl Cluster {
     }
 }
 
-/// Sizes named on the command line, or all.
+/// Returns true if this size was named on the command line, or if none was.
 fn wanted(count: usize) -> bool {
     let sizes: Vec<usize> = std::env::args().filter_map(|word| word.parse().ok()).collect();
     sizes.is_empty() || sizes.contains(&count)

@@ -1,5 +1,5 @@
-//! What the engine costs by itself: programs that tick and exchange empty packets, and decide
-//! nothing. Items per second are events.
+//! Benchmarks the engine alone, using stub nodes that only tick and exchange empty packets. The
+//! throughput is in events per second.
 
 use std::net::{IpAddr, Ipv4Addr};
 
@@ -20,7 +20,7 @@ fn main() {
     divan::main();
 }
 
-/// Sends a packet over one of its links with each tick; whoever gets one answers it.
+/// A stub node that pings one peer on each tick and answers every ping.
 struct Pinger<const PEERS: u16> {
     port: u16,
     links: Vec<LinkId>,

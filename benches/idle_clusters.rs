@@ -1,8 +1,8 @@
-//! How much virtual time an idle cluster gets through in real time.
+//! Benchmarks idle clusters and cluster startup.
 //!
-//! Each iteration runs some virtual time of a cluster that has been up for five minutes. Items per second
-//! are virtual seconds per real second. Then come starts: of a cluster that begins settled, and of one whose
-//! processes are started and dial each other.
+//! The idle benchmarks start after five minutes of warm-up, and report virtual seconds per
+//! wall-clock second. The startup benchmarks cover a pre-converged cluster and one whose nodes must
+//! boot and connect.
 
 use divan::counter::ItemsCount;
 use redis_cluster_sim::node::config::Config;
@@ -23,7 +23,7 @@ fn settled(masters: u16, replicas: u16) -> Setup {
     Setup { formed: setup.formed.map(Formation::settled), ..setup }
 }
 
-/// A cluster that has been up for long enough.
+/// Returns a cluster that has finished warming up.
 fn idle_cluster(masters: u16, replicas: u16) -> World {
     let mut world = World::new(settled(masters, replicas));
     run(&mut world, 300);

@@ -1,9 +1,9 @@
-//! How many plans a core gets through in a second, as a search for bugs makes them: 3+3 nodes, five random
-//! faults that pass, and a check that the cluster is whole again.
+//! Benchmarks fuzzing throughput in test cases per second on one core. Each case has 3+3 nodes,
+//! five random transient faults, and a check that the cluster recovers.
 //!
-//! Items per second are plans per second. Of `five_faults`, one row ends each plan when the cluster is at rest,
-//! the other one after a whole minute of virtual time. `searched` are plans as `sim fuzz` draws and judges them:
-//! five faults and orders of all kinds, two clients and all invariants.
+//! `five_faults` runs each case either until the cluster is quiescent or for a full virtual minute.
+//! `searched` uses the cases of `sim fuzz`: five faults or administrator commands, two clients and
+//! all invariants.
 
 use divan::counter::ItemsCount;
 use redis_cluster_sim::fuzz::campaign::Campaign;
@@ -15,7 +15,7 @@ use redis_cluster_sim::time::{Millis, Span, Time};
 use redis_cluster_sim::world::schedule::{Ground, Schedule};
 use redis_cluster_sim::world::{Fault, Formation, NodeNo, Setup};
 
-/// That of the program.
+/// The same allocator as the `sim` executable.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
@@ -27,7 +27,7 @@ fn main() {
     divan::main();
 }
 
-/// Something that happens to a node or to the paths around it.
+/// Generates a random process or network fault.
 fn fault(draws: &mut Stream) -> Fault {
     let node = NodeNo(draws.below(NODES));
     match draws.below(5) {
@@ -39,21 +39,21 @@ fn fault(draws: &mut Stream) -> Fault {
     }
 }
 
-/// Five faults within twenty seconds, each of which passes after up to five.
+/// Generates five faults within twenty seconds, each lasting up to five seconds.
 fn schedule(seed: Seed, ground: &Ground) -> Schedule {
     let mut draws = seed.stream(Purpose::Schedule, 0, 0);
     let mut schedule = Schedule::new();
     for _ in 0..FAULTS {
         let begin = ground.begin + draws.span(Span::secs(4), Span::secs(24));
         let fault = fault(&mut draws);
-        let undone = fault.undone(ground).expect("each of these passes");
+        let undone = fault.undone(ground).expect("every generated fault can be undone");
         schedule.add(begin + draws.span(Span::millis(200), Span::secs(5)), undone);
         schedule.add(begin, fault);
     }
     schedule
 }
 
-/// Runs a plan. Says whether the cluster is whole at its end.
+/// Runs one test case. Returns true if the cluster has recovered by the end.
 fn run(seed: Seed, to_the_end: bool) -> bool {
     let config = Config { port: 7000, node_timeout: Millis(2_000), ..Config::default() };
     let formed = Some(Formation::even(3, 1).settled());
@@ -64,7 +64,7 @@ fn run(seed: Seed, to_the_end: bool) -> bool {
         true => stage.run_until(MINUTE).map(|()| stage.is_at_rest()),
         false => stage.run_until_rest(MINUTE),
     }
-    .expect("there is no budget")
+    .expect("no budget is set")
 }
 
 #[divan::bench(args = [false, true], sample_count = 20, sample_size = 20)]
@@ -84,6 +84,6 @@ fn searched(bencher: divan::Bencher) {
     let mut seed = 0;
     bencher.counter(ItemsCount::new(1_u64)).bench_local(|| {
         seed += 1;
-        campaign.run_one(Seed(seed)).expect("what is drawn means something")
+        campaign.run_one(Seed(seed)).expect("generated cases are valid")
     });
 }

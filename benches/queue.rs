@@ -1,5 +1,5 @@
-//! The event queue by itself, in the hold model: take the earliest event, put one back in some time
-//! later. Delays are those of a cluster: messages in flight, crons, time limits.
+//! Benchmarks the event queue with the classic hold model: pop the earliest event and push one at a
+//! later time. The delays resemble a cluster's mix of latencies, crons and timeouts.
 
 use divan::counter::ItemsCount;
 use redis_cluster_sim::rng::{Purpose, Seed};
@@ -13,7 +13,7 @@ fn main() {
 
 const HOLDS: u64 = 10_000;
 
-/// Delays to draw from: mostly latencies, some time limits.
+/// Returns a sample of delays: mostly network latencies, with some long timeouts.
 fn delays() -> Vec<Span> {
     let mut draws = Seed(1).small_stream(Purpose::Latency, 0, 0);
     (0..4_096)

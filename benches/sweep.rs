@@ -1,7 +1,5 @@
-//! How many failovers a core gets through in a second: 3+3 nodes, SIGKILL of a master, a minute of
-//! virtual time.
-//!
-//! Each iteration is a run of a sweep; items per second are seeds per second.
+//! Benchmarks sweep throughput in seeds per second. Each run kills one master of 3+3 nodes and
+//! simulates a minute.
 
 use std::num::NonZeroUsize;
 
@@ -26,7 +24,7 @@ fn main() {
 }
 
 fn failover() -> (Plan, Vec<Measure>) {
-    let plan = scenario::load("failover", FAILOVER.as_bytes(), &[]).expect("it is right");
+    let plan = scenario::load("failover", FAILOVER.as_bytes(), &[]).expect("the scenario is valid");
     let measures = Measure::all_of(&plan);
     (plan, measures)
 }
@@ -48,7 +46,7 @@ fn two_hundred_runs_on_threads(bencher: divan::Bencher, threads: usize) {
     let (plan, measures) = failover();
     let seeds: Seeds = "0..199".parse().expect("seeds");
     let sweep = Sweep { plan: &plan, measures: &measures, seeds };
-    let threads = NonZeroUsize::new(threads).expect("more than none");
+    let threads = NonZeroUsize::new(threads).expect("the thread count is not zero");
     bencher
         .counter(ItemsCount::new(200_u64))
         .bench_local(|| sweep.run(threads, &|| {}).expect("threads start"));

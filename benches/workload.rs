@@ -1,6 +1,5 @@
-//! How fast a cluster runs while clients use it: 3+3 nodes, 200 writes per second and several faults.
-//!
-//! Items per second are virtual seconds per second.
+//! Benchmarks a 3+3 cluster under 200 writes per second and several faults. The throughput is in
+//! virtual seconds per wall-clock second.
 
 use divan::counter::ItemsCount;
 use redis_cluster_sim::runner::record::{Ending, Silence};
@@ -9,7 +8,7 @@ use redis_cluster_sim::{
     scenario::{self, plan::Plan},
 };
 
-/// Ten minutes in which two masters die, one is cut off, one is slow, and one stands still.
+/// Ten minutes with two crashes, a partition, a pause, and a slow and lossy link.
 const FAULTS: &str = r#"
 [config]
 cluster-node-timeout = 2000
@@ -51,6 +50,6 @@ fn run(plan: &Plan) -> u64 {
 
 #[divan::bench(sample_count = 5, sample_size = 1)]
 fn two_hundred_writes_per_second_and_faults(bencher: divan::Bencher) {
-    let plan = scenario::load("faults", FAULTS.as_bytes(), &[]).expect("it is right");
+    let plan = scenario::load("faults", FAULTS.as_bytes(), &[]).expect("the scenario is valid");
     bencher.counter(ItemsCount::new(SECONDS)).bench_local(|| run(&plan));
 }

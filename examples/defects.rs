@@ -1,7 +1,7 @@
-//! How many plans does `sim fuzz` need until it finds a defect, and what is left of the plan?
+//! Measures how many test cases `sim fuzz` needs to find each injected defect, and how many steps
+//! remain after shrinking.
 //!
-//! `cargo run --release --example defects`, or with the names of some defects behind `--`. It prints the last
-//! columns of the table in `docs/defects.md`.
+//! Run `cargo run --release --example defects`, optionally followed by `--` and defect names.
 
 use std::collections::BTreeSet;
 use std::error::Error;
@@ -13,9 +13,9 @@ use redis_cluster_sim::node::config::Defect;
 use redis_cluster_sim::rng::Seed;
 use redis_cluster_sim::scenario::diagnostic::Rejected;
 
-/// As many as `sim fuzz` tries.
+/// The maximum number of test cases per defect.
 const PLANS: u64 = 2_000;
-/// One plan in so many is hardly ever.
+/// A violation that occurs in at most one of this many cases is considered rare.
 const RARE: u64 = 500;
 
 fn main() -> Result<(), Box<dyn Error>> {
@@ -23,11 +23,11 @@ fn main() -> Result<(), Box<dyn Error>> {
     let sound = Campaign { profile: Profile::default(), ground: None };
     let real = sound.run((0..PLANS).map(Seed).collect::<Vec<_>>());
     let real = real.map_err(|rejected| rejected.render())?.broken.into_iter();
-    // What real nodes break, too, shows no defect, unless they hardly ever do.
+    // Ignore violations that also occur without a defect, unless they are rare.
     let real = real.filter(|(_, hits)| hits.count * RARE > PLANS);
     let real: BTreeSet<Signature> = real.map(|(signature, _)| signature).collect();
 
-    println!("| defect | breaks | plans | steps |\n|---|---|---|---|");
+    println!("| defect | violates | cases | steps |\n|---|---|---|---|");
     let is_asked_for =
         |defect: &&Defect| names.is_empty() || names.iter().any(|name| name == defect.name());
     for &defect in Defect::ALL.iter().filter(is_asked_for) {
@@ -42,7 +42,8 @@ fn main() -> Result<(), Box<dyn Error>> {
     Ok(())
 }
 
-/// What is broken by the first plan that shows a defect, how many plans that takes, and how many steps are left.
+/// Finds the first test case that exposes a defect. Returns the violation, the number of cases run
+/// and the number of steps after shrinking.
 fn first(
     defect: Defect,
     real: &BTreeSet<Signature>,

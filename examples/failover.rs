@@ -1,4 +1,6 @@
-//! How long are keys not served when their master dies? `cargo run --release --example failover`
+//! Measures how long a master's slots are unavailable after it is killed.
+//!
+//! `cargo run --release --example failover`
 
 use redis_cluster_sim::{Cluster, ClusterError, Fault, Seed, Span, View};
 
@@ -7,8 +9,8 @@ fn main() -> Result<(), ClusterError> {
     let (master, minute) = (cluster.at(7000)?, Span::secs(60));
     cluster.apply(Fault::Kill(master))?;
     let failed = cluster.run_until(minute, |view| view.has_failed(master))?;
-    println!("{:>5} ms until the others agree that it has failed", failed.as_millis());
+    println!("{:>5} ms until it is marked FAIL", failed.as_millis());
     let served = cluster.run_until(minute, View::serves_all_slots)?;
-    println!("{:>5} ms more until its replica serves", served.as_millis());
+    println!("{:>5} ms more until its replica serves the slots", served.as_millis());
     Ok(())
 }

@@ -1,4 +1,4 @@
-//! Two minutes of random partitions, and how long each cluster needs to be whole again.
+//! Applies two minutes of random partitions, and measures how long the cluster takes to converge.
 //!
 //! `cargo run --release --example partitions`
 
@@ -33,10 +33,10 @@ fn main() -> Result<(), Box<dyn Error>> {
         let epoch = epoch.map_or(0, |bus| bus.current_epoch.0);
         match is_whole {
             true => {
-                println!("seed {:2}: {faults} faults, epoch {epoch}, whole after {took} s", seed.0)
+                println!("seed {:2}: {faults} faults, epoch {epoch}, converged after {took} s", seed.0)
             }
             false => {
-                println!("seed {:2}: {faults} faults, epoch {epoch}, never whole again", seed.0)
+                println!("seed {:2}: {faults} faults, epoch {epoch}, did not converge", seed.0)
             }
         }
     }

@@ -1,4 +1,4 @@
-//! How long does a failover take, with which node timeout?
+//! Measures how failover time depends on the node timeout.
 //!
 //! `cargo run --release --example scenario`
 

@@ -184,7 +184,7 @@ extend! {
     whatif = sim_tools::whatif { pub use self::{FaultOutcome as Verdict, WhatifQuestion as Question}; }
 }
 
-/// The methods of `Sheet` as free functions, 80 columns wide.
+/// The released free functions that are now methods of `Sheet`. They wrap at 80 columns.
 mod lesson_sheet {
     use std::io::{self, Write};
 

@@ -1,9 +1,10 @@
 //! A deterministic simulator of Redis Cluster.
 //!
-//! Many virtual Redis nodes run in one process, over a simulated network and on virtual time. They gossip, vote and
-//! take over by the rules of the real protocol. The same program and seed give the same bytes, always.
+//! Many virtual Redis nodes run in one process, over a simulated network and on virtual time. They
+//! implement the real protocol's gossip, failure detection and failover. The same program and seed
+//! always produce the same output.
 //!
-//! How long does it take until the replica of a dead master serves?
+//! This example measures how long a cluster takes to recover from the loss of a master:
 //!
 //! ```
 //! use redis_cluster_sim::{Cluster, Fault, Seed, Span, View};
@@ -18,8 +19,8 @@
 //!
 //! # Scenarios
 //!
-//! A scenario is a text that reads like a session at a terminal. `sim man steps` lists what can stand in it. A test
-//! [loads](load) it, [runs](run()) it, and looks at its end:
+//! A scenario is a TOML file that describes a cluster and a list of steps; `sim man steps` lists
+//! the steps. A test can [`load`] one, [`run()`] it and check how it ended:
 //!
 //! ```
 //! use redis_cluster_sim::{Ending, Options, Silence, load, run};
@@ -40,7 +41,7 @@
 //!
 //! # Many seeds
 //!
-//! How long a failover takes depends on chance. A [`Sweep`] runs a scenario with many seeds:
+//! Failover time varies from run to run. A [`Sweep`] runs a scenario with many seeds:
 //!
 //! ```
 //! use std::num::NonZeroUsize;
@@ -61,11 +62,11 @@
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 //!
-//! # Inside
+//! # Stability
 //!
-//! The items on this page are the stable API. They are implemented in the `sim-*` crates of the workspace, which
-//! `docs/code.md` describes and whose interfaces may change. `default-features = false` leaves out the command line and
-//! its dependencies.
+//! The items on this page are the stable API. They are implemented in the `sim-*` crates of the
+//! workspace, which `docs/architecture.md` describes and whose interfaces may change.
+//! `default-features = false` leaves out the command line and its dependencies.
 
 mod challenge;
 #[doc(hidden)]

@@ -1,13 +1,14 @@
-//! `sim`: the command line of the simulator.
+//! The `sim` executable.
 
 use std::panic;
 use std::process::{self, ExitCode};
 
-/// Most of what a run and a client ask for is small and lives for a moment.
+/// mimalloc is faster than the system allocator for the small, short-lived allocations that
+/// dominate a run.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-/// What a panic ends with, also in a program that is built to abort then.
+/// The exit code after a panic, even in a build with `panic = "abort"`.
 const BUG: i32 = 101;
 
 fn main() -> ExitCode {

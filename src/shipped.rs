@@ -1,17 +1,15 @@
-//! The scenarios and lessons that come inside the program. Messages and command lines call them `@NAME`.
+//! The scenarios and lessons embedded in the executable, which users refer to as `@NAME`.
 
 use include_dir::{Dir, File, include_dir};
 
-/// Everything in `scenarios`, with its folders.
 static SCENARIOS: Dir<'_> = include_dir!("$CARGO_MANIFEST_DIR/scenarios");
 
-/// Everything in `lessons`.
 static LESSONS: Dir<'_> = include_dir!("$CARGO_MANIFEST_DIR/lessons");
 
-/// What the words of the lessons mean, one to a line: `word = "meaning"`.
+/// The glossary of the lessons, with one `term = "definition"` per line.
 pub const GLOSSARY: &str = include_str!("../lessons/words.toml");
 
-/// A scenario that comes along.
+/// A built-in scenario or lesson.
 #[derive(Debug, Clone, Copy)]
 pub struct Shipped {
     file: &'static File<'static>,
@@ -19,33 +17,33 @@ pub struct Shipped {
 }
 
 impl Shipped {
-    /// All scenarios: those without a folder first, lessons last.
+    /// Returns all built-in scenarios: top-level ones first, then subdirectories, then lessons.
     pub fn all() -> impl Iterator<Item = Shipped> {
         let of = |folder| move |file| Shipped { file, folder };
         let scenarios = SCENARIOS.files().chain(SCENARIOS.dirs().flat_map(Dir::files)).map(of(""));
         scenarios.chain(Shipped::lessons())
     }
 
-    /// The lessons, in their order.
+    /// Returns the lessons in order.
     pub fn lessons() -> impl Iterator<Item = Shipped> {
         let is_lesson = |file: &&File<'_>| !file.path().ends_with("words.toml");
         LESSONS.files().filter(is_lesson).map(|file| Shipped { file, folder: "lessons/" })
     }
 
-    /// The one with this name, without `@`.
+    /// Looks up a scenario by its name, without the `@`.
     #[must_use]
     pub fn named(name: &str) -> Option<Shipped> {
         Shipped::all().find(|shipped| shipped.name() == name)
     }
 
-    /// What it is called, without `@`: its path without the ending.
+    /// Returns the scenario's name: its relative path without the extension.
     #[must_use]
     pub fn name(&self) -> String {
         let path = self.file.path().with_extension("").to_string_lossy().replace('\\', "/");
         format!("{}{path}", self.folder)
     }
 
-    /// What it shows.
+    /// Returns the scenario's title, or an empty string if it has none.
     #[must_use]
     pub fn title(&self) -> &'static str {
         let text = self.file.contents_utf8().unwrap_or_default();
@@ -53,7 +51,6 @@ impl Shipped {
         title.map_or("", |rest| rest.trim_matches([' ', '=', '"']))
     }
 
-    /// Its text.
     #[must_use]
     pub fn text(&self) -> &'static [u8] {
         self.file.contents()

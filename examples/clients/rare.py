@@ -1,4 +1,4 @@
-"""A mistake that shows once in many runs, and a file in which it shows every time.
+"""Finds an intermittent client bug and saves a scenario that reproduces it every time.
 
 sim serve --set config.cluster-node-timeout=1000 -- python examples/clients/rare.py rare.toml    (needs redis)
 sim run rare.toml
@@ -12,7 +12,7 @@ from urllib.parse import urlparse
 import redis
 
 FIRST = urlparse(os.environ["REDIS_URL"]).port
-MASTER, REPLICA = FIRST + 2, FIRST + 5  # of the key `cart:2`
+MASTER, REPLICA = FIRST + 2, FIRST + 5  # the shard that owns `cart:2`
 
 control = redis.Redis(port=int(os.environ["SIM_PORT"]))
 
@@ -22,7 +22,7 @@ def sim(step):
 
 
 def pay(cluster):
-    """The application. Its mistake: redis-py tries again for some seconds, and nothing comes after that."""
+    """The application under test. Its bug: it drops the write once redis-py has run out of retries."""
     try:
         cluster.set("cart:2", "paid")
     except redis.ConnectionError:
@@ -46,6 +46,6 @@ for run in range(1, runs + 1):
     except redis.ResponseError as error:
         with open(file, "wb") as session:
             session.write(sim("scenario"))
-        print(f"run {run} of {runs} fails: {error}")
+        print(f"run {run} of {runs} failed: {error}")
         sys.exit(1)
-print(f"{runs} runs pass")
+print(f"{runs} runs passed")

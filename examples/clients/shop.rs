@@ -12,12 +12,12 @@ fn sim(step: &str) -> RedisResult<String> {
 
 #[test]
 fn writes_go_on_after_a_failover() -> RedisResult<()> {
-    sim("reset")?; // a new cluster, in milliseconds
+    sim("reset")?; // resets the cluster in a few milliseconds
     let mut cluster = ClusterClient::new([env::var("REDIS_URL").unwrap()])?.get_connection()?;
     let () = cluster.set("cart:2", "apples")?;
-    sim("kill 7002 for 30s")?; // the master of that key
+    sim("kill 7002 for 30s")?; // the master that owns the key
     sim("wait until 7005 sees 7005 master within 20s")?;
-    // This client looks for the new master when the old one redirects it, which is its replica by then.
+    // redis-rs only finds the new master once the old one is back as a replica and redirects it.
     sim("wait until 7002 sees 7002 replica within 60s")?;
     assert_eq!(cluster.get::<_, String>("cart:2")?, "apples");
     Ok(())

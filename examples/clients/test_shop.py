@@ -8,7 +8,7 @@ import redis
 @pytest.fixture
 def sim():
     control = redis.Redis(port=int(os.environ["SIM_PORT"]))
-    control.execute_command("SIM", "reset")  # a new cluster, in milliseconds
+    control.execute_command("SIM", "reset")  # resets the cluster in a few milliseconds
     return lambda step: control.execute_command("SIM", step)
 
 
@@ -19,7 +19,7 @@ def cluster(sim):
 
 def test_writes_go_on_after_a_failover(sim, cluster):
     cluster.set("cart:2", "apples")
-    sim("kill 7002 for 30s")  # the master of that key
+    sim("kill 7002 for 30s")  # the master that owns the key
     sim("wait until 7005 sees 7005 master within 20s")
     assert cluster.get("cart:2") == b"apples"
 

@@ -1,4 +1,4 @@
-//! `sim challenge`: bring a cluster into trouble with few steps.
+//! `sim challenge`: lists and describes the challenges, and judges solutions.
 
 use std::io;
 use std::path::Path;
@@ -50,19 +50,19 @@ fn list(sheet: &mut Sheet<'_>) -> CliResult {
     for its in Challenge::all()? {
         writeln!(sheet.out, "{:>2}  {:<15} {}", its.number, its.name, its.line())?;
     }
-    writeln!(sheet.out, "\n`sim challenge 1` says what there is to do.")?;
+    writeln!(sheet.out, "\nRun `sim challenge 1` to see the first challenge.")?;
     Ok(ExitStatus::Fine)
 }
 
 fn describe(its: &Challenge, sheet: &mut Sheet<'_>) -> CliResult {
     sheet.heading(&its.title)?;
     sheet.paragraph(&its.task)?;
-    sheet.heading("What you can do")?;
+    sheet.heading("Allowed steps")?;
     for tool in &its.tools {
         sheet.point(&tool.to_string())?;
     }
     let (time, best) = (duration(its.lasts), steps(its.best()));
-    sheet.paragraph(&format!("All of it within {time}. Best so far: {best}."))?;
+    sheet.paragraph(&format!("Time limit: {time}. Best known solution: {best}."))?;
     let example = its.tools.first().map(ToString::to_string).unwrap_or_default();
     let example = example.replacen("NODE", "7000", 1);
     writeln!(sheet.out, "\n  sim challenge {} \"after 5s {example}\"", its.name)?;
@@ -78,7 +78,8 @@ fn write_ground(its: &Challenge, file: &Path, out: &mut dyn io::Write) -> CliRes
     if let Some(name) = write_new(file, &its.ground, out)? {
         writeln!(
             out,
-            "{0} is there. Write steps in front of its last `wait`. Then:\n  sim challenge {1} --solution {0}",
+            "Created {0}. Add your steps before its last `wait`, then run:\n  sim challenge \
+                {1} --solution {0}",
             Visible(&name),
             its.name
         )?;

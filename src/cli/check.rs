@@ -1,4 +1,4 @@
-//! `sim check`: are these scenarios right?
+//! `sim check`: validates scenario files without running them.
 
 use std::io;
 
@@ -18,7 +18,7 @@ pub(super) fn run(args: &CheckArgs, out: &mut dyn io::Write, err: &mut dyn io::W
                 let steps = several(plan.steps.len(), "step");
                 let said = writeln!(out, "{}: ok, {nodes}, {steps}", Visible(&name));
                 match said {
-                    // The exit code tells whether all files are right, also if this cannot be written.
+                    // Keep checking after a broken pipe, so that the exit code covers all files.
                     Err(error) if error.kind() == io::ErrorKind::BrokenPipe => {}
                     said => said?,
                 }

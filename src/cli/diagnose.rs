@@ -1,4 +1,4 @@
-//! `sim diagnose`: what is wrong with a cluster that there is.
+//! `sim diagnose`: finds problems in the listings of an existing cluster.
 
 use std::io;
 

@@ -1,4 +1,4 @@
-//! How a command ends, and what is said when it cannot go on.
+//! Exit codes, and the errors that abort a command.
 
 use std::io;
 use std::process::ExitCode;
@@ -13,41 +13,39 @@ use sim_scenario::units;
 use sim_scenario::visible::cited;
 use sim_store::time::Time;
 
-/// How a command ended, and with which exit code. (A panic, our own bug, ends with 101.)
+/// The exit code of a command. A panic exits with 101.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum ExitStatus {
-    /// All is well.
     Fine = 0,
-    /// An expectation failed.
+    /// An assertion, a snapshot or a safety invariant failed.
     Unexpected = 1,
-    /// The arguments or the scenario are wrong.
+    /// The arguments or the scenario are invalid.
     Invalid = 2,
-    /// What was waited for did not come, or the limit was reached.
+    /// A wait timed out, or the run reached its time limit.
     Unfinished = 3,
 }
 
-/// Why a command could not go on.
+/// An error that aborts a command.
 #[derive(Debug)]
 pub(super) enum CliError {
-    /// The file of this name cannot be read; what would do.
+    /// A file could not be read. Holds its name, the cause and a hint.
     Read(String, io::Error, String),
-    /// The file of this name cannot be written.
+    /// A file could not be written.
     Create(String, io::Error),
-    /// The folder of this name is of no campaign that can go on: why not.
+    /// A directory does not contain a resumable campaign. Holds its name and the reason.
     Folder(String, String),
-    /// A scenario is wrong.
+    /// A scenario failed validation.
     Rejected(Box<Rejected>),
-    /// Not all that was asked for is done: what is missing, what to do, and the exit code that says so.
+    /// The command did only part of its work. Holds a message, a hint and the exit code.
     Partial(String, String, u8),
-    /// A program that was started has ended with this exit code, and so does this one.
+    /// A child process exited with this code, which `sim` passes on.
     Ended(u8),
-    /// An option's value means nothing: what is wrong, and what would do.
+    /// An argument is invalid. Holds a message and a hint.
     Usage(String, String),
-    /// The output cannot be written.
+    /// Standard output could not be written.
     Write(io::Error),
 }
 
-/// The result of a command, or of a part of one.
 pub(super) type CliResult<T = ExitStatus> = Result<T, CliError>;
 
 impl From<ExitStatus> for ExitCode {
@@ -68,9 +66,9 @@ impl CliError {
         CliError::Usage(message.into(), hint.to_owned())
     }
 
-    /// Says it, and how the program ends.
+    /// Prints the error and returns the exit code.
     pub(super) fn report(&self, err: &mut dyn io::Write) -> ExitCode {
-        // Where stderr is gone, too, only the exit code is left to tell.
+        // If stderr is closed, the exit code still reports the failure.
         let _ = match self {
             CliError::Read(name, error, hint) => {
                 say(err, &format!("cannot read {name}: {}", plain(error)), hint)
@@ -79,17 +77,16 @@ impl CliError {
                 say(err, &format!("cannot write {name}: {}", plain(error)), "")
             }
             CliError::Folder(name, why) => {
-                say(err, &format!("{name} is of no campaign that can go on"), why)
+                say(err, &format!("{name} is not a campaign that can be resumed"), why)
             }
             CliError::Rejected(rejected) => write!(err, "{}", rejected.render()),
             CliError::Usage(message, hint) => say(err, message, hint),
             CliError::Ended(code) => return ExitCode::from(*code),
             CliError::Partial(message, hint, code) => {
-                // The exit code tells it, too.
                 let _ = say(err, message, hint);
                 return ExitCode::from(*code);
             }
-            // The reader of our output has had enough of it.
+            // The reader closed the pipe, as `head` does. This is not an error.
             CliError::Write(error) if error.kind() == io::ErrorKind::BrokenPipe => {
                 return ExitCode::SUCCESS;
             }
@@ -101,7 +98,7 @@ impl CliError {
     }
 }
 
-/// An `error:` line, and a `hint:` line if there is a hint.
+/// Prints an `error:` line, followed by a `hint:` line unless the hint is empty.
 pub(super) fn say(err: &mut dyn io::Write, message: &str, hint: &str) -> io::Result<()> {
     const ERROR: Style = AnsiColor::BrightRed.on_default().bold();
     const HINT: Style = AnsiColor::BrightCyan.on_default().bold();
@@ -112,12 +109,13 @@ pub(super) fn say(err: &mut dyn io::Write, message: &str, hint: &str) -> io::Res
     Ok(())
 }
 
-/// Shows what went wrong in a run. The exit code tells it, too, if this cannot be written.
+/// Prints the diagnostic of a failed run. Write errors are ignored, since the exit code also
+/// reports the failure.
 pub(super) fn show(err: &mut dyn io::Write, plan: &Plan, failure: &Diagnostic) {
     let _ = writeln!(err, "{}", render(&plan.source, failure));
 }
 
-/// The operating system's words without its number.
+/// Returns the message of an I/O error without the "(os error N)" suffix.
 pub(super) fn plain(error: &io::Error) -> String {
     let text = error.to_string();
     text.split(" (os error").next().unwrap_or(&text).to_owned()
@@ -143,7 +141,7 @@ impl From<Ending> for ExitStatus {
     }
 }
 
-/// A point in time that an option gives.
+/// Parses the value of a time option such as `--at`.
 pub(super) fn time(option: &str, text: Option<&String>, plan: &Plan) -> CliResult<Option<Time>> {
     let Some(text) = text else { return Ok(None) };
     units::instant(text, plan.header.start).map(Some).map_err(|error| {

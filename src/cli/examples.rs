@@ -1,4 +1,4 @@
-//! `sim examples`: the scenarios that come inside the program. `@node_down` is one of them wherever a file can stand.
+//! `sim examples` and the built-in scenarios. `@NAME` is accepted wherever a scenario file is.
 
 use std::io;
 use std::path::Path;
@@ -16,7 +16,7 @@ pub(super) fn run(args: &ExamplesArgs, out: &mut dyn io::Write) -> CliResult {
     Ok(ExitStatus::Fine)
 }
 
-/// One line for each: how to call it, and its title.
+/// Prints the name and title of each built-in scenario.
 fn list(out: &mut dyn io::Write) -> io::Result<()> {
     let names: Vec<String> = Shipped::all().map(|shipped| shipped.name()).collect();
     let width = names.iter().map(String::len).max().unwrap_or(0);
@@ -26,7 +26,8 @@ fn list(out: &mut dyn io::Write) -> io::Result<()> {
     Ok(())
 }
 
-/// The text of the scenario that a path stands for, if it begins with `@` and is no file.
+/// Returns the built-in scenario for a path of the form `@NAME`, unless a file with that name
+/// exists.
 pub(super) fn at(path: &Path) -> Option<CliResult<&'static [u8]>> {
     let name = path.to_str()?.strip_prefix('@')?;
     (!path.exists()).then(|| text(name))
@@ -36,13 +37,13 @@ fn text(name: &str) -> CliResult<&'static [u8]> {
     Shipped::named(name).map(|shipped| shipped.text()).ok_or_else(|| {
         let known: Vec<String> = Shipped::all().map(|shipped| shipped.name()).collect();
         let hint = suggest::hint(name, known.iter().map(String::as_str).collect::<Vec<_>>());
-        let hint = hint.unwrap_or_else(|| "`sim examples` lists them".to_owned());
-        CliError::Usage(format!("no scenario `@{name}` comes with the program"), hint)
+        let hint = hint.unwrap_or_else(|| "run `sim examples` to list the built-in scenarios".to_owned());
+        CliError::Usage(format!("no built-in scenario named `@{name}`"), hint)
     })
 }
 
-/// A hint for a path at which there is no file, if it means a scenario that comes with the program:
-/// `scenarios/node_down.toml`, `node_down`.
+/// Suggests a built-in scenario for a missing file such as `scenarios/node_down.toml` or
+/// `node_down`.
 pub(super) fn meant(path: &Path) -> Option<String> {
     if path.exists() {
         return None;
@@ -54,9 +55,9 @@ pub(super) fn meant(path: &Path) -> Option<String> {
         path.ends_with(&name) || name.ends_with(&path)
     };
     match names.iter().find(is_it) {
-        Some(name) => Some(format!("it comes with the program: `@{name}`")),
+        Some(name) => Some(format!("use `@{name}` for the built-in scenario")),
         None => suggest::nearest(&path, names.iter().map(String::as_str))
-            .map(|name| format!("did you mean `@{name}`, which comes with the program?")),
+            .map(|name| format!("did you mean the built-in scenario `@{name}`?")),
     }
 }
 
@@ -67,18 +68,18 @@ mod tests {
     #[test]
     fn a_name_that_is_nearly_right_gets_a_hint() {
         let Some(Err(CliError::Usage(message, hint))) = at(Path::new("@node_donw")) else {
-            panic!("there is one")
+            panic!("expected a usage error")
         };
-        assert_eq!(message, "no scenario `@node_donw` comes with the program");
+        assert_eq!(message, "no built-in scenario named `@node_donw`");
         assert!(hint.contains("node_down"), "{hint}");
     }
     #[test]
     fn a_file_that_comes_with_the_program_is_called_by_its_name() {
         let hint = |path| meant(Path::new(path)).unwrap_or_default();
         for path in ["elsewhere/scenarios/tutorial.toml", "tutorial", "tutorial.toml"] {
-            assert_eq!(hint(path), "it comes with the program: `@tutorial`");
+            assert_eq!(hint(path), "use `@tutorial` for the built-in scenario");
         }
-        assert!(hint("refused_for_ever").ends_with("`@found/refused_for_ever`"));
+        assert!(hint("refused_for_ever").ends_with("`@found/refused_for_ever` for the built-in scenario"));
         assert!(hint("tutorail").contains("`@tutorial`"));
         assert_eq!(hint("mine.toml"), "");
     }

@@ -1,4 +1,4 @@
-//! `sim graph`: which nodes can reach which, as a graph for Graphviz.
+//! `sim graph`: prints network reachability as a Graphviz graph.
 
 use std::io;
 
@@ -24,7 +24,7 @@ pub(super) fn run(args: &GraphArgs, out: &mut dyn io::Write, err: &mut dyn io::W
     Ok(finished.summary.ending.into())
 }
 
-/// What a place of the network is called.
+/// Returns the label of a network site.
 fn name(plan: &Plan, world: &World, site: Site) -> String {
     let Some(node) = site.node() else { return "redis-cli".to_owned() };
     let name = plan.name(node);

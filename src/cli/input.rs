@@ -1,8 +1,9 @@
 //! Reads the user's files. Every command reads its inputs through this module.
 //!
-//! It enforces two rules. A scenario can read a file outside its own directory only with a note, and not at all under
-//! `--deny-outside-files`. And every input is recorded, so that [`output`](super::output) can refuse to overwrite one.
-//! Both rules are process-wide state, so that a new command cannot forget to pass them on.
+//! It enforces two rules. First, reading a file outside the scenario's directory prints a note, or
+//! fails under `--deny-outside-files`. Second, every input is recorded so that
+//! [`output`](super::output) can refuse to overwrite it. Both use process-wide state, so a new
+//! command cannot forget to apply them.
 
 use std::cell::Cell;
 use std::collections::BTreeSet;
@@ -26,7 +27,7 @@ static DENIES_OUTSIDE_FILES: AtomicBool = AtomicBool::new(false);
 static INPUTS: Mutex<BTreeSet<PathBuf>> = Mutex::new(BTreeSet::new());
 static PRINTED_NOTES: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
 
-/// Forbids scenarios to read files outside their own directory.
+/// Prevents scenarios from reading files outside their own directory.
 pub(super) fn deny_outside_files() {
     DENIES_OUTSIDE_FILES.store(true, Ordering::Relaxed);
 }
@@ -43,7 +44,7 @@ pub(super) fn read(path: &Path) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
     input.take(BYTES_MAX + 1).read_to_end(&mut bytes)?;
     if bytes.len() as u64 > BYTES_MAX {
-        return Err(io::Error::other(format!("more than {BYTES_MAX} bytes")));
+        return Err(io::Error::other(format!("the file is larger than {BYTES_MAX} bytes")));
     }
     Ok(bytes)
 }
@@ -67,7 +68,7 @@ pub(super) fn note(text: &str) {
     }
 }
 
-/// The files that one scenario names, resolved against its directory.
+/// The files that a scenario refers to, resolved against its directory.
 #[derive(Debug)]
 pub(super) struct ScenarioFiles {
     directory: PathBuf,

@@ -1,4 +1,4 @@
-//! `sim lesson`: asks, shows and explains.
+//! `sim lesson`: runs an interactive lesson in the terminal.
 
 use std::io::{self, IsTerminal as _};
 use std::num::NonZeroUsize;
@@ -24,9 +24,8 @@ use sim_scenario::plan::lesson::{Check, Goal, Lesson, QuizQuestion};
 use sim_scenario::visible::Visible;
 use sim_store::rng::Seed;
 
-/// A lesson that was found.
 struct OpenLesson {
-    /// How it was asked for.
+    /// The lesson number or path as given on the command line.
     asked: String,
     path: PathBuf,
     bytes: Vec<u8>,
@@ -52,7 +51,7 @@ fn list(out: &mut dyn io::Write) -> CliResult {
     for (shipped, number) in Shipped::lessons().zip(1..) {
         writeln!(out, "{number:>2}  {}", shipped.title())?;
     }
-    writeln!(out, "\n`sim lesson 1` begins; `sim lesson words` says what the words mean.")?;
+    writeln!(out, "\nRun `sim lesson 1` to start, or `sim lesson words` for the glossary.")?;
     Ok(ExitStatus::Fine)
 }
 
@@ -64,7 +63,8 @@ fn words(sheet: &mut Sheet<'_>) -> CliResult {
     Ok(ExitStatus::Fine)
 }
 
-/// One that comes along, by its number, or a file. Its nodes are of this version, if one is given.
+/// Loads a built-in lesson by number, or a lesson file by path. `version` overrides the server
+/// version of its nodes.
 fn find(asked: &str, version: Option<&str>) -> CliResult<OpenLesson> {
     let count = Shipped::lessons().count();
     let path = match asked.parse::<usize>() {
@@ -72,14 +72,14 @@ fn find(asked: &str, version: Option<&str>) -> CliResult<OpenLesson> {
             let shipped = number.checked_sub(1).and_then(|number| Shipped::lessons().nth(number));
             let name = shipped.map(|shipped| format!("@{}", shipped.name()));
             PathBuf::from(name.ok_or_else(|| {
-                let message = format!("there is no lesson {number}");
-                CliError::Usage(message, format!("they are numbered from 1 to {count}"))
+                let message = format!("no lesson {number}");
+                CliError::Usage(message, format!("lessons are numbered from 1 to {count}"))
             })?)
         }
-        // A word alone is no file that could be meant.
+        // A bare word is more likely a mistyped lesson than a missing file.
         Err(_) if !asked.contains(['.', '/', '@', '-']) && !Path::new(asked).exists() => {
-            let message = format!("there is no lesson `{}`", Visible(asked));
-            let hint = format!("they are numbered from 1 to {count}: `sim lesson` lists them");
+            let message = format!("no lesson `{}`", Visible(asked));
+            let hint = format!("lessons are numbered from 1 to {count}; run `sim lesson` to list them");
             return Err(CliError::Usage(message, hint));
         }
         Err(_) => PathBuf::from(asked),
@@ -93,8 +93,8 @@ fn find(asked: &str, version: Option<&str>) -> CliResult<OpenLesson> {
     }
     let plan = load_text(&path, &bytes, &[])?;
     let lesson = plan.lesson.clone().ok_or_else(|| {
-        let message = format!("`{}` is no lesson", Visible(asked));
-        CliError::usage(message, "a lesson is a scenario with a `[lesson]` (`sim help lessons`)")
+        let message = format!("`{}` is not a lesson", Visible(asked));
+        CliError::usage(message, "a lesson is a scenario with a `[lesson]` table (see `sim help lessons`)")
     })?;
     Ok(OpenLesson { asked: asked.to_owned(), path, bytes, plan, lesson })
 }
@@ -103,9 +103,9 @@ fn teach(found: &OpenLesson, runs: u32, sheet: &mut Sheet<'_>) -> CliResult {
     let OpenLesson { lesson, plan, .. } = found;
     sheet.heading(&plan.header.title)?;
     sheet.paragraph(&lesson.begin)?;
-    sheet.heading("What do you think?")?;
+    sheet.heading("Make a prediction")?;
     ask(&lesson.predict, sheet)?;
-    sheet.heading("This is what happens")?;
+    sheet.heading("What happens")?;
     let transcript = Transcript::new(&mut *sheet.out).within(sheet.width);
     let mut shown = LearnerView { sink: transcript, plan };
     let summary = runner::run(plan, &Options::default(), &mut shown).summary;
@@ -119,12 +119,12 @@ fn teach(found: &OpenLesson, runs: u32, sheet: &mut Sheet<'_>) -> CliResult {
         let again = Visible(&found.asked);
         writeln!(
             sheet.out,
-            "\n  sim lesson {again} --export mine.toml   # then write steps into it\n  sim run mine.toml"
+            "\n  sim lesson {again} --export mine.toml   # then add your own steps\n  sim run mine.toml"
         )?;
     }
     match &lesson.check {
         Some(Check::Question(question)) => {
-            sheet.heading("And now?")?;
+            sheet.heading("Check your understanding")?;
             ask(question, sheet)?;
         }
         Some(Check::Goal(Goal { text, .. })) => {
@@ -137,7 +137,8 @@ fn teach(found: &OpenLesson, runs: u32, sheet: &mut Sheet<'_>) -> CliResult {
     Ok(summary.ending.into())
 }
 
-/// Asks until there is an answer, and says whether it is right. Where the input ends, the right answer is said.
+/// Prompts until the user gives a valid answer, then reports whether it is correct. At end of
+/// input, prints the correct answer.
 fn ask(asked: &QuizQuestion, sheet: &mut Sheet<'_>) -> CliResult<()> {
     let prompt = match asked.choices.len() {
         0 => "your answer".to_owned(),
@@ -150,7 +151,7 @@ fn ask(asked: &QuizQuestion, sheet: &mut Sheet<'_>) -> CliResult<()> {
         let mut typed = String::new();
         let is_over = io::stdin().read_line(&mut typed)? == 0;
         let typed = typed.trim();
-        // A terminal shows what is typed, and the end of its line.
+        // Echo the answer unless the terminal has already done so.
         if is_over || !io::stdin().is_terminal() {
             writeln!(sheet.out, "{}", Visible(typed))?;
         }
@@ -159,19 +160,19 @@ fn ask(asked: &QuizQuestion, sheet: &mut Sheet<'_>) -> CliResult<()> {
         }
     };
     match asked.is_right(&answer) {
-        true => writeln!(sheet.out, "Right.")?,
-        false => sheet.paragraph(&format!("It is: {}", asked.answer))?,
+        true => writeln!(sheet.out, "Correct.")?,
+        false => sheet.paragraph(&format!("The answer is: {}", asked.answer))?,
     }
     Ok(())
 }
 
-/// What comes out of many runs. Each sentence is written as soon as it is known.
+/// Runs the lesson's sweeps and prints each statistic as soon as it is available.
 fn figures(found: &OpenLesson, runs: u32, sheet: &mut Sheet<'_>) -> CliResult<()> {
     let OpenLesson { lesson, bytes, path, .. } = found;
     let Some(last) = runs.checked_sub(1).filter(|_| !lesson.figures.is_empty()) else {
         return Ok(());
     };
-    sheet.heading(&format!("In {runs} runs, each with other luck"))?;
+    sheet.heading(&format!("Over {runs} runs with different seeds"))?;
     sheet.out.flush()?;
     let threads = available_parallelism().unwrap_or(NonZeroUsize::MIN);
     for figure in &lesson.figures {
@@ -197,12 +198,12 @@ fn write_ground(found: &OpenLesson, file: &Path, out: &mut dyn io::Write) -> Cli
     let ground = ground(&name(&found.path), &found.bytes).map_err(CliError::Rejected)?;
     let ground = format!("{}\n{ground}", task(found, file));
     if let Some(name) = write_new(file, &ground, out)? {
-        writeln!(out, "{} is there. Write steps in front of its last `wait`.", Visible(&name))?;
+        writeln!(out, "Created {}. Add your steps before its last `wait`.", Visible(&name))?;
     }
     Ok(ExitStatus::Fine)
 }
 
-/// What there is to do with the cluster in a file, as remarks at its head.
+/// Returns the lesson's task as a comment header for the exported scenario.
 fn task(found: &OpenLesson, file: &Path) -> String {
     let (asked, file) = (Visible(&found.asked), file.display().to_string());
     let file = if file == "-" { "FILE" } else { &file };
@@ -214,10 +215,10 @@ fn task(found: &OpenLesson, file: &Path) -> String {
     if let Some(Check::Goal(Goal { without, .. })) = &found.lesson.check
         && !without.is_empty()
     {
-        lines.push(format!("Do it without these steps: {}.", without.join(", ")));
+        lines.push(format!("Do not use these steps: {}.", without.join(", ")));
     }
     lines.push(
-        "Write steps in front of the last `wait`; `sim help steps` lists them. Then:".to_owned(),
+        "Add steps before the last `wait` (`sim help steps` lists them), then run:".to_owned(),
     );
     lines.push(format!("  sim run {}", Visible(file)));
     if let Some(Check::Goal(_)) = &found.lesson.check {
@@ -231,15 +232,15 @@ fn task(found: &OpenLesson, file: &Path) -> String {
 fn check(found: &OpenLesson, file: &Path, sheet: &mut Sheet<'_>) -> CliResult {
     let Some(Check::Goal(goal)) = &found.lesson.check else {
         let message = format!("lesson {} has no goal to reach", Visible(&found.asked));
-        return Err(CliError::usage(message, "it ends with a question"));
+        return Err(CliError::usage(message, "this lesson ends with a question instead"));
     };
     match judge(goal, &name(file), &text(file)?).map_err(CliError::Rejected)? {
         GoalResult::Reached => {
-            writeln!(sheet.out, "Done: that is it.")?;
+            writeln!(sheet.out, "Goal reached.")?;
             return Ok(ExitStatus::Fine);
         }
         GoalResult::NotYet(why) => sheet.paragraph(&format!("Not yet: {why}"))?,
-        GoalResult::NotThisWay(step) => sheet.paragraph(&format!("Not with this step: {step}"))?,
+        GoalResult::NotThisWay(step) => sheet.paragraph(&format!("This step is not allowed here: {step}"))?,
     }
     Ok(ExitStatus::Unexpected)
 }

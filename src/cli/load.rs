@@ -1,4 +1,4 @@
-//! Reading scenarios and listings: from files, from standard input, and those that come inside the program.
+//! Loads scenarios and listings from files, standard input and the built-in collection.
 
 use std::path::Path;
 
@@ -11,7 +11,7 @@ use sim_scenario::listing::Origin;
 use sim_scenario::plan::Plan;
 use sim_store::rules::Version;
 
-/// Reads the scenario that is to be run.
+/// Loads a scenario with the overrides given on the command line.
 pub(super) fn load_to_run(args: &ScenarioArgs) -> CliResult<Plan> {
     load(&args.file, &args.overrides())
 }
@@ -29,19 +29,19 @@ pub(super) fn load_text(path: &Path, text: &[u8], overrides: &[String]) -> CliRe
     Ok(plan)
 }
 
-/// Which version the nodes of an existing cluster follow: the one that its listing or the configuration of a node tells
-/// of, or else the newest Redis. Says so if a file has told it.
+/// Returns the version to simulate for an existing cluster. It is detected from the listing or from
+/// redis.conf, with a note, and defaults to the newest Redis.
 pub(super) fn version_of(nodes: &Path, listing: &[u8], conf: Option<&Path>) -> &'static str {
     let told = |path: &Path, origin: Option<Origin>| origin.map(|origin| (name(path), origin));
     let of_listing = told(nodes, Origin::of(&String::from_utf8_lossy(listing)));
     let of_conf = || {
-        // That it cannot be read is said where it is used.
+        // A read error is reported later, when the settings are loaded.
         let conf = conf?;
         told(conf, Origin::of_conf(&String::from_utf8_lossy(&read(conf).ok()?)))
     };
     let Some((file, origin)) = of_listing.or_else(of_conf) else { return Version::newest() };
     let version = origin.version();
-    tell(&[format!("{file} is of {origin}: the nodes are `{version}` (see --as)")]);
+    tell(&[format!("{file} comes from {origin}, so the nodes are simulated as `{version}` (see --as)")]);
     version
 }
 
@@ -50,17 +50,17 @@ pub(super) fn tell(notes: &[String]) {
     notes.iter().for_each(|text| note(text));
 }
 
-/// Reads the tables of a scenario, to change them.
+/// Parses a scenario file without validating it, so that it can be edited.
 pub(super) fn parse(path: &Path) -> CliResult<ScenarioFile> {
     sim_scenario::parse(&name(path), &text(path)?, &[]).map_err(CliError::Rejected)
 }
 
-/// What messages call a scenario file.
+/// Returns the name of a file for use in messages.
 pub(super) fn name(path: &Path) -> String {
     if is_stdin(path) { "<stdin>".to_owned() } else { path.display().to_string() }
 }
 
-/// Reads a scenario as it is, and once more with something changed.
+/// Loads a scenario twice: unchanged, and with one extra override.
 pub(super) fn load_changed(args: &ScenarioArgs, change: &str) -> CliResult<[Plan; 2]> {
     let text = text(&args.file)?;
     let load = |overrides: &[String]| load_text(&args.file, &text, overrides);
@@ -69,23 +69,23 @@ pub(super) fn load_changed(args: &ScenarioArgs, change: &str) -> CliResult<[Plan
     Ok([load(&overrides)?, load(&changed)?])
 }
 
-/// The text of a scenario: a file, standard input, or one that comes inside the program.
+/// Reads the text of a scenario from a file, standard input or the built-in collection.
 pub(super) fn text(path: &Path) -> CliResult<Vec<u8>> {
     match examples::at(path) {
         Some(example) => example.map(<[u8]>::to_vec),
         None => read(path).map_err(|error| {
             let hint = examples::meant(path).unwrap_or_else(|| {
-                "a scenario is a file in TOML; `sim help scenario` describes it".to_owned()
+                "expected a scenario file in TOML format (see `sim help scenario`)".to_owned()
             });
             CliError::Read(name(path), error, hint)
         }),
     }
 }
 
-/// What CLUSTER NODES has printed: a file, or standard input.
+/// Reads CLUSTER NODES output from a file or standard input.
 pub(super) fn listing(path: &Path) -> CliResult<Vec<u8>> {
     read(path).map_err(|error| {
-        let hint = "it is to hold what `redis-cli cluster nodes` prints; `-` is standard input";
+        let hint = "expected a file with the output of `redis-cli cluster nodes`, or `-` for standard input";
         CliError::Read(name(path), error, hint.to_owned())
     })
 }

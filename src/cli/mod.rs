@@ -1,7 +1,8 @@
-//! The command line: arguments, progress, exit codes.
+//! The `sim` command line: argument parsing, file and terminal I/O, and exit codes.
 //!
-//! *Architecture invariant:* nothing below knows of the files and the terminal of the machine that the simulator itself runs
-//! on. Only real servers and real clients (`real`, `live`) need its clock and its sockets. Nothing of that reaches a run.
+//! The library crates never touch the host's files or terminal. Only the code for real servers and
+//! real clients (`real` and `live`) uses the host's clock and sockets, and neither can affect a
+//! simulated run.
 
 mod args;
 mod challenge;
@@ -52,7 +53,7 @@ use crate::cli::args::{CliArgs, CliCommand};
 use crate::cli::error::{CliError, CliResult, ExitStatus};
 use sim_scenario::visible::cited;
 
-/// Runs the program with the arguments of the process.
+/// Runs `sim` with the arguments of the current process.
 #[must_use]
 pub fn main() -> ExitCode {
     let args = match parse(std::env::args_os().collect()) {
@@ -61,7 +62,7 @@ pub fn main() -> ExitCode {
             let error = complaint();
             let printed = error.print().and_then(|()| io::stdout().flush());
             return match printed {
-                // Stderr is gone, too.
+                // A usage error exits with 2 even if it could not be printed.
                 _ if error.use_stderr() => ExitStatus::Invalid.into(),
                 Ok(()) => ExitCode::SUCCESS,
                 Err(error) => CliError::from(error).report(&mut AutoStream::auto(io::stderr())),
@@ -72,7 +73,7 @@ pub fn main() -> ExitCode {
     let mut out = AutoStream::new(io::stdout().lock(), color);
     let mut err = AutoStream::new(io::stderr(), color);
     let result = run(&args, &mut out, &mut err).and_then(|outcome| match out.flush() {
-        // The exit code counts, also if the reader of the rest is gone.
+        // Keep the command's exit code if the reader closed the pipe early.
         Err(error) if error.kind() != io::ErrorKind::BrokenPipe => Err(error.into()),
         _ => Ok(outcome),
     });
@@ -82,20 +83,20 @@ pub fn main() -> ExitCode {
     }
 }
 
-/// Reads arguments. What is said of them is as wide as the terminal.
+/// Parses the arguments, wrapping help text to the terminal width.
 fn parse(args: Vec<OsString>) -> Result<CliArgs, clap::Error> {
     let command = args::command().term_width(terminal::width().columns());
     let matches = command.try_get_matches_from(manual::with_pages(args))?;
     CliArgs::from_arg_matches(&matches)
 }
 
-/// What is wrong with the arguments of the process. It cites them, so they are read once more as they can
-/// be shown.
+/// Returns clap's error for the process's arguments. The message quotes them, so they are parsed
+/// again with control characters escaped.
 fn complaint() -> clap::Error {
     let shown = std::env::args_os().map(|arg| cited(&arg.to_string_lossy()).into());
     match parse(shown.collect()) {
         Err(error) => error,
-        Ok(_) => args::command().error(ErrorKind::InvalidUtf8, "an argument is no text in UTF-8"),
+        Ok(_) => args::command().error(ErrorKind::InvalidUtf8, "an argument is not valid UTF-8"),
     }
 }
 

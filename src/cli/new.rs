@@ -1,4 +1,4 @@
-//! `sim new`: a first scenario that works.
+//! `sim new`: creates a starter scenario, optionally from the listing of an existing cluster.
 
 use std::io;
 use std::path::Path;
@@ -10,7 +10,6 @@ use crate::cli::output;
 use sim_scenario::draft;
 use sim_scenario::visible::Visible;
 
-/// What it writes.
 const FIRST: &str = include_str!("new.toml");
 
 pub(super) fn run(args: &NewArgs, out: &mut dyn io::Write) -> CliResult {
@@ -36,7 +35,8 @@ pub(super) fn run(args: &NewArgs, out: &mut dyn io::Write) -> CliResult {
     Ok(ExitStatus::Fine)
 }
 
-/// Writes a file that must not be there yet, and says what it is called; `-` is standard output.
+/// Creates a file and returns its name, failing if it exists. For `-`, writes to standard output
+/// and returns `None`.
 pub(super) fn write_new(
     file: &Path,
     text: &str,

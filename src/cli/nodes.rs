@@ -1,4 +1,4 @@
-//! Nodes that an option names.
+//! Resolves the node names given in command-line options.
 
 use std::collections::BTreeSet;
 
@@ -7,16 +7,16 @@ use sim_engine::network::NodeNo;
 use sim_scenario::plan::Plan;
 use sim_scenario::suggest;
 
-/// The nodes of these names.
+/// Returns the named nodes, sorted and without duplicates.
 pub(super) fn named(option: &str, names: &[String], plan: &Plan) -> CliResult<Vec<NodeNo>> {
     let find = |name: &String| {
         plan.roster.find(name).map_err(|_| {
             let known = plan.roster.names();
-            let range = || Some(format!("they are called {} to {}", known.first()?, known.last()?));
+            let range = || Some(format!("the nodes are named {} to {}", known.first()?, known.last()?));
             let known_names = known.iter().map(String::as_str).collect::<Vec<_>>();
             let hint = suggest::hint(name, known_names).or_else(range);
             CliError::Usage(
-                format!("`{option} {name}`: no node is called this"),
+                format!("`{option} {name}`: no such node"),
                 hint.unwrap_or_default(),
             )
         })

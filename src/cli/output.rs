@@ -12,15 +12,15 @@ use tempfile::NamedTempFile;
 use crate::cli::error::{CliError, CliResult};
 use crate::cli::input;
 
-/// How much of each end of an existing file is read to recognise it.
+/// The number of bytes read from each end of an existing file to recognise its kind.
 const EXCERPT_BYTES: u64 = 4 << 10;
 
-/// A kind of result, such as a page or a snapshot.
+/// A kind of output file, such as a page or a snapshot.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct OutputKind {
     /// The noun for error messages: "exists and is not {name}".
     pub(super) name: &'static str,
-    /// Recognises a file of this kind by its beginning followed by its end.
+    /// Returns true if a file is of this kind, given its first and last few kilobytes.
     pub(super) matches: fn(&str) -> bool,
 }
 
@@ -65,7 +65,7 @@ impl OutputFile {
             Err(CliError::Usage(format!("{name} {why}"), hint))
         };
         if input::was_read(&path) {
-            return refused("is an input of this command, and would be lost");
+            return refused("is an input of this command and would be overwritten");
         }
         // A rename would also replace a read-only file.
         let file = File::options().read(true).write(true).open(&path).map_err(failed)?;
@@ -94,7 +94,7 @@ impl OutputFile {
     }
 }
 
-/// Returns the beginning of a file followed by its end.
+/// Returns the first and last few kilobytes of a file, concatenated.
 fn excerpt(mut file: &File, length: u64) -> io::Result<String> {
     let mut bytes = Vec::new();
     file.take(EXCERPT_BYTES).read_to_end(&mut bytes)?;
@@ -103,7 +103,8 @@ fn excerpt(mut file: &File, length: u64) -> io::Result<String> {
     Ok(String::from_utf8_lossy(&bytes).into_owned())
 }
 
-/// Replaces a file atomically, without the checks of [`OutputFile`]. For files in a directory that `sim` owns.
+/// Replaces a file atomically, without the checks of [`OutputFile`]. Use it only in directories
+/// that `sim` owns.
 pub(super) fn replace(
     path: &Path,
     write: impl FnOnce(&mut dyn Write) -> io::Result<()>,

@@ -1,4 +1,4 @@
-//! `sim page`: writes a page that shows a run, or two side by side.
+//! `sim page`: writes an HTML page that shows one run, or two side by side.
 
 use std::io;
 use std::path::Path;
@@ -14,15 +14,15 @@ use sim_engine::network::NodeNo;
 use sim_runner::runner::record::Silence;
 use sim_scenario::plan::Plan;
 
-/// Each page has this in its head.
+/// Pages are recognised by their title.
 const PAGES: OutputKind =
     OutputKind { name: "a page written by sim", matches: |text| text.contains("<title>sim") };
 
-/// A run that is to be shown.
+/// A run to show on the page.
 struct PageRun {
     name: String,
     plan: Plan,
-    /// Whose shards are shown.
+    /// The nodes whose shards are shown.
     only: Vec<NodeNo>,
 }
 
@@ -44,9 +44,9 @@ pub(super) fn run(args: &PageArgs, err: &mut dyn io::Write) -> CliResult {
     Ok(outcome)
 }
 
-/// Which runs the page is to show.
+/// Loads the scenario and, with `--beside`, the one to compare it with.
 fn cues(args: &PageArgs) -> CliResult<Vec<PageRun>> {
-    // The page does not tell where the file lies on this machine.
+    // Use only the file name, so that the page does not leak local paths.
     let called = |path: &Path| name(path.file_name().unwrap_or_default().as_ref());
     let first = called(&args.scenario.file);
     let plans = match args.beside.as_deref() {
@@ -68,14 +68,14 @@ fn cues(args: &PageArgs) -> CliResult<Vec<PageRun>> {
     plans.into_iter().map(cue).collect()
 }
 
-/// The nodes whose shards the user wants to see.
+/// Resolves `--nodes`.
 fn only(names: &[String], plan: &Plan) -> CliResult<Vec<NodeNo>> {
     let nodes = named("--nodes", names, plan)?;
     if nodes.len() <= NODES_MAX {
         return Ok(nodes);
     }
-    let message = format!("a page shows {NODES_MAX} nodes at most, not {}", nodes.len());
-    let hint = "a node brings its whole shard with it: name one of each".to_owned();
+    let message = format!("a page can show at most {NODES_MAX} nodes, but {} were selected", nodes.len());
+    let hint = "each node selects its whole shard, so name only one node per shard".to_owned();
     Err(CliError::Usage(message, hint))
 }
 

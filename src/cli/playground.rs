@@ -1,4 +1,4 @@
-//! `sim playground`: writes the page with the simulator in it, if the program has it inside.
+//! `sim playground`: writes the playground page, if it was embedded at build time.
 
 use std::io;
 
@@ -6,16 +6,17 @@ use crate::cli::args::PlaygroundArgs;
 use crate::cli::error::{CliError, CliResult, ExitStatus};
 use crate::cli::output::{OutputFile, OutputKind};
 
-/// The page as `web/build` has made it.
+/// The page built by `web/build`.
 #[cfg(feature = "playground")]
 const PAGE: Option<&[u8]> = Some(include_bytes!(env!(
     "PLAYGROUND",
-    "the feature `playground` takes the page from a file: run web/build, and set PLAYGROUND to the whole path of its playground.html"
+    "the `playground` feature embeds a file: run web/build, and set PLAYGROUND to the absolute \
+        path of its playground.html"
 )));
 #[cfg(not(feature = "playground"))]
 const PAGE: Option<&[u8]> = None;
 
-/// Each playground has this in its head.
+/// Playgrounds are recognised by their title.
 const PAGES: OutputKind = OutputKind {
     name: "a playground written by sim",
     matches: |head| head.contains("<title>A Redis Cluster to play with"),
@@ -29,7 +30,8 @@ fn write(page: Option<&[u8]>, args: &PlaygroundArgs) -> CliResult {
     let Some(page) = page else {
         return Err(CliError::usage(
             "this program was built without the playground",
-            "`web/build` in the sources makes the page, and `sim man playground` says how a program gets it",
+            "run `web/build` in a source checkout to build the page; `sim man playground` \
+                explains how to embed it",
         ));
     };
     let output = OutputFile::at(&args.output, PAGES)?;

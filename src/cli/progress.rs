@@ -1,9 +1,8 @@
-//! A line on the terminal that says how far something has got which takes long, and the only clock that is
-//! not simulated.
+//! A progress line on stderr for long-running commands, and a wall-clock stopwatch.
 //!
-//! The line comes when nothing was printed for a second, and goes when something is. A thread draws it:
-//! what takes long may be a single step of the simulator. What takes hours says in a file or a pipe, too, how far
-//! it has got: less and less often, so that a log stays short.
+//! The line appears after a second without output and is erased before anything else is printed. A
+//! separate thread draws it, because a single simulation step can take a long time. When stderr is
+//! not a terminal, commands that run for hours log their progress at growing intervals instead.
 
 use std::io::{self, IsTerminal as _, Write};
 use std::ops::ControlFlow;
@@ -16,21 +15,22 @@ use sim_runner::runner::record::{Record, Sink};
 use sim_scenario::plan::Plan;
 use sim_store::time::Time;
 
-/// How long nothing is printed before the line comes.
+/// The time without output after which the progress line appears.
 const QUIET: Duration = Duration::from_secs(1);
-/// When something is said for the first time where there is no terminal. The pauses double from then on.
+/// The delay before the first progress message when stderr is not a terminal. Later intervals
+/// double.
 const FIRST_LINE: Duration = Duration::from_secs(10);
-/// The longest pause between two such lines.
+/// The maximum interval between progress messages in a log.
 const PAUSE_MAX: Duration = Duration::from_secs(600);
-/// How often the line changes.
+/// The interval at which the progress line is redrawn.
 const REFRESH: Duration = Duration::from_millis(250);
 
-/// Measures how long something takes on this machine.
+/// Measures wall-clock time.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Stopwatch(Instant);
 
 impl Stopwatch {
-    // Nothing that is measured here reaches a run.
+    // Wall-clock measurements are only reported and never affect a run.
     #[allow(clippy::disallowed_methods)]
     pub(super) fn start() -> Stopwatch {
         Stopwatch(Instant::now())
@@ -41,36 +41,37 @@ impl Stopwatch {
     }
 }
 
-/// The line, from the start of the work until this is dropped.
+/// A progress indicator that is active until it is dropped.
 pub(super) struct Progress {
-    /// How far it has got.
+    /// The amount of work done, in units chosen by the caller.
     reached: Arc<AtomicU64>,
     line: Arc<ProgressLine>,
-    /// Whether what is printed appears where the line is.
+    /// Whether stdout is a terminal too, so that output can collide with the line.
     shares_terminal: bool,
     thread: Option<JoinHandle<()>>,
 }
 
-/// What the work and the thread that draws share.
+/// State shared between the worker and the drawing thread.
 struct ProgressLine {
     state: Mutex<ProgressState>,
-    /// The work is over.
+    /// Signalled when the work is finished.
     end: Condvar,
 }
 
 struct ProgressState {
     terminal: Box<dyn Write + Send>,
-    /// Since something was printed.
+    /// The time since the last output.
     quiet: Stopwatch,
-    /// How many characters of the line can be seen.
+    /// The number of characters currently on screen.
     shown: usize,
-    /// What was printed ends amid a line, on which there is no room for another.
+    /// Whether the last output ended in the middle of a line, which drawing would overwrite.
     amid_line: bool,
     is_over: bool,
 }
 
 impl Progress {
-    /// Begins to watch. `words` says how far the work has got. Without a terminal nothing is shown.
+    /// Starts the indicator. `words` formats the current position. Nothing is shown unless stderr
+    /// is a terminal.
     pub(super) fn start(words: impl Fn(u64) -> String + Send + 'static) -> Progress {
         let mut progress = Progress::on(Box::new(io::stderr()));
         progress.shares_terminal = io::stdout().is_terminal();
@@ -80,13 +81,13 @@ impl Progress {
         progress
     }
 
-    /// Begins to watch a run, which ends at `until`, at its limit, or earlier.
+    /// Starts an indicator for a run that ends at `until` or at its time limit, at the latest.
     pub(super) fn of_run(plan: &Plan, until: Option<Time>) -> Progress {
         let end = until.map_or(plan.header.limit.0, |until| until.0.min(plan.header.limit.0));
         Progress::start(move |now| virtual_time(now, end))
     }
 
-    /// The same for what may take hours: without a terminal there is a line now and then.
+    /// Like [`Progress::start`], but logs occasional lines when stderr is not a terminal.
     pub(super) fn start_logged(words: impl Fn(u64) -> String + Send + 'static) -> Progress {
         if io::stderr().is_terminal() {
             return Progress::start(words);
@@ -103,7 +104,7 @@ impl Progress {
         Progress { reached: Arc::default(), line, shares_terminal: true, thread: None }
     }
 
-    /// Lets a thread draw the line. Should there be none to be had, there is no line.
+    /// Spawns the thread that draws the line. If spawning fails, no progress is shown.
     fn draw(&mut self, patience: Duration, words: impl Fn(u64) -> String + Send + 'static) {
         let (line, reached, began) = (self.line.clone(), self.reached.clone(), Stopwatch::start());
         let draw = move || {
@@ -122,7 +123,7 @@ impl Progress {
         self.thread = thread::Builder::new().spawn(draw).ok();
     }
 
-    /// Lets a thread write lines, after pauses that double.
+    /// Spawns a thread that logs progress at doubling intervals.
     fn log(&mut self, first: Duration, words: impl Fn(u64) -> String + Send + 'static) {
         let (line, reached, began) = (self.line.clone(), self.reached.clone(), Stopwatch::start());
         let log = move || {
@@ -133,7 +134,7 @@ impl Progress {
                 if left.is_zero() {
                     let words = words(reached.load(Ordering::Relaxed));
                     let line = format!("running for {} s: {words}", began.elapsed().as_secs());
-                    // Progress that cannot be shown is no failure.
+                    // Failing to show progress is not an error.
                     let _ = writeln!(state.terminal, "{line}");
                     next = began.elapsed() + pause;
                     pause = (pause * 2).min(PAUSE_MAX);
@@ -146,24 +147,24 @@ impl Progress {
         self.thread = thread::Builder::new().spawn(log).ok();
     }
 
-    /// Says how far the work has got.
+    /// Sets the current position.
     pub(super) fn reach(&self, place: u64) {
         self.reached.store(place, Ordering::Relaxed);
     }
 
-    /// One more part of the work is done.
+    /// Advances the position by one.
     pub(super) fn one_more(&self) {
         self.reached.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// Takes the line away before something is printed to `out`.
+    /// Returns a writer that erases the progress line before writing to `out`.
     pub(super) fn above<'a>(&'a self, out: &'a mut dyn Write) -> Above<'a> {
         let is_seen = self.thread.is_some() && self.shares_terminal;
         Above { out, line: is_seen.then_some(&self.line) }
     }
 }
 
-/// How far a run has got, in microseconds.
+/// Formats the progress of a run. Both arguments are in microseconds.
 fn virtual_time(now: u64, end: u64) -> String {
     format!("{} of at most {} s of virtual time", now / 1_000_000, end.div_ceil(1_000_000))
 }
@@ -175,7 +176,7 @@ impl Drop for Progress {
         state.show("");
         drop(state);
         self.line.end.notify_all();
-        // A thread that has panicked has nothing left to draw.
+        // Ignore a panic in the drawing thread; it has already been reported.
         let _ = self.thread.take().map(JoinHandle::join);
     }
 }
@@ -187,24 +188,25 @@ impl ProgressLine {
 }
 
 impl ProgressState {
-    /// Writes over what is shown. Blanks do for every terminal.
+    /// Overwrites the line. It pads with spaces instead of using escape codes, which not every
+    /// terminal supports.
     fn show(&mut self, text: &str) {
         if self.shown == 0 && text.is_empty() {
             return;
         }
         let blanks = " ".repeat(self.shown.saturating_sub(text.len()));
         let home = if text.is_empty() { "\r" } else { "" };
-        // Progress that cannot be shown is no failure.
+        // Failing to show progress is not an error.
         let whole = format!("\r{text}{blanks}{home}");
         let _ = self.terminal.write_all(whole.as_bytes()).and_then(|()| self.terminal.flush());
         self.shown = text.len();
     }
 }
 
-/// Prints above the line.
+/// A writer that erases the progress line before each write.
 pub(super) struct Above<'a> {
     out: &'a mut dyn Write,
-    /// The line, if it is on the same terminal.
+    /// The progress line, if it is on the same terminal as `out`.
     line: Option<&'a ProgressLine>,
 }
 
@@ -226,7 +228,7 @@ impl Write for Above<'_> {
     }
 }
 
-/// Passes records on, and the time that a run has reached to a line.
+/// A sink that forwards records and reports virtual time to a progress indicator.
 pub(super) struct Watched<'a, S> {
     pub(super) sink: S,
     pub(super) progress: &'a Progress,
@@ -246,7 +248,7 @@ impl<S: Sink> Sink for Watched<'_, S> {
 mod tests {
     use super::*;
 
-    /// A terminal whose text can be read.
+    /// A fake terminal that records its output.
     #[derive(Clone, Default)]
     struct Screen(Arc<Mutex<Vec<u8>>>);
 
@@ -318,7 +320,7 @@ mod tests {
         let early = progress(&screen, Duration::from_secs(3_600));
         drop(early);
         let mut progress = Progress::on(Box::new(screen.clone()));
-        // Only a thread makes it share the terminal, so it starts with something on its line.
+        // Set the flag before the thread starts, or the thread could draw before the write below.
         progress.line.lock().amid_line = true;
         progress.draw(Duration::ZERO, |_| "no room".to_owned());
         write!(progress.above(&mut out), "Can I?").unwrap();

@@ -1,4 +1,4 @@
-//! `sim run`: carries out a scenario.
+//! `sim run`: runs a scenario and prints its transcript.
 
 use std::io;
 
@@ -35,14 +35,14 @@ pub(super) fn run(args: &RunArgs, out: &mut dyn io::Write, err: &mut dyn io::Wri
     if let Some(report) = report.filter(|_| args.check) {
         out.flush()?;
         let _ = write!(err, "{}", BreachReport { report: &report, plan: &plan });
-        // What has kept the run from its end counts more.
+        // A failure of the run itself takes precedence over invariant violations.
         if let Some(broken) = report.worst().filter(|_| outcome == ExitStatus::Fine) {
             outcome = broken.into();
         }
     }
     if args.stats {
         out.flush()?;
-        // How the run ended counts more than whether its numbers can be written.
+        // A write error here must not replace the run's exit code.
         let _ = write!(err, "{}", StatsTable { summary: &summary, wall_time });
     }
     Ok(outcome)

@@ -1,4 +1,4 @@
-//! `sim schema`: the format of scenario files, for editors.
+//! `sim schema`: prints the JSON Schema of scenario files, for editors.
 
 use std::io;
 

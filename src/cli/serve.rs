@@ -1,4 +1,4 @@
-//! `sim serve`: a virtual cluster for real clients.
+//! `sim serve`: serves a virtual cluster to real clients over TCP.
 
 mod imported;
 mod origin;
@@ -26,14 +26,13 @@ use sim_scenario::plan::Plan;
 use sim_tools::real::RealError;
 use sim_tools::verify::foreign_addresses;
 
-/// So often free ports are looked for. Another program may take them before they are opened.
+/// The number of attempts to find free ports. Another process may take them before they are bound.
 const TRIES: usize = 10;
 
-/// Why a cluster was not served.
+/// An error while starting or serving the cluster.
 enum Unserved {
-    /// Its ports cannot be opened.
+    /// The ports could not be bound. With `--port 0`, this is retried.
     Closed(ServerError),
-    /// Something else is wrong.
     Wrong(CliError),
 }
 
@@ -71,14 +70,14 @@ fn serve(
     let session = begin().map_err(|rejected| origin.error(&rejected))?;
     imported.close();
     if args.speed != ServeSpeed::Real && session.plan().nodes.iter().any(|node| node.real) {
-        let message = "the clock of a real server cannot be made faster or slower".to_owned();
-        return Err(CliError::usage(message, "leave `--speed` out").into());
+        let message = "`--speed` cannot be used with real servers, which run on the wall clock".to_owned();
+        return Err(CliError::usage(message, "remove `--speed`").into());
     }
     let virtual_nodes = session.plan().nodes.iter().filter(|node| !node.real);
     let nodes: Vec<SocketAddr> = virtual_nodes.map(|node| node.address).collect();
     if nodes.is_empty() {
-        let message = "there are only real servers, and no virtual node".to_owned();
-        return Err(CliError::usage(message, "add `[cluster]`, or a `[[node]]`").into());
+        let message = "the scenario has only real servers and no virtual nodes".to_owned();
+        return Err(CliError::usage(message, "add a `[cluster]` or `[[node]]` table").into());
     }
     let local = IpAddr::from([127, 0, 0, 1]);
     let control = SocketAddr::new(args.bind.unwrap_or(local), control_port(args, &nodes)?);
@@ -97,13 +96,13 @@ fn serve(
     let command = args.command.split_first().map(|(program, words)| {
         let mut command = Command::new(program);
         command.args(words).env("SIM_PORT", control.port().to_string());
-        // What listens at all addresses is reached at this one, too.
+        // A listener on the wildcard address is also reachable through loopback.
         let ip = if first.ip().is_unspecified() { local } else { first.ip() };
         command.env("REDIS_URL", format!("redis://{}", SocketAddr::new(ip, first.port())));
         command
     });
     let announce = || {
-        // The cluster is of use even if stderr is closed.
+        // Keep serving even if stderr is closed.
         let _ = writeln!(err, "ready: {first} to {}, control at {}", last.port(), control.port());
     };
     let supervisor = Supervisor::start(command, announce).map_err(cannot_start)?;
@@ -149,7 +148,7 @@ fn scenario(
 }
 
 fn cannot_start(error: RealError) -> CliError {
-    CliError::usage(error.to_string(), "the words after `--` are a command and its arguments")
+    CliError::usage(error.to_string(), "the arguments after `--` must be a command and its arguments")
 }
 
 fn control_port(args: &ServeArgs, nodes: &[SocketAddr]) -> CliResult<u16> {
@@ -160,7 +159,8 @@ fn control_port(args: &ServeArgs, nodes: &[SocketAddr]) -> CliResult<u16> {
     }
 }
 
-/// Each client needs a file descriptor. How many a program has at first is less than what it may have.
+/// Raises the soft limit on open files to the hard limit, since each client needs a file
+/// descriptor.
 fn allow_many_files() {
     let limit = getrlimit(Resource::Nofile);
     let _ =
@@ -169,18 +169,18 @@ fn allow_many_files() {
 
 fn refused(error: ServerError) -> CliError {
     let hint = match &error {
-        ServerError::Port { .. } => "`--port N` takes others, `--port 0` free ones",
+        ServerError::Port { .. } => "choose other ports with `--port N`, or free ones with `--port 0`",
         ServerError::Elsewhere(_) => {
-            "clients would go to another machine; give the nodes addresses of this one"
+            "clients would be redirected to another machine; give the nodes local addresses"
         }
-        ServerError::Exposed(_) => "`--bind 0.0.0.0` allows that",
-        ServerError::Shared(_) => "with `--bind` each node needs a port of its own",
+        ServerError::Exposed(_) => "pass `--bind 0.0.0.0` to allow this",
+        ServerError::Shared(_) => "with `--bind`, each node needs its own port",
         ServerError::NotAllowed(_) | ServerError::System(_) => "",
     };
     CliError::usage(error.to_string(), hint)
 }
 
-/// The last step of every recorded session is this comment.
+/// Recorded sessions are recognised by their last step, which is always this comment.
 const RECORDINGS: OutputKind = OutputKind {
     name: "a recorded session",
     matches: |text| text.contains("# the end of the session"),

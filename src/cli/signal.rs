@@ -1,7 +1,7 @@
-//! Signals that ask the program to end: Ctrl-C, and SIGTERM, which job schedulers send.
+//! Handles SIGINT (Ctrl-C) and SIGTERM, which job schedulers send.
 //!
-//! A command that does not call [`Signals::watch`] is ended by the signal itself. One that does has a few seconds to
-//! save its results. SIGHUP is left alone, so that `nohup` works.
+//! By default these signals kill the process. A command that calls [`Signals::watch`] gets a few
+//! seconds to save its results first. SIGHUP is left alone so that `nohup` works.
 
 use std::io::{self, Write as _};
 use std::sync::Arc;
@@ -12,32 +12,34 @@ use std::time::Duration;
 use signal_hook::consts::{SIGINT, SIGTERM};
 use signal_hook::{flag, low_level};
 
-/// What a shell adds to the number of the signal that has ended a program.
+/// By shell convention, a process killed by signal N exits with 128 + N.
 const CODE: u8 = 128;
 
-/// The time that a command has after a signal, before the program exits without it.
+/// The time a command has to finish after a signal before the process exits anyway.
 pub(super) const PATIENCE: Duration = Duration::from_secs(10);
 const POLL: Duration = Duration::from_millis(100);
 
-/// The signal that has come, if one has.
+/// Records whether a termination signal has been received.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Signals {
     number: Arc<AtomicUsize>,
-    /// The next signal ends the program at once.
+    /// Whether the next signal exits the process immediately.
     is_fatal: Arc<AtomicBool>,
 }
 
-/// A signal that asks the program to end.
+/// A termination signal.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Signal(u8);
 
 impl Signals {
-    /// Watches for them from now on. A second one ends the program at once, and the first one after [`PATIENCE`].
+    /// Installs the handlers. The process exits [`PATIENCE`] after the first signal, or immediately
+    /// on the second.
     pub(super) fn watch() -> Signals {
         let signals = Signals::default();
         let Signals { number, is_fatal } = &signals;
         for signal in [SIGINT, SIGTERM] {
-            // Without a handler the program ends at the first one, and what was saved last is kept.
+            // If registration fails, the first signal kills the process and the last saved state
+            // remains.
             let code = i32::from(CODE) + signal;
             let _ = flag::register_conditional_shutdown(signal, code, is_fatal.clone());
             let _ = flag::register(signal, is_fatal.clone());
@@ -60,7 +62,8 @@ impl Signals {
         Signal::from_number(self.number.load(Ordering::Relaxed))
     }
 
-    /// Lets the next signal end the program at once, because everything is saved. Returns an earlier signal.
+    /// Makes the next signal exit immediately; call it once everything is saved. Returns the signal
+    /// received so far, if any.
     #[cfg(unix)]
     pub(super) fn release(&self) -> Option<Signal> {
         self.is_fatal.store(true, Ordering::SeqCst);
@@ -78,12 +81,12 @@ impl Signal {
         self.0.into()
     }
 
-    /// Ends the program at once.
+    /// Exits the process immediately.
     pub(super) fn exit(self) -> ! {
         low_level::exit(self.exit_code().into())
     }
 
-    /// Ends a program that has not stopped by itself in time.
+    /// Exits with an error message after the grace period has expired.
     pub(super) fn give_up(self) -> ! {
         let (seconds, name) = (PATIENCE.as_secs(), self.name());
         // Another thread may be blocked on stderr, and must not keep this one from exiting.
@@ -94,7 +97,7 @@ impl Signal {
         self.exit()
     }
 
-    /// The exit code that says which signal it was.
+    /// Returns the conventional exit code for this signal.
     pub(super) fn exit_code(self) -> u8 {
         CODE + self.0
     }

@@ -1,4 +1,4 @@
-//! `sim sweep`: a scenario under many seeds, and what that came to.
+//! `sim sweep`: runs a scenario with many seeds and reports statistics.
 
 use std::io;
 use std::num::NonZeroUsize;
@@ -19,7 +19,7 @@ use sim_runner::sweep::{BadMeasure, Measure, Results, Seeds, Sweep};
 use sim_scenario::plan::{Plan, PlannedStep};
 use sim_scenario::step::Step;
 
-/// What `--output` may replace: what a sweep has written, in whatever form.
+/// `--output` may overwrite the result of an earlier sweep, in any format.
 const SWEEPS: OutputKind = OutputKind { name: "the result of a sweep", matches: is_result };
 
 pub(super) fn run(args: &SweepArgs, out: &mut dyn io::Write, err: &mut dyn io::Write) -> CliResult {
@@ -46,7 +46,7 @@ pub(super) fn run(args: &SweepArgs, out: &mut dyn io::Write, err: &mut dyn io::W
     let (done, all): (usize, usize) =
         (results.iter().map(|it| it.runs.len()).sum(), args.seeds.count() * cases.len());
     let seeds = whole_part(&mut results, args.seeds);
-    // Half a result replaces no whole one.
+    // Never overwrite an earlier result with a partial one.
     let kept = output.as_ref().is_some_and(|output| done < all && output.has_earlier());
     if let Some(seeds) = seeds {
         let title = &cases[0].0.header.title;
@@ -58,7 +58,8 @@ pub(super) fn run(args: &SweepArgs, out: &mut dyn io::Write, err: &mut dyn io::W
         }
         out.flush()?;
     }
-    // Without one rule or the other much the same goes wrong. The table counts it.
+    // With `--without-each`, the cases mostly fail in the same way, so show only the first. The
+    // table has the counts.
     let told = if args.without_each { 1 } else { cases.len() };
     for (((plan, _), set), results) in cases.iter().zip(settings()).zip(&results).take(told) {
         tell_failures(args, set, plan, results, err);
@@ -66,7 +67,7 @@ pub(super) fn run(args: &SweepArgs, out: &mut dyn io::Write, err: &mut dyn io::W
     if let Some(signal) = signals.caught().filter(|_| done < all) {
         let what = if comparison.cases.len() > 1 { "runs" } else { "seeds" };
         let message = format!("interrupted after {} of {} {what}", count(done), count(all));
-        let hint = if kept { "the file is left as it was" } else { "" };
+        let hint = if kept { "the output file was left unchanged" } else { "" };
         return Err(CliError::Partial(message, hint.to_owned(), signal.exit_code()));
     }
     Ok(results
@@ -77,7 +78,7 @@ pub(super) fn run(args: &SweepArgs, out: &mut dyn io::Write, err: &mut dyn io::W
         .unwrap_or(ExitStatus::Fine))
 }
 
-/// Whether a file begins as a table, CSV, JSON or picture of a sweep does.
+/// Returns true if the text looks like the output of a sweep: a table, CSV, JSON or SVG.
 fn is_result(head: &str) -> bool {
     let first = head.lines().next().unwrap_or_default();
     first.contains("row,seed,ending")
@@ -86,21 +87,22 @@ fn is_result(head: &str) -> bool {
         || head.lines().any(|line| line.contains("median") && line.contains("p90"))
 }
 
-/// Leaves what a report can be about: the same seeds for each sweep. After an interruption these are all seeds
-/// of the sweeps that were over, or else the first seeds of the first one. Says which they are.
+/// Truncates the results so that every remaining sweep covers the same seeds, and returns those
+/// seeds. After an interruption, this keeps the completed sweeps, or the completed part of the
+/// first.
 fn whole_part(results: &mut Vec<Results>, seeds: Seeds) -> Option<Seeds> {
     let whole = results.iter().take_while(|it| it.runs.len() == seeds.count()).count();
     results.truncate(whole.max(1));
     seeds.first_few(results.first()?.runs.len())
 }
 
-/// What is compared: the key that differs, and the value and the settings of each sweep.
+/// The key that is varied, and the value and overrides of each sweep.
 struct Comparison {
     key: String,
     cases: Vec<(String, Vec<String>)>,
 }
 
-/// The settings of each sweep: one for each value of `--vary`, or for each rule that is left out.
+/// Returns one case for each value of `--vary`, or for each rule disabled by `--without-each`.
 fn comparison(args: &SweepArgs) -> CliResult<Comparison> {
     let version = args.version.as_deref().map(version_key);
     let set: Vec<String> = args.set.iter().cloned().chain(version).collect();
@@ -119,21 +121,22 @@ fn comparison(args: &SweepArgs) -> CliResult<Comparison> {
     Ok(Comparison { key: key.to_owned(), cases: values.into_iter().map(case).collect() })
 }
 
-/// The seed of a scenario counts for nothing here, so `--set seed` would mislead.
+/// Rejects `--set seed=N`, which would be silently ignored in favour of `--seeds`.
 fn seeds_are_said_once(args: &SweepArgs) -> CliResult<()> {
     for pair in args.set.iter().chain(&args.vary) {
         let (key, value) = pair.split_once('=').unwrap_or((pair, ""));
         if key.trim().trim_matches(['"', '\'']) == "seed" {
-            let message = format!("`--set {pair}` has no effect: `--seeds` gives the seeds");
-            let hint = format!("a single one is `--seeds {}`", value.trim());
+            let message = format!("`--set {pair}` has no effect, because `--seeds` selects the seeds");
+            let hint = format!("to run a single seed, use `--seeds {}`", value.trim());
             return Err(CliError::Usage(message, hint));
         }
     }
     Ok(())
 }
 
-/// What is to be measured: whatever can be, if nothing is asked for. A scenario that only expects invariants to hold has
-/// no measure, and can be compared by them.
+/// Returns the requested measures, or by default all that apply to the scenario. The list may be
+/// empty when comparing scenarios that expect invariants to hold, since the violations are compared
+/// instead.
 fn measures(args: &SweepArgs, plan: &Plan) -> CliResult<Vec<Measure>> {
     let asked: Result<Vec<Vec<Measure>>, BadMeasure> =
         args.measure.iter().map(|text| Measure::parse_all(text, plan)).collect();
@@ -141,8 +144,8 @@ fn measures(args: &SweepArgs, plan: &Plan) -> CliResult<Vec<Measure>> {
     let asked = asked.concat();
     for (at, measure) in asked.iter().enumerate() {
         if asked[..at].contains(measure) {
-            let message = format!("`{}` is asked for twice", measure.name);
-            return Err(CliError::usage(message, "each measure has one line"));
+            let message = format!("measure `{}` is given twice", measure.name);
+            return Err(CliError::usage(message, "remove the duplicate"));
         }
     }
     if !args.measure.is_empty() {
@@ -152,8 +155,8 @@ fn measures(args: &SweepArgs, plan: &Plan) -> CliResult<Vec<Measure>> {
     let expects = |step: &PlannedStep| matches!(step.step, Step::ExpectInvariants(_));
     let is_compared = args.without_each || args.vary.is_some();
     if all.is_empty() && !(is_compared && plan.steps.iter().any(expects)) {
-        let message = "nothing in this scenario has a measure of its own".to_owned();
-        let hint = "say what to measure, for example `--measure \"heal -> ok last\"`".to_owned();
+        let message = "no default measure applies to this scenario".to_owned();
+        let hint = "specify one, for example `--measure \"heal -> ok last\"`".to_owned();
         return Err(CliError::Usage(message, hint));
     }
     Ok(all)
@@ -198,7 +201,7 @@ fn print(
     })
 }
 
-/// Shows the first run that went wrong, and how to see it.
+/// Prints the first failed run and the command that reproduces it.
 fn tell_failures(
     args: &SweepArgs,
     set: &[String],
@@ -216,11 +219,12 @@ fn tell_failures(
         replay.push_str(&format!(" --set '{pair}'"));
     }
     let message = format!("{failed} of {of} runs failed, the first with seed {seed}");
-    // The exit code tells it, too, if this cannot be written.
-    let _ = say(err, &message, &format!("`{replay}` shows it"));
+    // If stderr is closed, the exit code still reports the failure.
+    let _ = say(err, &message, &format!("run `{replay}` to reproduce it"));
 }
 
-/// A failed expectation counts most, then a step that could not be done, then what did not come.
+/// Returns the most severe exit status: a failed assertion, then a step that could not run, then a
+/// timeout.
 fn outcome(results: &Results) -> ExitStatus {
     let failures = results.failures().filter(|run| run.ending != Ending::Stopped);
     failures.map(|run| ExitStatus::from(run.ending)).min().unwrap_or(ExitStatus::Fine)

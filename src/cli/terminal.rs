@@ -1,4 +1,4 @@
-//! How wide the terminal is on which the answer appears.
+//! Determines the terminal width.
 
 use std::env;
 use std::io::{self, IsTerminal as _};
@@ -7,9 +7,9 @@ use terminal_size::{Width as Columns, terminal_size_of};
 
 use sim_runner::report::width::Width;
 
-/// How wide lines are on standard output. A pipe or a file gets the same bytes on any machine; on a terminal,
-/// `COLUMNS` counts more than what the terminal says.
-#[expect(clippy::disallowed_methods, reason = "the width of lines reaches no run")]
+/// Returns the line width for standard output. Pipes and files get a fixed width, so their contents
+/// are the same on every machine. On a terminal, `COLUMNS` overrides the detected width.
+#[expect(clippy::disallowed_methods, reason = "the line width does not affect a run")]
 pub(super) fn width() -> Width {
     if !io::stdout().is_terminal() {
         return Width::default();

@@ -1,4 +1,4 @@
-//! `sim timeline`: tells what happens in a scenario.
+//! `sim timeline`: prints the events of a run in order.
 
 use std::io;
 
@@ -20,7 +20,7 @@ pub(super) fn run(
     err: &mut dyn io::Write,
 ) -> CliResult {
     let plan = load_to_run(&args.scenario)?;
-    // A mistake in a time is said before anything runs.
+    // Validate the times before running the scenario.
     time("--since", args.since.as_ref(), &plan)?;
     time("--until", args.until.as_ref(), &plan)?;
     let options = Options { without_logs: true, ..Options::default() };
@@ -51,20 +51,20 @@ pub(super) fn run(
     Ok(story.summary.ending.into())
 }
 
-/// Carries out a plan and keeps what happens.
+/// Runs a plan and records its events.
 pub(super) fn listen<'a>(plan: &'a Plan, options: &Options, attention: &Attention) -> Story<'a> {
     let progress = &Progress::of_run(plan, options.until);
     Story::listen(plan, options, attention, &mut Watched { sink: Silence, progress })
 }
 
-/// Runs a plan and also records the fate of each message, which pictures of the run need.
+/// Runs a plan and also records whether each message was delivered, which diagrams need.
 pub(super) fn with_deliveries(plan: &Plan) -> Story<'_> {
     let progress = &Progress::of_run(plan, None);
     let options = Options { without_logs: true, ..Options::default() };
     Story::with_deliveries(plan, &options, &mut Watched { sink: Silence, progress })
 }
 
-/// A point in time that an option gives. Offsets count from where the times begin that are printed.
+/// Parses a time option. An offset is relative to `zero`, the origin of the printed timeline.
 pub(super) fn moment(
     option: &str,
     text: Option<&String>,
@@ -79,6 +79,6 @@ pub(super) fn moment(
     }
     let text = text.map_or("", String::as_str);
     let end = story.ended.since(zero).as_millis();
-    let message = format!("`{option} {text}`: the run is over by then");
-    Err(CliError::Usage(message, format!("it ends at +{}.{:03}s", end / 1_000, end % 1_000)))
+    let message = format!("`{option} {text}` is after the end of the run");
+    Err(CliError::Usage(message, format!("the run ends at +{}.{:03}s", end / 1_000, end % 1_000)))
 }

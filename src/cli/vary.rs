@@ -1,9 +1,9 @@
-//! `--vary` and `--without-each`: the same with several values of a key, or without each of several rules.
+//! `--vary` and `--without-each`, which repeat a command with different settings or version rules.
 
 use crate::cli::error::{CliError, CliResult};
 use sim_store::rules::{Rule, Version};
 
-/// The key and the values of `KEY=A,B,C`.
+/// Splits `KEY=A,B,C` into the key and its values.
 pub(super) fn varied(vary: &str) -> CliResult<(&str, Vec<&str>)> {
     let (key, values) = vary.split_once('=').unwrap_or((vary, ""));
     let values: Vec<&str> = values.split(',').map(str::trim).collect();
@@ -15,7 +15,8 @@ pub(super) fn varied(vary: &str) -> CliResult<(&str, Vec<&str>)> {
     Ok((key.trim(), values))
 }
 
-/// Each rule of a version behind a `-`, and the key that leaves it out beside those that are left out already.
+/// Returns a label (`-RULE`) and a `cluster.rules` override for each rule of `version`. Each
+/// override disables that rule in addition to the scenario's own changes.
 pub(super) fn without_each(version: Version) -> CliResult<Vec<(String, String)>> {
     let changes = version
         .changes()
@@ -30,8 +31,8 @@ pub(super) fn without_each(version: Version) -> CliResult<Vec<(String, String)>>
     };
     let keys: Vec<(String, String)> = rules.map(key).collect();
     if keys.is_empty() {
-        let message = format!("{} has no rules that could be left out", version.title());
-        return Err(CliError::usage(message, "`--as` chooses another version"));
+        let message = format!("{} has no version rules to disable", version.title());
+        return Err(CliError::usage(message, "select a later version with `--as`"));
     }
     Ok(keys)
 }

@@ -1,4 +1,4 @@
-//! `sim verify`: carries out a scenario on real servers, and shows where they and the simulator differ.
+//! `sim verify`: runs a scenario on real servers and reports where the simulator differs.
 
 use std::io;
 
@@ -19,7 +19,7 @@ impl From<RealError> for CliError {
     fn from(error: RealError) -> CliError {
         let hint = match &error {
             RealError::NoServer { .. } | RealError::CannotRun { .. } => {
-                "`--server` names a redis-server or valkey-server, for example /usr/bin/redis-server"
+                "`--server` must be a redis-server or valkey-server, for example /usr/bin/redis-server"
             }
             _ => "",
         };
@@ -31,25 +31,26 @@ pub(super) fn run(args: &VerifyArgs, out: &mut dyn io::Write) -> CliResult {
     let mut plan = load_to_run(&args.scenario)?;
     let source = plan.source.clone();
     let reject = |diagnostics| CliError::Rejected(Box::new(Rejected { source, diagnostics }));
-    // Only an observer that sees into all nodes can judge them.
+    // Invariants need access to the internal state of every node, which real servers do not
+    // provide.
     plan.steps.retain(|planned| !matches!(planned.step, Step::ExpectInvariants(_)));
     let mistakes = impossible(&plan);
     if !mistakes.is_empty() {
         return Err(reject(mistakes));
     }
     if let Some(keep) = &args.keep {
-        // A server would also load the nodes.conf and the data of the earlier run.
+        // Otherwise the servers would load the nodes.conf and data files of an earlier run.
         let mut directories = (0..args.runs).map(|index| run_directory(keep, index.into()));
         directories.try_for_each(|directory| output::check_unused(&directory))?;
     }
     let program = ServerProgram::ask(&args.server)?;
     let client = args.cli.clone().or_else(|| program.client()).ok_or_else(|| {
-        let message = format!("there is no redis-cli beside {}", program.path.display());
-        CliError::usage(message, "`--cli` names one")
+        let message = format!("no redis-cli found next to {}", program.path.display());
+        CliError::usage(message, "pass its path with `--cli`")
     })?;
     if let Some(address) = plan.nodes.iter().map(|node| node.address).find(|it| it.ip() != HOME) {
         tell(&[format!(
-            "the real servers are all on this machine: {address} stands for a port of 127.0.0.1"
+            "real servers all run on this machine, so {address} is mapped to a port on 127.0.0.1"
         )]);
     }
     let runs = usize::from(args.runs);

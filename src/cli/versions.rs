@@ -1,4 +1,4 @@
-//! `sim versions`: the versions that nodes can be, and the rules in which they differ.
+//! `sim versions`: lists the modelled versions and the rules in which they differ.
 
 use std::io;
 
@@ -25,7 +25,7 @@ pub(super) fn run(args: &VersionsArgs, out: &mut dyn io::Write) -> CliResult {
         [(name, version)] => {
             writeln!(
                 out,
-                "{name} is {}. Its rules that Redis 6.2.3 does not have:",
+                "{name} is {}. Rules added since Redis 6.2.3:",
                 version.title()
             )?;
             write_rules(out, |rule| version.has(rule))?;
@@ -41,14 +41,14 @@ pub(super) fn run(args: &VersionsArgs, out: &mut dyn io::Write) -> CliResult {
             for (name, version) in Version::ALL {
                 writeln!(out, "{name:<12}{}", version.title())?;
             }
-            writeln!(out, "\nRules that Redis 6.2.3 does not have:")?;
+            writeln!(out, "\nRules added since Redis 6.2.3:")?;
             write_rules(out, |_| true)?;
         }
     }
     Ok(ExitStatus::Fine)
 }
 
-/// Which weaknesses each version has: a table with a line for each.
+/// Prints a table of which weaknesses reproduce on each version.
 fn weaknesses(out: &mut dyn io::Write) -> CliResult {
     const WIDTH: usize = 36;
     let names = Version::ALL.map(|(name, _)| name);
@@ -58,7 +58,7 @@ fn weaknesses(out: &mut dyn io::Write) -> CliResult {
         let name = shipped.name();
         let shows = |version: &&str| shows(&shipped, version);
         let shown = names.par_iter().map(shows).collect::<Result<Vec<bool>, _>>()?;
-        let words = shown.iter().map(|shows| if *shows { "  alive     " } else { "  gone      " });
+        let words = shown.iter().map(|shows| if *shows { "  present   " } else { "  absent    " });
         let name = name.trim_start_matches("found/");
         writeln!(out, "{name:WIDTH$}{}", words.collect::<String>().trim_end())?;
         out.flush()?;
@@ -66,7 +66,7 @@ fn weaknesses(out: &mut dyn io::Write) -> CliResult {
     Ok(ExitStatus::Fine)
 }
 
-/// Whether a weakness shows on a version with any of a few seeds. Only the invariant that it breaks is asked for.
+/// Returns true if a weakness violates its invariant on `version` with any of a few seeds.
 fn shows(shipped: &Shipped, version: &str) -> CliResult<bool> {
     const SEEDS: u64 = 5;
     let overrides = [version_key(version)];
@@ -79,8 +79,8 @@ fn shows(shipped: &Shipped, version: &str) -> CliResult<bool> {
     }))
 }
 
-/// Leaves out of a scenario what is expected of nodes, but not the invariants that have to hold: with other rules the same
-/// weakness may come to other figures.
+/// Removes every assertion except those on invariants. On another version, the same weakness may
+/// produce different epochs, roles or counts.
 pub(super) fn judge_by_invariants(plan: &mut Plan) {
     plan.steps.retain(|planned| {
         !matches!(
@@ -101,7 +101,7 @@ pub(super) fn named(text: &str) -> CliResult<(&'static str, Version)> {
     Ok((resolved.name, resolved.version))
 }
 
-/// Those rules with their sentences, each line as wide as the terminal at most.
+/// Prints the selected rules and their descriptions, wrapped to the terminal width.
 fn write_rules(out: &mut dyn io::Write, is_wanted: impl Fn(Rule) -> bool) -> io::Result<()> {
     let wanted: Vec<Rule> = Rule::ALL.iter().copied().filter(|rule| is_wanted(*rule)).collect();
     if wanted.is_empty() {

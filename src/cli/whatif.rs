@@ -1,4 +1,4 @@
-//! `sim whatif`: what a fault would do to a cluster that there is.
+//! `sim whatif`: predicts how a fault would affect an existing cluster.
 
 use std::io;
 use std::path::Path;
@@ -20,9 +20,10 @@ use sim_tools::report::whatif::{
 };
 use sim_tools::whatif::{Answer, Bench, Each, WhatifQuestion, as_typed};
 
-/// How often a fault is tried.
+/// The default number of runs.
 const RUNS: u32 = 100;
-/// The same of each of several, so that the answer does not take minutes.
+/// The default number of runs per case when comparing several, which keeps the total time
+/// reasonable.
 const RUNS_OF_EACH: u32 = 40;
 
 pub(super) fn run(
@@ -39,7 +40,8 @@ pub(super) fn run(
     let cluster = match draft::read_all(&files, |texts| read_as_it_is(texts[0].1)) {
         Ok(cluster) => cluster,
         Err(rejected) => {
-            // What is wrong with the cluster says more than that its listing is not whole.
+            // If the cluster is already down, that is more useful to report than an incomplete
+            // listing.
             let diagnosis = draft::read_all(&files, Diagnosis::read);
             return match diagnosis {
                 Ok(known)
@@ -72,7 +74,7 @@ pub(super) fn run(
     }
     match question.settings(&files) {
         Ok(plan) => tell(&plan.notes),
-        // Only this error is safe to print: those of later loads would quote the file.
+        // Report this error now, because errors from later loads would quote the outside file.
         Err(rejected) if files.has_read_outside() => return Err(CliError::Rejected(rejected)),
         // The settings may still be valid with the values of `--vary`.
         Err(_) => {}
@@ -80,8 +82,8 @@ pub(super) fn run(
     let asked = WhatifRun { args, question: &question, pool: &pool };
     match (question.each(), &args.vary) {
         (Some(_), Some(vary)) => {
-            let message = format!("`--vary {vary}` has no place beside `each`");
-            Err(CliError::usage(message, "ask about one of them"))
+            let message = format!("`--vary {vary}` cannot be combined with `each`");
+            Err(CliError::usage(message, "name a single host, zone or master instead"))
         }
         (Some(each), None) => asked.each(each, out, err),
         (None, Some(vary)) => {
@@ -99,30 +101,30 @@ pub(super) fn run(
     }
 }
 
-/// Whether the question names the version of the nodes, or several of them.
+/// Returns true if `--as`, `--set` or `--vary` selects the version.
 fn says_version(args: &WhatifArgs) -> bool {
     let is_version =
         |pair: &String| pair.split('=').next().is_some_and(|key| key.trim() == "cluster.version");
     args.version.is_some() || args.set.iter().chain(&args.vary).any(is_version)
 }
 
-/// Each run has another seed, so `--set seed` would mislead.
+/// Rejects `--set seed=N`, which would be ignored because each run has its own seed.
 fn seeds_are_not_set(args: &WhatifArgs) -> CliResult<()> {
     let is_seed = |pair: &&String| pair.split('=').next().is_some_and(|key| key.trim() == "seed");
     match args.set.iter().chain(&args.vary).find(is_seed) {
         Some(pair) => {
-            let message = format!("`{pair}` has no effect: each run has a seed of its own");
-            Err(CliError::usage(message, "`--runs` says how many there are"))
+            let message = format!("`{pair}` has no effect, because each run has its own seed");
+            Err(CliError::usage(message, "use `--runs` to set the number of runs"))
         }
         None => Ok(()),
     }
 }
 
-/// `a=10.0.0.1,10.0.0.2`
+/// Parses a `--zone` value such as `a=10.0.0.1,10.0.0.2`.
 fn read_zone(text: &str) -> CliResult<(String, Vec<String>)> {
     let (zone, hosts) = text.split_once('=').unwrap_or_default();
     if zone.is_empty() || hosts.is_empty() {
-        let message = format!("`--zone {text}` names no zone and its hosts");
+        let message = format!("invalid zone `{text}`: expected NAME=HOST,HOST");
         return Err(CliError::usage(message, "for example `--zone a=10.0.0.1,10.0.1.*`"));
     }
     Ok((zone.to_owned(), hosts.split(',').map(str::to_owned).collect()))
@@ -135,7 +137,8 @@ struct WhatifRun<'a> {
 }
 
 impl WhatifRun<'_> {
-    /// Has runs made, with a line on the terminal that says how many of them are done, and of how many if that is known.
+    /// Calls `answer` with a thread pool while showing progress. `all` is the total number of runs,
+    /// if it is known.
     fn on_bench<T>(&self, all: Option<usize>, answer: impl FnOnce(&Bench<'_>) -> T) -> T {
         let progress = Progress::start(move |done| match all {
             Some(all) => format!("{done} of {all} runs"),
@@ -172,7 +175,8 @@ impl WhatifRun<'_> {
         Ok(ExitStatus::Fine)
     }
 
-    /// Validates all questions, tries each, and prints the answers. `table` prints them as text.
+    /// Validates all questions, simulates each, and prints the results. `table` renders the text
+    /// format.
     fn try_all(
         &self,
         questions: Vec<(String, WhatifQuestion<'_>)>,
@@ -203,8 +207,8 @@ impl WhatifRun<'_> {
     fn each(&self, each: Each, out: &mut dyn io::Write, err: &mut dyn io::Write) -> CliResult {
         let cases = self.question.cases(each);
         if cases.is_empty() {
-            let message = format!("there is no {} to try", each.word());
-            return Err(CliError::usage(message, "`--zone a=10.0.0.1,10.0.1.*` names one"));
+            let message = format!("the cluster has no {} to test", each.word());
+            return Err(CliError::usage(message, "define a zone with `--zone a=10.0.0.1,10.0.1.*`"));
         }
         let (kind, nodes) = (each.word(), name(&self.args.nodes));
         let ask = |faults: &[String]| format!("sim whatif {nodes} \"{}\"", faults.join("\" \""));
@@ -223,7 +227,7 @@ impl WhatifRun<'_> {
         })
     }
 
-    /// Asks once with each of these settings.
+    /// Simulates the fault once for each setting and prints a comparison.
     fn compare(
         &self,
         key: &str,
@@ -250,7 +254,7 @@ impl WhatifRun<'_> {
     }
 }
 
-/// Shows what went wrong with a run itself, such as a fault that has hit no node.
+/// Prints an error in the run itself, such as a fault that matched no node.
 fn tell_failure(answer: &Answer, err: &mut dyn io::Write) -> ExitStatus {
     match answer.trial.failure() {
         Some(failure) => {

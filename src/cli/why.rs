@@ -1,4 +1,4 @@
-//! `sim why`: says why something is so in a scenario, or why it is not, or what there is to ask.
+//! `sim why`: explains why an event did or did not happen, or suggests questions.
 
 use std::io;
 
@@ -17,7 +17,7 @@ pub(super) fn run(args: &WhyArgs, out: &mut dyn io::Write) -> CliResult {
     let plan = load_to_run(&args.scenario)?;
     let Some(asked) = &args.question else { return offer(args, &plan, out) };
     let question = Question::parse(asked, &plan).map_err(CliError::Rejected)?;
-    // A mistake in a time is said before anything runs.
+    // Validate the time before running the scenario.
     time("--at", args.at.as_ref(), &plan)?;
     let answer = match (find(args, &plan, &question)?, question.milder()) {
         (Err(_), Some(milder)) => find(args, &plan, &milder)?,
@@ -33,7 +33,7 @@ pub(super) fn run(args: &WhyArgs, out: &mut dyn io::Write) -> CliResult {
     Ok(ExitStatus::Fine)
 }
 
-/// Runs the scenario and looks for the answer there.
+/// Runs the scenario and answers the question from its recorded events.
 fn find(args: &WhyArgs, plan: &Plan, question: &Question) -> CliResult<Result<Answer, NoAnswer>> {
     let judged = matches!(question, Question::Broken(_));
     let options = Options { without_logs: true, judged, ..Options::default() };
@@ -42,7 +42,7 @@ fn find(args: &WhyArgs, plan: &Plan, question: &Question) -> CliResult<Result<An
     Ok(answer(&story, question, at))
 }
 
-/// Lists what there is to ask.
+/// Prints questions that can be asked about this run.
 fn offer(args: &WhyArgs, plan: &Plan, out: &mut dyn io::Write) -> CliResult {
     let needs_question = match (&args.at, args.format) {
         (Some(_), _) => Some("`--at`"),
@@ -50,7 +50,7 @@ fn offer(args: &WhyArgs, plan: &Plan, out: &mut dyn io::Write) -> CliResult {
         _ => None,
     };
     if let Some(option) = needs_question {
-        let hint = "`sim why FILE` alone lists what there is to ask".to_owned();
+        let hint = "run `sim why FILE` without options to list possible questions".to_owned();
         return Err(CliError::Usage(format!("{option} needs a question"), hint));
     }
     let options = Options { without_logs: true, judged: true, ..Options::default() };

@@ -1,29 +1,30 @@
-//! Which virtual time it is while the clock on the wall goes on.
+//! Maps wall-clock time to virtual time.
 
 use std::time::Duration;
 
 use sim_store::time::{Span, Time};
 
-/// How fast virtual time passes.
+/// How fast virtual time advances.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Speed {
-    /// As fast as on the wall.
+    /// At the speed of the wall clock.
     #[default]
     Real,
-    /// As fast as the machine can.
+    /// As fast as possible.
     Max,
-    /// Only while a client waits for a reply, and when the control port is told to wait.
+    /// Only while a client waits for a reply, or during `SIM wait`.
     Step,
 }
 
-/// With the greatest speed, so much time passes between two looks at the clients.
+/// The virtual time simulated between two socket polls at [`Speed::Max`].
 const LEAP: Span = Span::millis(100);
 
-/// The clock of a virtual cluster. It is told how long the program has run, and has no clock of its own.
+/// The clock of a served cluster. Callers pass in the elapsed wall-clock time, so it can be tested
+/// without sleeping.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct VirtualClock {
     pub(super) speed: Speed,
-    /// At this virtual time the program had run for so long.
+    /// A virtual time and the elapsed wall-clock time that it corresponds to.
     set: (Time, Duration),
 }
 
@@ -32,12 +33,12 @@ impl VirtualClock {
         VirtualClock { speed, set: (now, ran) }
     }
 
-    /// Virtual time goes on from here.
+    /// Anchors the virtual time `now` to the current wall-clock time.
     pub(super) fn set(&mut self, now: Time, ran: Duration) {
         self.set = (now, ran);
     }
 
-    /// Until when time has to pass now.
+    /// Returns the virtual time that the simulation should advance to.
     pub(super) fn due(&self, now: Time, ran: Duration) -> Time {
         match self.speed {
             Speed::Real => self.on_the_wall(ran),
@@ -52,7 +53,7 @@ impl VirtualClock {
         set + Span(passed)
     }
 
-    /// How long the program can sleep until something is due at this time.
+    /// Returns how long the server can sleep before `event` is due.
     pub(super) fn until(&self, event: Time, ran: Duration) -> Duration {
         match self.speed {
             Speed::Real => Duration::from_micros(event.0.saturating_sub(self.on_the_wall(ran).0)),

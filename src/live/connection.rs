@@ -1,4 +1,4 @@
-//! A connection of a real client: bytes in, bytes out, and how many of them are taken.
+//! Buffering and flow control for the connection of a real client.
 
 use std::io::{ErrorKind, Read as _, Write as _};
 
@@ -8,35 +8,34 @@ use sim_engine::codec::{ProtocolError, Requests, write_frame};
 use sim_store::resp::Args;
 use sim_store::resp3::Frame;
 
-/// From a client that does not read its replies, nothing more is read when it has so much to read.
+/// Reading from a client stops while it has more than this many bytes of unsent replies.
 const OUTPUT_MAX: usize = 1 << 20;
-/// So much is read from a client before others have their turn.
+/// The maximum number of bytes read from one client per turn of the event loop.
 const INPUT_TURN: usize = 64 << 10;
-/// No command has more bytes than this, or the client is cut off.
+/// The maximum size of a command. A client that exceeds it is disconnected.
 const COMMAND_MAX: usize = 64 << 20;
-/// And so many commands are taken. Each may have a long reply.
+/// The maximum number of commands parsed per turn, since each may produce a large reply.
 const COMMANDS_TURN: usize = 256;
 
-/// A connection.
 #[derive(Debug)]
 pub(super) struct RealConnection {
     pub(super) stream: TcpStream,
     requests: Requests,
     out: Vec<u8>,
     written: usize,
-    /// The number of commands that await their reply.
+    /// The number of commands waiting for a reply.
     pub(super) pending: usize,
-    /// The client has said all that it will say.
+    /// Whether the client has closed its side of the connection.
     pub(super) has_ended: bool,
-    /// It is closed as soon as all is written.
+    /// Whether to close the connection once the output is flushed.
     pub(super) closes: bool,
-    /// There is more to read than was taken.
+    /// Whether the socket may still have data to read.
     pub(super) is_unread: bool,
-    /// More commands have come than were taken.
+    /// Whether the input buffer holds complete commands that have not been parsed yet.
     has_backlog: bool,
-    /// The system has said that the client closes the connection, or that it is broken.
+    /// Whether the poller reported a hang-up or an error.
     pub(super) hangs_up: bool,
-    /// It is known that there may be something to write.
+    /// Whether the connection is already queued for flushing.
     pub(super) is_touched: bool,
 }
 
@@ -57,7 +56,8 @@ impl RealConnection {
         }
     }
 
-    /// Reads the commands that have come. Says why what follows them is none, if there is such a thing.
+    /// Reads available commands into `commands`. Returns a protocol error if the input after them
+    /// is malformed.
     pub(super) fn read(
         &mut self,
         buffer: &mut [u8],
@@ -71,7 +71,8 @@ impl RealConnection {
                 Ok(count) => {
                     taken += count;
                     self.requests.push(&buffer[..count]);
-                    // A read that does not fill the buffer has taken all that was there. Only an end would still show.
+                    // A short read has drained the socket. Read again only to pick up a reported
+                    // EOF.
                     if count == buffer.len() || self.hangs_up {
                         continue;
                     }
@@ -104,12 +105,13 @@ impl RealConnection {
         write_frame(frame, &mut self.out);
     }
 
-    /// Whether the client takes more output than it has, so that more can be read from it.
+    /// Returns true if the output buffer is small enough to accept more commands.
     pub(super) fn has_room(&self) -> bool {
         self.out.len() - self.written <= OUTPUT_MAX
     }
 
-    /// Writes what the client takes. Says whether the connection is to be kept.
+    /// Flushes as much output as the socket accepts. Returns false if the connection should be
+    /// closed.
     pub(super) fn write(&mut self) -> bool {
         while self.written < self.out.len() {
             match self.stream.write(&self.out[self.written..]) {

@@ -1,59 +1,56 @@
-//! The control port: `SIM` and a step of a scenario, or one of a few words of its own.
+//! Parses control-port commands: `SIM` followed by a scenario step or a built-in subcommand.
 
 use sim_store::resp::Args;
 
-/// What is said on the control port.
+/// A command on the control port.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum ControlCommand {
-    /// A step of a scenario.
+    /// Runs a scenario step.
     Step(String),
-    /// The answer comes as soon as this is so, while time follows the clock on the wall.
+    /// Replies once the condition holds, without fast-forwarding virtual time.
     Watch(String),
-    /// The cluster is as it was in the beginning.
+    /// Resets the cluster to its initial state.
     Reset,
-    /// The session as a scenario: with what clients said, or without.
+    /// Returns the session as a scenario. The flag includes the clients' commands.
     Scenario(bool),
-    /// Why something is so.
+    /// Explains an event, like `sim why`.
     Why(String),
-    /// What has happened.
     Timeline,
-    /// What a node has logged.
+    /// Returns a node's log.
     Log(String),
-    /// The nodes with their ports and what they do.
+    /// Lists the nodes with their addresses and process states.
     Nodes,
-    /// The virtual time since the beginning.
+    /// Returns the virtual time since the start of the session.
     Time,
-    /// The fingerprint of what has happened.
+    /// Returns the fingerprint of the session so far.
     Fingerprint,
-    /// What can be said.
     Help,
-    /// What clients ask to find out whether a server is there.
     Ping,
-    /// What clients say about themselves when they connect.
+    /// CLIENT or SELECT, which client libraries send on connecting. Both are ignored.
     Introduction,
-    /// A client asks for a version of the protocol.
+    /// HELLO with the requested protocol version.
     Hello(i64),
-    /// The server ends.
+    /// Stops the server.
     Shutdown,
 }
 
 pub(super) const HELP: &str = "\
-SIM kill 7002 for 30s                 any step of a scenario (`sim help steps`), done at once
-SIM wait until cluster ok within 30s  time jumps until it is so; without `within`, 5 minutes at most
-SIM expect 7001 sees 7000 fail        OK, or an error that says what is so instead
-SIM WATCH cluster ok                  the answer comes when it is so; time follows the wall
-SIM RESET                             the cluster as it was in the beginning
-SIM WHY [question]                    why something is so
-SIM TIMELINE                          what has happened
-SIM LOG 7001                          what a node has logged
-SIM NODES, SIM TIME, SIM FINGERPRINT  the nodes, the virtual time, one number for all that happened
-SIM SCENARIO [BARE]                   the session as a scenario file; BARE leaves out what clients said
-SIM SHUTDOWN                          the server ends";
+SIM kill 7002 for 30s                 run any scenario step (see `sim help steps`)
+SIM wait until cluster ok within 30s  fast-forward until a condition holds (default limit: 5 minutes)
+SIM expect 7001 sees 7000 fail        reply OK, or an error that shows the actual state
+SIM WATCH cluster ok                  block until a condition holds, without fast-forwarding
+SIM RESET                             reset the cluster to its initial state
+SIM WHY [question]                    explain why an event did or did not happen
+SIM TIMELINE                          list the events so far
+SIM LOG 7001                          show a node's log
+SIM NODES, SIM TIME, SIM FINGERPRINT  show the nodes, the virtual time, or the fingerprint
+SIM SCENARIO [BARE]                   export the session as a scenario; BARE omits client commands
+SIM SHUTDOWN                          stop the server";
 
-/// Reads a command.
+/// Parses a control-port command.
 ///
 /// # Errors
-/// If it is none of these, with what would be one, behind the code of the error.
+/// Returns a RESP error message, starting with its error code, if the command is not supported.
 pub(super) fn order(args: &Args) -> Result<ControlCommand, String> {
     let words: Vec<String> =
         args.iter().map(|word| String::from_utf8_lossy(word).into_owned()).collect();
@@ -72,7 +69,7 @@ pub(super) fn order(args: &Args) -> Result<ControlCommand, String> {
         "SIM" => {}
         _ => {
             let text =
-                "ERR this is the control port: say SIM and a step of a scenario, or SIM HELP";
+                "ERR this is the control port: send SIM followed by a scenario step, or SIM HELP";
             return Err(text.to_owned());
         }
     }
@@ -94,7 +91,7 @@ pub(super) fn order(args: &Args) -> Result<ControlCommand, String> {
         ("SHUTDOWN", "") => ControlCommand::Shutdown,
         ("WHY", _) => ControlCommand::Why(match rest.is_empty() {
             true => rest,
-            // A question in plain words begins with "why".
+            // Keep the leading "why" of a natural-language question.
             false if rest.starts_with("did ") || rest.starts_with("was ") => line,
             false => rest,
         }),
@@ -104,7 +101,7 @@ pub(super) fn order(args: &Args) -> Result<ControlCommand, String> {
     })
 }
 
-/// A word of several, in quotes if it would be more than one.
+/// Quotes an argument if it is empty or contains whitespace.
 fn word_of(word: &str) -> String {
     match word.contains(char::is_whitespace) || word.is_empty() {
         true => format!("\"{}\"", word.replace('\\', "\\\\").replace('"', "\\\"")),

@@ -1,10 +1,10 @@
-//! A virtual cluster that real clients talk to: its nodes listen at real ports of this machine.
+//! Serves a virtual cluster to real clients on real TCP ports.
 //!
-//! One thread does everything. Virtual time follows the clock on the wall, but runs ahead while a client waits for a
-//! reply, so that replies come at once; then it stands still until the wall has caught up. Nothing outside can see the
-//! difference.
+//! The server is single-threaded. Virtual time follows the wall clock, but runs slightly ahead
+//! while a client waits for a reply, so that replies are not delayed. It then stops until the wall
+//! clock catches up, which clients cannot observe.
 //!
-//! *Architecture invariant:* what happens in the cluster is decided in [`LiveSession`]. Here are only sockets and the clock.
+//! This module handles only sockets and the clock. All cluster behaviour is in [`LiveSession`].
 
 mod clock;
 mod connection;

@@ -7,11 +7,12 @@ use sim_engine::codec::{Requests, bus};
 use sim_store::id::{Endpoint, Ids};
 use sim_tools::real::allowlist::{Allowlist, NotAllowed};
 
-/// Applies the [`Allowlist`] to commands and to bus packets. A real server connects to any address in the gossip.
+/// Applies the [`Allowlist`] to commands and bus packets. Packets need checking because a real
+/// server connects to any address that it finds in gossip.
 #[derive(Debug, Default)]
 pub(super) struct OutboundCheck {
     allowlist: Allowlist,
-    /// The addresses that real servers have sent themselves. Virtual nodes may repeat them.
+    /// Addresses that real servers have announced themselves, which virtual nodes may repeat.
     learned: BTreeSet<Endpoint>,
 }
 
@@ -20,7 +21,7 @@ impl OutboundCheck {
         OutboundCheck { allowlist: Allowlist::new(nodes), learned: BTreeSet::new() }
     }
 
-    /// Notes the addresses in a packet from a real server.
+    /// Records the addresses in a packet from a real server.
     pub(super) fn learn(&mut self, packet: &[u8]) {
         self.learned.extend(endpoints(packet));
     }
@@ -30,7 +31,7 @@ impl OutboundCheck {
         endpoints(packet).into_iter().filter(is_new).try_for_each(|it| self.allowlist.endpoint(it))
     }
 
-    /// Checks an encoded command. A message of a virtual client or node always holds a whole one.
+    /// Checks an encoded message, which must consist of complete commands.
     pub(super) fn command(&self, message: &[u8]) -> Result<(), NotAllowed> {
         let mut requests = Requests::default();
         requests.push(message);

@@ -1,7 +1,7 @@
-//! Real servers that are nodes of the virtual cluster: their connections with the others.
+//! Connects real servers to the virtual nodes of a mixed cluster.
 //!
-//! The bus port of each virtual node is a real port for them, and what a virtual node sends to one of them goes to its
-//! real port. Messages are cut out of the streams here; what they mean is decided elsewhere.
+//! Each virtual node gets a real bus port, and messages addressed to a real server are written to
+//! its socket. This module only frames the byte streams; the session interprets the messages.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, ErrorKind, Read as _, Write as _};
@@ -21,12 +21,12 @@ use sim_engine::world::remote::{RemoteAct, RemoteEvent, RemoteLink};
 use sim_store::id::{Endpoint, NodeId};
 use sim_store::resp::Args;
 
-/// A server that sends or leaves unread so much is cut off.
+/// The maximum size of an input or output buffer. A server that exceeds it is disconnected.
 const UNREAD_MAX: usize = 64 << 20;
-/// So much is read from a server before others have their turn.
+/// The maximum number of bytes read from one server per turn of the event loop.
 const INPUT_TURN: usize = 1 << 20;
 
-/// The real servers, and their connections.
+/// The real servers in the cluster and their connections to virtual nodes.
 #[derive(Debug, Default)]
 pub(super) struct RealPeers {
     servers: Vec<(NodeNo, SocketAddr)>,
@@ -34,7 +34,7 @@ pub(super) struct RealPeers {
     ports: BTreeMap<Token, (NodeNo, RealPort)>,
     connections: BTreeMap<Token, PeerConnection>,
     tokens: BTreeMap<RemoteLink, Token>,
-    /// Connections on which more has come than was taken.
+    /// Connections that may still have data to read.
     unread: BTreeSet<Token>,
     outbound: OutboundCheck,
 }
@@ -47,17 +47,16 @@ struct PeerConnection {
     out: Vec<u8>,
 }
 
-/// Where a connection stands.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum PeerState {
-    /// It goes to the bus port of this node, and it is not known yet from which server.
+    /// Accepted on this node's bus port. The sender is unknown until its first packet arrives.
     Unknown(NodeNo),
-    /// The server has not accepted it yet.
+    /// Connecting to a real server.
     Dialling(RemoteLink),
     Open(RemoteLink),
 }
 
-/// What has come of a message that is not complete.
+/// The buffer for a partially received message.
 #[derive(Debug)]
 enum StreamIn {
     Packets(Vec<u8>),
@@ -65,7 +64,8 @@ enum StreamIn {
 }
 
 impl StreamIn {
-    /// Takes bytes, and cuts the messages out that are complete. False if they are none.
+    /// Buffers `bytes` and moves complete messages to `messages`. Returns false if the stream is
+    /// malformed.
     fn push(&mut self, bytes: &[u8], messages: &mut Vec<Vec<u8>>) -> bool {
         match self {
             StreamIn::Packets(buffer) => {
@@ -118,10 +118,10 @@ impl PeerConnection {
         }
     }
 
-    /// Reads messages that are there. Says whether there may be more.
+    /// Reads the available messages. Returns true if the socket may have more data.
     ///
     /// # Errors
-    /// If the connection is over.
+    /// Returns an error if the connection is closed or the stream is malformed.
     fn read(&mut self, messages: &mut Vec<Vec<u8>>) -> io::Result<bool> {
         let (mut buffer, mut taken) = ([0; 16 << 10], 0);
         while taken < INPUT_TURN {
@@ -137,7 +137,8 @@ impl PeerConnection {
         Ok(true)
     }
 
-    /// Writes what the server takes. Says whether the connection goes on.
+    /// Flushes as much output as the socket accepts. Returns false if the connection should be
+    /// closed.
     fn write(&mut self) -> bool {
         while !self.out.is_empty() {
             match self.stream.write(&self.out) {
@@ -153,7 +154,8 @@ impl PeerConnection {
 }
 
 impl RealPeers {
-    /// The real servers of a session. Ports get tokens from `first` on.
+    /// Collects the real servers of a session. Bus ports are assigned poll tokens starting at
+    /// `first`.
     pub(super) fn of(session: &LiveSession<'_>, first: usize) -> RealPeers {
         let nodes = || (0..).map(NodeNo).zip(&session.plan().nodes);
         let servers: Vec<(NodeNo, SocketAddr)> =
@@ -176,12 +178,13 @@ impl RealPeers {
         self.servers.is_empty()
     }
 
-    /// Whether a node is a real server.
+    /// Returns true if `node` is a real server.
     pub(super) fn has(&self, node: NodeNo) -> bool {
         self.servers.iter().any(|(server, _)| *server == node)
     }
 
-    /// Why a command of a client cannot be done that a virtual node would do, if it cannot.
+    /// Returns an error message if `command` would make a virtual node replicate a real server,
+    /// which is not modelled.
     pub(super) fn refusal(&self, session: &LiveSession<'_>, command: &Args) -> Option<String> {
         let [cluster, replicate, master] = command.as_slice() else { return None };
         let is_asked = cluster.eq_ignore_ascii_case(b"cluster")
@@ -192,10 +195,10 @@ impl RealPeers {
         let master = NodeId::from_argument(master)?;
         let is_it = |(node, _): &&(NodeNo, SocketAddr)| session.id_of_server(*node) == Some(master);
         let (_, address) = self.servers.iter().find(is_it)?;
-        Some(format!("{address} is a real server, and replication from one is not modelled"))
+        Some(format!("{address} is a real server, and replicating from one is not modelled"))
     }
 
-    /// Lets the bus ports be as those of the virtual nodes are.
+    /// Updates each real bus port to match the state of its virtual node.
     pub(super) fn set_ports(
         &mut self,
         session: &LiveSession<'_>,
@@ -213,7 +216,7 @@ impl RealPeers {
         Ok(())
     }
 
-    /// Something can be accepted, read or written. Says whether the token is one of these.
+    /// Handles a readiness event. Returns false if the token does not belong to a real server.
     pub(super) fn handle(
         &mut self,
         token: Token,
@@ -222,7 +225,7 @@ impl RealPeers {
         next_token: &mut usize,
     ) -> io::Result<bool> {
         if session.is_in_step() {
-            // Time jumps in a step, so real servers are handled after it.
+            // A step fast-forwards virtual time, so defer real servers until it ends.
             let is_peer = self.ports.contains_key(&token) || self.connections.contains_key(&token);
             self.unread.extend(is_peer.then_some(token));
             return Ok(is_peer);
@@ -273,7 +276,7 @@ impl RealPeers {
         Ok(true)
     }
 
-    /// Reads on where more has come than was taken.
+    /// Resumes reading from connections that reached their per-turn limit.
     pub(super) fn read_the_rest(
         &mut self,
         session: &mut LiveSession<'_>,
@@ -286,12 +289,13 @@ impl RealPeers {
         Ok(())
     }
 
-    /// Whether more has come than was taken.
+    /// Returns true if any connection may still have data to read.
     pub(super) fn has_unread(&self) -> bool {
         !self.unread.is_empty()
     }
 
-    /// The connection that a message came on. It is opened in the cluster when the first one says from which server it is.
+    /// Returns the simulated link for a connection. The link is opened on the first packet, which
+    /// identifies the sending server.
     fn link_of(
         &mut self,
         token: Token,
@@ -310,7 +314,7 @@ impl RealPeers {
         Some(link)
     }
 
-    /// Passes on what virtual nodes have sent to real servers.
+    /// Forwards the output of virtual nodes to the real servers.
     pub(super) fn pass_on(
         &mut self,
         session: &mut LiveSession<'_>,
@@ -350,7 +354,7 @@ impl RealPeers {
         Ok(())
     }
 
-    /// A real server has closed or refused a connection.
+    /// Closes the simulated link after a real server has closed or refused a connection.
     fn end(&mut self, token: Token, session: &mut LiveSession<'_>, registry: &Registry) {
         if let Some(link) = self.connections.get(&token).and_then(PeerConnection::link) {
             self.tokens.remove(&link);
@@ -361,12 +365,12 @@ impl RealPeers {
 
     fn forget(&mut self, token: Token, registry: &Registry) {
         if let Some(mut its) = self.connections.remove(&token) {
-            // What is closed right after this is not polled any more in any case.
+            // Closing the socket deregisters it anyway.
             let _ = registry.deregister(&mut its.stream);
         }
     }
 
-    /// All connections end, as the session does.
+    /// Drops all connections when the session is reset.
     pub(super) fn reset(&mut self) {
         self.connections.clear();
         self.tokens.clear();

@@ -1,4 +1,4 @@
-//! Real ports that are as the ports of virtual nodes are: open, refusing, or silent.
+//! Real TCP ports that mirror the state of a virtual node: open, refusing or unreachable.
 
 use std::io;
 use std::net::{SocketAddr, TcpListener as StdListener};
@@ -7,18 +7,17 @@ use mio::net::TcpListener;
 use mio::{Interest, Registry, Token};
 use socket2::{Domain, Protocol, Socket, Type};
 
-/// How the port of a node behaves.
+/// How a node's port responds to connection attempts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum PortState {
     /// Connections are accepted.
     Open,
-    /// No process listens: connections are refused.
+    /// The process is down, so connections are refused.
     Refusing,
-    /// The machine is gone: nothing answers.
+    /// The host is unreachable, so connection attempts time out.
     Silent,
 }
 
-/// A real port.
 #[derive(Debug)]
 pub(super) struct RealPort {
     pub(super) address: SocketAddr,
@@ -30,8 +29,8 @@ pub(super) struct RealPort {
 enum PortIs {
     Open(TcpListener),
     Closed,
-    /// The queue of the listener is full, so the kernel drops what asks for a connection.
-    Full(#[expect(dead_code, reason = "they keep the port as it is")] [Socket; 2]),
+    /// A listener with a full accept queue, which makes the kernel drop further SYNs.
+    Full(#[expect(dead_code, reason = "the sockets only need to stay open")] [Socket; 2]),
 }
 
 impl RealPort {
@@ -39,10 +38,10 @@ impl RealPort {
         RealPort { address, token, is: PortIs::Closed }
     }
 
-    /// Lets the port behave like this from now on.
+    /// Changes how the port responds.
     ///
     /// # Errors
-    /// If another program has it.
+    /// Returns an error if another process has bound the port.
     pub(super) fn set(&mut self, state: PortState, registry: &Registry) -> io::Result<()> {
         let is_so = match &self.is {
             PortIs::Open(_) => state == PortState::Open,
@@ -76,7 +75,7 @@ impl RealPort {
     }
 }
 
-/// A listener with room for one connection, and that connection.
+/// Creates a listener with the smallest backlog, and a connection that fills it.
 fn full(address: SocketAddr) -> io::Result<[Socket; 2]> {
     let socket = || Socket::new(Domain::for_address(address), Type::STREAM, Some(Protocol::TCP));
     let (listener, plug) = (socket()?, socket()?);
@@ -87,22 +86,23 @@ fn full(address: SocketAddr) -> io::Result<[Socket; 2]> {
     Ok([listener, plug])
 }
 
-/// The first of so many ports in a row that are free now, with one before them for control.
+/// Returns the first of `count` consecutive free ports. The port below it is also free, for use as
+/// the control port.
 ///
 /// # Errors
-/// If there are none.
+/// Returns an error if no such range is found.
 pub fn free_port(count: u16) -> io::Result<u16> {
     const TRIES: usize = 100;
     let is_free = |port: u16| StdListener::bind(("127.0.0.1", port)).is_ok();
     for _ in 0..TRIES {
-        // The kernel gives away ports from the upper half; those below are seldom in use.
+        // Pick from below the ephemeral range, where ports are rarely in use.
         let seed = StdListener::bind(("127.0.0.1", 0))?.local_addr()?.port();
         let first = 10_000 + seed % 12_000;
         if (first - 1..first + count).all(is_free) {
             return Ok(first);
         }
     }
-    Err(io::Error::new(io::ErrorKind::AddrInUse, "no free ports in a row"))
+    Err(io::Error::new(io::ErrorKind::AddrInUse, "no consecutive free ports"))
 }
 
 #[cfg(test)]

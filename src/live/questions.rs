@@ -1,4 +1,5 @@
-//! Questions about a session: it is done again from its recording, with an observer.
+//! Answers `SIM WHY`, `SIM TIMELINE` and `SIM LOG` by replaying the recorded session with an
+//! observer.
 
 use std::ops::ControlFlow;
 
@@ -13,18 +14,18 @@ use sim_runner::story::{Attention, Story, Timeline};
 use sim_scenario::diagnostic::Rejected;
 use sim_scenario::plan::Plan;
 
-/// Why there is no answer.
+/// Formats the first diagnostic as a one-line error.
 fn reason(rejected: &Rejected) -> String {
     let first = rejected.diagnostics.first();
     first.map_or_else(String::new, |mistake| format!("{}: {}", mistake.message, mistake.label))
 }
 
-/// What was printed, without colours.
+/// Converts a report to a string without ANSI colours.
 fn text(bytes: Vec<u8>) -> String {
     strip_str(&String::from_utf8_lossy(&bytes)).to_string()
 }
 
-/// `SIM WHY question`
+/// Answers `SIM WHY`, or suggests questions if `asked` is empty.
 pub(super) fn why(plan: &Plan, asked: &str) -> Result<String, String> {
     let mut out = Vec::new();
     let written = if asked.is_empty() {
@@ -47,7 +48,7 @@ pub(super) fn why(plan: &Plan, asked: &str) -> Result<String, String> {
     Ok(text(out))
 }
 
-/// `SIM TIMELINE`
+/// Answers `SIM TIMELINE`.
 pub(super) fn timeline(plan: &Plan) -> Result<String, String> {
     let options = Options { without_logs: true, ..Options::default() };
     let story = Story::listen(plan, &options, &Attention::default(), &mut Silence);
@@ -58,14 +59,14 @@ pub(super) fn timeline(plan: &Plan) -> Result<String, String> {
     Ok(text(out))
 }
 
-/// `SIM LOG node`: the plan ends with a step that shows the log.
+/// Answers `SIM LOG`. The last step of `plan` must be the one that prints the log.
 pub(super) fn log(plan: &Plan) -> String {
     let mut last = LastOutput::default();
     runner::run(plan, &Options::default(), &mut last);
     last.0
 }
 
-/// What the last command has printed.
+/// A sink that keeps only the output of the last command.
 #[derive(Debug, Default)]
 struct LastOutput(String);
 

@@ -1,4 +1,4 @@
-//! The loop: time passes, clients are read, replies are written.
+//! The event loop of `sim serve`: advances virtual time, reads requests and writes replies.
 
 mod answers;
 mod requests;
@@ -30,16 +30,17 @@ use sim_store::resp3::Frame;
 use sim_store::time::{Span, Time};
 use sim_tools::real::allowlist::NotAllowed;
 
-/// Virtual time may be so far ahead of the wall while a client waits for a reply.
+/// How far virtual time may run ahead of the wall clock while a client waits for a reply.
 const LEAD: Span = Span::millis(5);
-/// No client notices what happens in between while none waits: the world is looked after so often.
+/// The poll timeout when no client is waiting. Clients cannot observe the cluster between polls, so
+/// it may lag this much.
 const IDLE: Duration = Duration::from_millis(100);
-/// A real server in the cluster is answered within this time. It is also the most that passes before what it has said
-/// is looked at.
+/// The maximum virtual time simulated between polls when the cluster includes real servers, which
+/// bounds their latency.
 const PEERS: Span = Span::millis(20);
-/// How often conditions are looked at that a client watches.
+/// The interval at which watched conditions are evaluated.
 const WATCHES: Duration = Duration::from_millis(5);
-/// A control connection is not read while it has this many requests without a reply.
+/// Reading from a control connection stops while it has this many unanswered requests.
 const PIPELINE_MAX: usize = 1_024;
 const CONTROL: Token = Token(0);
 
@@ -54,47 +55,45 @@ pub enum ServeControl {
     Stop,
 }
 
-/// Why a cluster cannot be served.
+/// An error that prevents a cluster from being served.
 #[derive(Debug, thiserror::Error)]
 pub enum ServerError {
-    /// A port cannot be had.
-    #[error("port {} of {} cannot be opened: {source}", .address.port(), .address.ip())]
+    /// A port could not be bound.
+    #[error("cannot listen on port {} of {}: {source}", .address.port(), .address.ip())]
     Port {
-        /// The port.
         address: SocketAddr,
-        /// Why.
         source: io::Error,
     },
-    /// A node is not on this machine.
-    #[error("the node {0} has no address of this machine")]
+    /// A node's address does not belong to this machine.
+    #[error("node {0} does not have a local address")]
     Elsewhere(SocketAddr),
-    /// Other machines could reach a node, which nothing has allowed.
-    #[error("the node {0} can be reached by other machines")]
+    /// A node would be reachable from other machines, and `--bind` was not given.
+    #[error("node {0} would be reachable from other machines")]
     Exposed(SocketAddr),
-    /// Two nodes would listen at the same address.
-    #[error("two nodes have the port {0}")]
+    /// Two nodes would listen on the same address.
+    #[error("two nodes use port {0}")]
     Shared(u16),
-    /// A virtual node was about to send a real server something that is not allowed.
+    /// A virtual node tried to send a real server something that the allowlist forbids.
     #[error("{0}: {reason}", reason = .0.reason)]
     NotAllowed(#[from] NotAllowed),
-    /// The system refuses something.
+    /// A system call failed.
     #[error(transparent)]
     System(#[from] io::Error),
 }
 
-/// What a connection belongs to.
+/// The kind of peer on a connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum OtherEnd {
     Control,
-    /// A client of the cluster, by its number there.
+    /// A client of the cluster, with its ID in the session.
     Client(u32),
 }
 
-/// Something that is watched on the control port.
+/// A pending `SIM WATCH`, or a wait that follows the wall clock.
 #[derive(Debug)]
 struct WatchedUntil {
     connection: Token,
-    /// What it is, and how it was said. If there is none, only time is to pass.
+    /// The condition and its source text, or `None` for a plain delay.
     condition: Option<(SessionCondition, String)>,
     since: Time,
     until: Option<Time>,
@@ -114,27 +113,27 @@ pub struct LiveCluster<'a> {
     connections: BTreeMap<Token, (OtherEnd, RealConnection)>,
     clients: BTreeMap<u32, Token>,
     next_token: usize,
-    /// Connections that have something to write, or are to be closed.
+    /// Connections that need to be flushed or closed.
     touched: Vec<Token>,
-    /// Ports at which connections wait that could not be accepted.
+    /// Listeners whose last `accept` failed and must be retried.
     unaccepted: BTreeSet<Token>,
-    /// Connections that had more to say than was taken.
+    /// Connections that may still have data to read.
     unread: BTreeSet<Token>,
-    /// How many replies clients wait for.
+    /// The total number of replies that clients are waiting for.
     awaited: usize,
     watches: Vec<WatchedUntil>,
     queue: ControlQueue,
     buffer: Vec<u8>,
-    /// Room for the commands of one connection.
+    /// A reusable buffer for the commands read from one connection.
     commands: Vec<Args>,
     is_over: bool,
 }
 
 impl<'a> LiveCluster<'a> {
-    /// Opens the ports of a cluster. `begin` begins the session, now and for each `SIM RESET`.
+    /// Opens the ports of a cluster. `begin` creates a fresh session for each `SIM RESET`.
     ///
     /// # Errors
-    /// If a port cannot be had.
+    /// Returns an error if a port cannot be bound.
     pub fn open(
         session: LiveSession<'a>,
         begin: &'a dyn Fn() -> Result<LiveSession<'a>, Box<Rejected>>,
@@ -144,11 +143,11 @@ impl<'a> LiveCluster<'a> {
         LiveCluster::open_at(None, session, begin, control, speed)
     }
 
-    /// The same with all nodes at one address of this machine, each at its own port. Without it nodes listen where they
-    /// are in the cluster, which has to be an address that no other machine can reach.
+    /// Like [`LiveCluster::open`], but every node listens on `bind`, each on its own port. If
+    /// `bind` is `None`, nodes listen on their cluster addresses, which must be loopback addresses.
     ///
     /// # Errors
-    /// If a port cannot be had.
+    /// Returns an error if an address is not allowed or a port cannot be bound.
     pub fn open_at(
         bind: Option<IpAddr>,
         session: LiveSession<'a>,
@@ -166,7 +165,8 @@ impl<'a> LiveCluster<'a> {
             let port = node.address.port();
             let is_local = node.address.ip().is_loopback();
             let address = match bind {
-                // Clients go where nodes say that they are, which must not be another machine.
+                // Clients follow redirections to the announced address, so it must belong to this
+                // machine.
                 Some(_) if !is_local && !is_mine(node.address.ip()) => {
                     return Err(ServerError::Elsewhere(node.address));
                 }
@@ -179,7 +179,7 @@ impl<'a> LiveCluster<'a> {
         });
         let ports = ports.collect::<Result<Vec<RealPort>, ServerError>>()?;
         let peers = RealPeers::of(&session, ports.len() + 1);
-        #[expect(clippy::disallowed_methods, reason = "real clients live in real time")]
+        #[expect(clippy::disallowed_methods, reason = "real clients run on the wall clock")]
         let launched = Instant::now();
         let mut server = LiveCluster {
             began: session.now(),
@@ -209,16 +209,16 @@ impl<'a> LiveCluster<'a> {
         Ok(server)
     }
 
-    /// The session as it is now.
+    /// Returns the current session.
     #[must_use]
     pub fn session(&self) -> &LiveSession<'a> {
         &self.session
     }
 
-    /// Serves clients until the control port says that it is over, or `goes_on` does.
+    /// Serves clients until `SIM SHUTDOWN`, or until `goes_on` returns false.
     ///
     /// # Errors
-    /// If the system refuses something.
+    /// Returns an error if a system call fails.
     pub fn serve(&mut self, mut goes_on: impl FnMut() -> bool) -> Result<(), ServerError> {
         self.serve_with(|| if goes_on() { ServeControl::Continue } else { ServeControl::Stop })
     }
@@ -264,7 +264,8 @@ impl<'a> LiveCluster<'a> {
         self.set_ports()
     }
 
-    /// The cluster catches up with the clock, as far as it does not leave real servers behind.
+    /// Advances the simulation to the current time, in small increments if real servers must keep
+    /// up.
     fn let_time_pass(&mut self) {
         let now = self.session.now();
         let mut due = self.clock.due(now, self.launched.elapsed());
@@ -285,7 +286,7 @@ impl<'a> LiveCluster<'a> {
         Ok(())
     }
 
-    /// How long the program can sleep.
+    /// Returns the timeout for the next poll.
     fn patience(&self) -> Duration {
         let has_input = self.unread.iter().any(|&token| self.can_be_read(token));
         if has_input || self.peers.has_unread() || self.queue.has_step() {
@@ -307,7 +308,8 @@ impl<'a> LiveCluster<'a> {
         })
     }
 
-    /// Does something with a connection, and keeps count of the replies that clients wait for.
+    /// Runs `act` on a connection, updates the count of pending replies and queues the connection
+    /// for flushing.
     fn with(&mut self, token: Token, act: impl FnOnce(&mut RealConnection)) {
         if let Some((end, its)) = self.connections.get_mut(&token) {
             let before = its.pending;
@@ -346,13 +348,13 @@ impl<'a> LiveCluster<'a> {
             let (mut stream, from) = match listener.map(TcpListener::accept) {
                 Some(Ok((stream, from))) => (stream, from.port()),
                 Some(Err(error)) if error.kind() != ErrorKind::WouldBlock => {
-                    // There are too many open files, for example. They may be fewer next time.
+                    // Retry on the next turn. The usual cause is running out of file descriptors.
                     self.unaccepted.insert(token);
                     return Ok(());
                 }
                 _ => return Ok(()),
             };
-            // Without it replies would only come later.
+            // Best effort: without TCP_NODELAY, replies are only slower.
             let _ = stream.set_nodelay(true);
             let its = Token(self.next_token);
             self.next_token += 1;
@@ -376,7 +378,7 @@ impl<'a> LiveCluster<'a> {
         let Some((peer, _)) = self.connections.get(&token) else { return };
         if !self.can_be_read(token) {
             self.unread.insert(token);
-            // It may have become writable.
+            // Still flush, since the socket may have become writable.
             return self.with(token, |_| {});
         }
         let peer = *peer;
@@ -395,7 +397,7 @@ impl<'a> LiveCluster<'a> {
         self.take_commands(token, peer, commands.drain(..));
         (self.commands, self.buffer) = (commands, buffer);
         let Some(reply) = error.map(|error| Reply::err(error.to_string())) else { return };
-        // Replies to what came before have to be written first.
+        // Replies to earlier commands must be written first.
         if peer == OtherEnd::Control {
             self.queue.push(token, self.launched.elapsed(), ControlRequest::Malformed(reply));
         } else {
@@ -426,7 +428,7 @@ impl<'a> LiveCluster<'a> {
             };
             match self.peers.refusal(&self.session, &command) {
                 Some(why) => {
-                    // Replies to what came before have to be written first.
+                    // Replies to earlier commands must be written first.
                     self.answer_those_who_wait();
                     self.reply(token, Reply::err(why));
                 }
@@ -435,7 +437,7 @@ impl<'a> LiveCluster<'a> {
         }
     }
 
-    /// Reads from connections that had more to say than was taken.
+    /// Resumes reading from connections that reached their per-turn limit.
     fn read_the_rest(&mut self) {
         for token in std::mem::take(&mut self.unread) {
             if self.can_be_read(token) {
@@ -454,7 +456,7 @@ impl<'a> LiveCluster<'a> {
         self.with(token, |its| its.take_reply(reply.into()));
     }
 
-    /// Passes on what clients have experienced.
+    /// Forwards replies and disconnections from the session to the real clients.
     fn hear(&mut self) {
         while let Some((client, event)) = self.session.heard() {
             let Some(&token) = self.clients.get(&client) else { continue };
@@ -471,7 +473,8 @@ impl<'a> LiveCluster<'a> {
         }
     }
 
-    /// Replies come at once, not when the wall is where the virtual time is.
+    /// Runs slightly ahead of the wall clock, so that waiting clients get their replies
+    /// immediately.
     fn answer_those_who_wait(&mut self) {
         if self.awaited == 0 || self.session.is_in_step() {
             return;
@@ -483,13 +486,13 @@ impl<'a> LiveCluster<'a> {
         };
         let limit = wall + LEAD;
         while self.awaited > 0 && self.session.now() < limit {
-            // What is heard beside replies only makes this come back sooner.
+            // Events other than replies also count, which only makes the call return earlier.
             self.session.pass_until_heard_often(self.awaited, limit);
             self.hear();
         }
     }
 
-    /// Lets real ports be as those of the virtual nodes are.
+    /// Updates each real port to match the state of its virtual node.
     fn set_ports(&mut self) -> Result<(), ServerError> {
         self.peers.set_ports(&self.session, self.poll.registry())?;
         for (at, port) in self.ports.iter_mut().enumerate() {
@@ -530,12 +533,13 @@ impl<'a> LiveCluster<'a> {
     }
 }
 
-/// Whether this machine has an address: only then can anything listen there.
+/// Returns true if `ip` is a local address, by trying to bind it.
 fn is_mine(ip: IpAddr) -> bool {
     std::net::TcpListener::bind((ip, 0)).is_ok()
 }
 
-/// A web page can make a browser send something to any port. Servers end such connections, and so is it done here.
+/// Detects an HTTP request. A web page can make a browser send one to any port, so Redis closes
+/// such connections, and so do we.
 fn is_from_a_browser(command: &Args) -> bool {
     command.first().is_some_and(|word| {
         word.eq_ignore_ascii_case(b"post") || word.eq_ignore_ascii_case(b"host:")

@@ -1,4 +1,4 @@
-//! Nodes that send pings and answer them, as models of NeXosim.
+//! A ring of NeXosim models that exchange pings and pongs.
 
 use std::time::{Duration, Instant};
 
@@ -8,15 +8,15 @@ use nexosim::simulation::{Mailbox, SimInit, Simulation};
 use nexosim::time::MonotonicTime;
 use serde::{Deserialize, Serialize};
 
-/// How long a message is under way.
+/// The one-way message latency.
 const LATENCY: Duration = Duration::from_micros(600);
 
-/// How many others each node sends pings to, in turn. What counts is how many messages there are.
+/// The number of peers that each node pings in turn. Only the total message rate matters.
 const NEIGHBOURS: usize = 16;
 
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 enum Message {
-    /// From the neighbour that has this number for the receiver.
+    /// A ping, with the sender's index in the receiver's list of neighbours.
     Ping(usize),
     Pong,
 }
@@ -24,7 +24,7 @@ enum Message {
 #[derive(Serialize, Deserialize)]
 struct Node {
     period: Duration,
-    /// When it begins, so that not all send at once.
+    /// The time of the first ping, staggered so that nodes do not all send at once.
     phase: Duration,
     next: usize,
     neighbours: Vec<Output<Message>>,
@@ -36,21 +36,22 @@ impl Node {
     #[nexosim(init)]
     async fn init(&mut self, cx: &Context<Self>, _: &mut ()) {
         cx.schedule_periodic_event(self.phase, self.period, schedulable!(Self::ping), ())
-            .expect("it lies in the future");
+            .expect("the deadline is in the future");
     }
 
     #[nexosim(schedulable)]
     async fn ping(&mut self) {
         let to = self.next;
         self.next = (to + 1) % self.neighbours.len();
-        // Neighbours are mutual: who is the first to the right has me as the first to the left.
+        // Neighbours come in right/left pairs, so flipping the low bit gives this node's index at
+        // the receiver.
         self.neighbours[to].send(Message::Ping(to ^ 1)).await;
     }
 
-    /// A message is on its way to me.
+    /// Schedules the delivery of a message after the latency.
     fn sent(&mut self, message: Message, cx: &Context<Self>) {
         cx.schedule_event(LATENCY, schedulable!(Self::arrived), message)
-            .expect("it lies in the future");
+            .expect("the deadline is in the future");
     }
 
     #[nexosim(schedulable)]
@@ -62,7 +63,7 @@ impl Node {
     }
 }
 
-/// Nodes in a ring, of which all together send so many messages a second.
+/// Builds a ring of nodes that send `packets` messages per second in total.
 fn ring(nodes: usize, packets: f64) -> Simulation {
     let mailboxes: Vec<Mailbox<Node>> = (0..nodes).map(|_| Mailbox::new()).collect();
     let addresses: Vec<_> = mailboxes.iter().map(Mailbox::address).collect();
@@ -83,15 +84,15 @@ fn ring(nodes: usize, packets: f64) -> Simulation {
         let node = Node { period, phase, next: 0, neighbours, heard: 0 };
         bench = bench.add_model(node, mailbox, &format!("node {place}"));
     }
-    bench.init(MonotonicTime::EPOCH).expect("nodes that can run")
+    bench.init(MonotonicTime::EPOCH).expect("the models are valid")
 }
 
-/// How many virtual seconds pass in a real one.
+/// Returns the virtual seconds simulated per wall-clock second.
 pub fn speed(nodes: usize, packets: f64, long_enough: Duration) -> f64 {
     let mut ring = ring(nodes, packets);
     let (clock, mut seconds) = (Instant::now(), 0);
     while clock.elapsed() < long_enough {
-        ring.step_until(Duration::from_secs(1)).expect("nodes that can run");
+        ring.step_until(Duration::from_secs(1)).expect("the models are valid");
         seconds += 1;
     }
     f64::from(seconds) / clock.elapsed().as_secs_f64()

@@ -1,8 +1,9 @@
-//! The simulator beside NeXosim, the fastest general simulator for Rust, in the same run and on one thread.
+//! Compares sim with NeXosim, a general-purpose discrete-event simulator, in one process and on one
+//! thread.
 //!
-//! Here nodes run the whole protocol of an idle cluster: crons, gossip, failure detection, replication. There
-//! nodes do one thing: they exchange pings and pongs with the same latency. They do it twice: as often as
-//! nodes of Redis do, and at each turn of the clock by which those work, every 100 ms.
+//! sim runs the full protocol of an idle cluster: crons, gossip, failure detection and replication.
+//! The NeXosim nodes only exchange pings and pongs with the same latency, first at the cluster's
+//! message rate and then at one ping per node every 100 ms.
 //!
 //! `cargo run --release --manifest-path benches/peer/Cargo.toml`
 
@@ -15,28 +16,28 @@ use redis_cluster_sim::rng::Seed;
 use redis_cluster_sim::time::{Span, Time};
 use redis_cluster_sim::world::{Formation, Setup, World};
 
-/// How much real time each simulator gets for a row, at least.
+/// The minimum wall-clock time for each measurement.
 const LONG_ENOUGH: Duration = Duration::from_secs(2);
 
-/// How fast a cluster is simulated.
+/// The result of measuring a cluster.
 struct Pace {
-    /// Virtual seconds in a real one.
+    /// Virtual seconds per wall-clock second.
     speed: f64,
-    /// How many pings and pongs are sent in a virtual second.
+    /// Pings and pongs per virtual second.
     packets: f64,
 }
 
-/// The whole protocol.
+/// Measures an idle cluster running the full protocol.
 fn cluster(nodes: u16) -> Pace {
     let config = Config { port: 7000, ..Config::default() };
     let formed = Some(Formation::even(nodes.into(), 0).settled());
     let mut world: World =
         World::new(Setup { formed, ..Setup::cluster(Seed(1), nodes, 0, &config) });
-    // A cluster that has just started is not idle.
-    world.run_until(Time::ZERO + Span::secs(300)).expect("there is no budget");
+    // Warm up first, since a new cluster is not yet idle.
+    world.run_until(Time::ZERO + Span::secs(300)).expect("no budget is set");
     let (begin, sent, clock) = (world.now(), world.stats().packets(), Instant::now());
     while clock.elapsed() < LONG_ENOUGH {
-        world.run_until(world.now() + Span::secs(1)).expect("there is no budget");
+        world.run_until(world.now() + Span::secs(1)).expect("no budget is set");
     }
     let virtual_seconds = world.now().since(begin).0 as f64 / 1e6;
     Pace {
@@ -45,14 +46,14 @@ fn cluster(nodes: u16) -> Pace {
     }
 }
 
-/// How many pings and pongs there are in a second if each node sends a ping every 100 ms.
+/// Returns the message rate if each node sends a ping every 100 ms.
 fn at_each_turn(nodes: u16) -> f64 {
     2.0 * 10.0 * f64::from(nodes)
 }
 
 fn main() {
     println!(
-        "virtual seconds in a real one, and how many times as many the cluster gets through\n"
+        "virtual seconds per wall-clock second, and the cluster's speed relative to NeXosim\n"
     );
     println!(
         "{:>6} {:>10} {:>24} {:>24}",

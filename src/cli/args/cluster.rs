@@ -19,7 +19,6 @@ Examples:
 
 Nothing is sent to your cluster.";
 
-/// `sim whatif`
 #[derive(Debug, clap::Args)]
 #[command(after_help = WHATIF_HELP)]
 pub(in crate::cli) struct WhatifArgs {
@@ -27,8 +26,8 @@ pub(in crate::cli) struct WhatifArgs {
     #[arg(value_name = "NODES")]
     pub(in crate::cli) nodes: PathBuf,
 
-    /// The faults, written as scenario steps: `kill host 10.0.0.5`, `partition zone a | rest`. `each host`, `each zone` and
-    /// `each master` try every one in turn.
+    /// The faults, written as scenario steps: `kill host 10.0.0.5`, `partition zone a | rest`. Use
+    /// `each host`, `each zone` or `each master` to try every one in turn.
     #[arg(value_name = "FAULT", required = true)]
     pub(in crate::cli) faults: Vec<String>,
 
@@ -36,19 +35,20 @@ pub(in crate::cli) struct WhatifArgs {
     #[arg(long, value_name = "KEY=A,B,C")]
     pub(in crate::cli) vary: Option<String>,
 
-    /// Repeat the runs without each rule that the version adds to Redis 6.2.3, to find the rule behind a result.
+    /// Repeat the runs with each version rule disabled in turn, to find which change since Redis
+    /// 6.2.3 causes a result.
     #[arg(long, conflicts_with = "vary")]
     pub(in crate::cli) without_each: bool,
 
-    /// The unmodified redis.conf of one of the nodes.
+    /// The redis.conf of one of the nodes, to take settings from.
     #[arg(long, value_name = "FILE")]
     pub(in crate::cli) config: Option<PathBuf>,
 
-    /// A zone and its hosts, for example `a=10.0.0.1,10.0.1.*`.
+    /// Assign hosts to a zone, for example `a=10.0.0.1,10.0.1.*`.
     #[arg(long, value_name = "NAME=HOST,HOST")]
     pub(in crate::cli) zone: Vec<String>,
 
-    /// The number of writes per second.
+    /// The simulated write load, in writes per second.
     #[arg(long, value_name = "N", default_value_t = 200, value_parser = clap::value_parser!(u32).range(1..=100_000))]
     pub(in crate::cli) rate: u32,
 
@@ -72,7 +72,6 @@ pub(in crate::cli) struct WhatifArgs {
     pub(in crate::cli) set: Vec<String>,
 }
 
-/// The output format.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(in crate::cli) enum WhatifFormat {
     /// A short report.
@@ -83,7 +82,6 @@ pub(in crate::cli) enum WhatifFormat {
     Json,
 }
 
-/// `sim diagnose`
 #[derive(Debug, clap::Args)]
 pub(in crate::cli) struct DiagnoseArgs {
     /// The output of CLUSTER NODES from one or more nodes, or `-` for standard input. CLUSTER SHARDS, CLUSTER SLOTS and
@@ -96,7 +94,6 @@ pub(in crate::cli) struct DiagnoseArgs {
     pub(in crate::cli) format: DiagnoseFormat,
 }
 
-/// The output format.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(in crate::cli) enum DiagnoseFormat {
     /// A report with suggested commands.
@@ -105,7 +102,6 @@ pub(in crate::cli) enum DiagnoseFormat {
     Json,
 }
 
-/// `sim new`
 #[derive(Debug, clap::Args)]
 pub(in crate::cli) struct NewArgs {
     /// The file to create, or `-` for standard output. An existing file is never replaced.

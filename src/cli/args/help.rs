@@ -32,7 +32,7 @@ Exit codes:
   0    success
   1    an assertion, snapshot or safety invariant failed, or `diagnose` or
        `verify` found a problem
-  2    invalid arguments or input, an impossible step, or an I/O error
+  2    invalid arguments or input, a step that cannot run, or an I/O error
   3    a wait or the run timed out, or a liveness invariant was violated
   4    a `fuzz` campaign is incomplete
   101  internal error: a bug in sim

@@ -28,11 +28,11 @@ pub(super) use serve::{ServeArgs, ServeSpeed};
 #[cfg(unix)]
 pub(super) use verify::{VerifyArgs, VerifyFormat};
 
-/// The text of `--version`.
 const VERSION: &str =
     concat!(env!("CARGO_PKG_VERSION"), ", a model of Redis 6.2 to 8.10 and Valkey 8.1 to 9.1");
 
-/// A deterministic simulator of Redis Cluster: gossip, failure detection, failover and resharding on virtual time.
+/// A deterministic simulator of Redis Cluster: gossip, failure detection, failover and resharding
+/// on virtual time.
 #[derive(Debug, Parser)]
 #[command(name = "sim", version, long_version = VERSION, after_help = help::AFTER_HELP, max_term_width = 100)]
 pub(super) struct CliArgs {
@@ -43,25 +43,26 @@ pub(super) struct CliArgs {
     #[arg(long, global = true, value_enum, default_value_t = Color::Auto, value_name = "WHEN", display_order = 900)]
     pub(super) color: Color,
 
-    /// Forbid a scenario to read files outside its own directory.
+    /// Prevent a scenario from reading files outside its own directory.
     #[arg(long, global = true, display_order = 900)]
     pub(super) deny_outside_files: bool,
 }
 
-// `help::GROUPS` decides where a command appears in `sim --help`. Its description must fit in 65 columns there.
+// `help::GROUPS` determines where a command appears in `sim --help`. Each description must fit in
+// 65 columns.
 #[derive(Debug, Subcommand)]
 pub(super) enum CliCommand {
     /// Run a scenario and print its transcript.
     Run(RunArgs),
     /// Run scenarios and compare their output with snapshots.
     Test(TestArgs),
-    /// Create a scenario file to start from.
+    /// Create a starter scenario file.
     New(NewArgs),
     /// Check scenario files for errors without running them.
     Check(CheckArgs),
     /// List the built-in scenarios, or print one.
     Examples(ExamplesArgs),
-    /// Show the events of a run in order, as text or as a picture.
+    /// Show the events of a run in order, as text, JSON or SVG.
     Timeline(TimelineArgs),
     /// Explain why an event did or did not happen.
     Why(WhyArgs),
@@ -99,12 +100,12 @@ pub(super) enum CliCommand {
     Schema,
     /// Print a shell completion script.
     Completions {
-        /// The shell.
+        /// The shell to generate completions for.
         shell: clap_complete::Shell,
     },
 }
 
-/// `--jobs`, for every command that runs simulations in parallel.
+/// The `--jobs` option, shared by all commands that run simulations in parallel.
 #[derive(Debug, clap::Args)]
 pub(super) struct JobsArgs {
     /// The number of parallel runs [default: the number of cores].
@@ -112,11 +113,10 @@ pub(super) struct JobsArgs {
     pub(super) jobs: Option<u16>,
 }
 
-/// `sim lesson`
 #[derive(Debug, clap::Args)]
 pub(super) struct LessonArgs {
-    /// A lesson number, a scenario file with a `[lesson]` table, or `words` for the glossary. Without it, the lessons are
-    /// listed.
+    /// A lesson number, a scenario file with a `[lesson]` table, or `words` for the glossary. If
+    /// omitted, lists the lessons.
     #[arg(value_name = "LESSON")]
     pub(super) lesson: Option<String>,
 
@@ -125,11 +125,11 @@ pub(super) struct LessonArgs {
     #[arg(long = "as", value_name = "VERSION", requires = "lesson")]
     pub(super) version: Option<String>,
 
-    /// The number of runs behind each statistic; 0 omits the statistics.
+    /// The number of runs used to compute each statistic; 0 skips the statistics.
     #[arg(long, value_name = "N", default_value_t = 1000, value_parser = clap::value_parser!(u32).range(0..=1_000_000))]
     pub(super) runs: u32,
 
-    /// Write the lesson's starting point to a new scenario file, to experiment with.
+    /// Write the lesson's initial state to a new scenario file for your own experiments.
     #[arg(long, value_name = "FILE", requires = "lesson", alias = "ground")]
     pub(super) export: Option<PathBuf>,
 
@@ -144,18 +144,19 @@ pub(super) struct LessonArgs {
     pub(super) solution: Option<PathBuf>,
 }
 
-/// `sim challenge`
 #[derive(Debug, clap::Args)]
 pub(super) struct ChallengeArgs {
-    /// A challenge number or name. Without it, the challenges are listed.
+    /// A challenge number or name. If omitted, lists the challenges.
     #[arg(value_name = "CHALLENGE")]
     pub(super) challenge: Option<String>,
 
-    /// Your steps, for example `"after 5s kill 7000"`. Without steps, the challenge is described.
+    /// The steps of your solution, for example `"after 5s kill 7000"`. If omitted, describes the
+    /// challenge.
     #[arg(value_name = "STEP", conflicts_with_all = ["export", "solution"])]
     pub(super) steps: Vec<String>,
 
-    /// Write the challenge's starting point to a new scenario file, for `sim run` and `sim watch`.
+    /// Write the challenge's initial state to a new scenario file, for use with `sim run` and
+    /// `sim watch`.
     #[arg(long, value_name = "FILE", requires = "challenge", alias = "ground")]
     pub(super) export: Option<PathBuf>,
 
@@ -170,7 +171,6 @@ pub(super) struct ChallengeArgs {
     pub(super) solution: Option<PathBuf>,
 }
 
-/// `sim playground`
 #[derive(Debug, clap::Args)]
 pub(super) struct PlaygroundArgs {
     /// The HTML file to write. It is self-contained and works offline.
@@ -178,7 +178,6 @@ pub(super) struct PlaygroundArgs {
     pub(super) output: PathBuf,
 }
 
-/// `sim examples`
 #[derive(Debug, clap::Args)]
 pub(super) struct ExamplesArgs {
     /// The scenario to print, for example `@node_down`. `sim run @node_down` runs it.
@@ -186,7 +185,6 @@ pub(super) struct ExamplesArgs {
     pub(super) name: Option<String>,
 }
 
-/// `sim versions`
 #[derive(Debug, clap::Args)]
 pub(super) struct VersionsArgs {
     /// Print the rules of one version, or the differences between two, for example `redis-8.10 valkey-9.1`.
@@ -198,11 +196,11 @@ pub(super) struct VersionsArgs {
     pub(super) weaknesses: bool,
 }
 
-/// `sim man`
 #[derive(Debug, clap::Args)]
 pub(super) struct ManArgs {
-    /// A command (`whatif`, `fuzz merge`), a topic (`steps`, `conditions`, `faults`, `scenario`, `testing`, `invariants`,
-    /// `json`), or the first word of a step. In a pipe, the page of a command is in `man` format.
+    /// A command (`whatif`, `fuzz merge`), a topic (`start`, `glossary`, `scenario`, `steps`,
+    /// `conditions`, `faults`), or the first word of a step. When the output is piped, a command's
+    /// page is printed in `man` format.
     #[arg(value_name = "PAGE")]
     pub(super) page: Vec<PathBuf>,
 
@@ -211,7 +209,6 @@ pub(super) struct ManArgs {
     pub(super) out: Option<PathBuf>,
 }
 
-/// When to use colours.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(super) enum Color {
     Auto,

@@ -6,7 +6,6 @@ use clap::ValueEnum;
 
 use crate::cli::args::JobsArgs;
 
-/// `sim run`
 #[derive(Debug, clap::Args)]
 pub(in crate::cli) struct RunArgs {
     #[command(flatten)]
@@ -37,11 +36,10 @@ pub(in crate::cli) struct RunArgs {
     pub(in crate::cli) stats: bool,
 }
 
-/// `sim test`
 #[derive(Debug, clap::Args)]
 #[command(
-    after_help = "The snapshot of scenarios/a/b.toml is snapshots/a/b.snap. Any other scenario has its snapshot in \
-    snapshots/ next to it. `sim help testing` has the details."
+    after_help = "The snapshot of scenarios/a/b.toml is snapshots/a/b.snap. For a scenario outside scenarios/, it is \
+    in a snapshots/ directory next to the file. See `sim help testing` for details."
 )]
 pub(in crate::cli) struct TestArgs {
     /// Scenario files, or directories to search for them [default: scenarios].
@@ -72,7 +70,6 @@ pub(in crate::cli) struct TestArgs {
     pub(in crate::cli) jobs: JobsArgs,
 }
 
-/// `sim timeline`
 #[derive(Debug, clap::Args)]
 pub(in crate::cli) struct TimelineArgs {
     #[command(flatten)]
@@ -91,18 +88,16 @@ pub(in crate::cli) struct TimelineArgs {
     pub(in crate::cli) format: TimelineFormat,
 }
 
-/// The output format.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(in crate::cli) enum TimelineFormat {
     /// A table with a row for each event.
     Text,
     /// JSON Lines.
     Json,
-    /// A picture with a lane for each node.
+    /// An SVG diagram with a lane for each node.
     Svg,
 }
 
-/// `sim watch`
 #[derive(Debug, clap::Args)]
 pub(in crate::cli) struct WatchArgs {
     #[command(flatten)]
@@ -114,15 +109,14 @@ pub(in crate::cli) struct WatchArgs {
     pub(in crate::cli) at: Vec<String>,
 }
 
-/// `sim why`
 #[derive(Debug, clap::Args)]
 pub(in crate::cli) struct WhyArgs {
     #[command(flatten)]
     pub(in crate::cli) scenario: ScenarioArgs,
 
-    /// A question (`why did 7000 fail?`, `why was there no failover?`), a condition of `wait until` (`7001 sees 7000 fail`,
-    /// or with `not` for "why not"), `lost KEY`, `7000 refused get` or `broken INVARIANT`. Without it, possible questions
-    /// are listed.
+    /// A question (`why did 7000 fail?`, `why was there no failover?`), a `wait until` condition
+    /// (`7001 sees 7000 fail`; prefix it with `not` to ask why it did not happen), `lost KEY`,
+    /// `7000 refused get` or `broken INVARIANT`. If omitted, lists suggested questions.
     #[arg(value_name = "QUESTION")]
     pub(in crate::cli) question: Option<String>,
 
@@ -136,7 +130,6 @@ pub(in crate::cli) struct WhyArgs {
     pub(in crate::cli) format: WhyFormat,
 }
 
-/// The output format.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(in crate::cli) enum WhyFormat {
     /// Plain text.
@@ -147,7 +140,6 @@ pub(in crate::cli) enum WhyFormat {
     Dot,
 }
 
-/// `sim page`
 #[derive(Debug, clap::Args)]
 pub(in crate::cli) struct PageArgs {
     #[command(flatten)]
@@ -162,13 +154,12 @@ pub(in crate::cli) struct PageArgs {
     #[arg(long, value_name = "FILE|KEY=VALUE")]
     pub(in crate::cli) beside: Option<String>,
 
-    /// Show only the shards of these nodes, for example `7000,7003`. Above 200 nodes, the default is the shards that have
-    /// events.
+    /// Show only the shards of these nodes, for example `7000,7003`. For clusters of more than 200
+    /// nodes, the default is to show only shards with events.
     #[arg(long, value_name = "NODE", value_delimiter = ',')]
     pub(in crate::cli) nodes: Vec<String>,
 }
 
-/// `sim graph`
 #[derive(Debug, clap::Args)]
 pub(in crate::cli) struct GraphArgs {
     #[command(flatten)]
@@ -213,7 +204,6 @@ pub(in crate::cli) fn version_key(version: &str) -> String {
     format!("cluster.version=\"{version}\"")
 }
 
-/// The output format.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(in crate::cli) enum RunFormat {
     /// A transcript of the terminal session.
@@ -222,7 +212,6 @@ pub(in crate::cli) enum RunFormat {
     Json,
 }
 
-/// `sim check`
 #[derive(Debug, clap::Args)]
 pub(in crate::cli) struct CheckArgs {
     /// The scenario files; `-` is standard input.

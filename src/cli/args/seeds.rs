@@ -7,7 +7,6 @@ use clap::{Subcommand, ValueEnum};
 use crate::cli::args::JobsArgs;
 use sim_runner::sweep::Seeds;
 
-/// `sim sweep`
 #[derive(Debug, clap::Args)]
 pub(in crate::cli) struct SweepArgs {
     /// The scenario file, `-` for standard input, or `@NAME` for a built-in scenario (see `sim examples`).
@@ -18,9 +17,10 @@ pub(in crate::cli) struct SweepArgs {
     #[arg(long, value_name = "FIRST..LAST", allow_hyphen_values = true)]
     pub(in crate::cli) seeds: Seeds,
 
-    /// What to measure. Durations: pfail, fail-first, fail-last, election, promotion, ok, rejoin, restart-ok, known, or
-    /// `FROM -> TO`. Counts: lost-writes, failovers, slot-seconds, up, packets, bytes (see `sim man sweep`). The default is
-    /// every named duration that can occur in the scenario.
+    /// The measures to report. Durations: pfail, fail-first, fail-last, election, promotion, ok,
+    /// rejoin, restart-ok, known, or `FROM -> TO`. Counts: lost-writes, failovers, slot-seconds,
+    /// up, packets, bytes (see `sim man sweep`). The default is every named duration that can occur
+    /// in the scenario.
     #[arg(long, value_name = "NAME", value_delimiter = ',')]
     pub(in crate::cli) measure: Vec<String>,
 
@@ -43,16 +43,16 @@ pub(in crate::cli) struct SweepArgs {
     #[arg(long, value_name = "KEY=VALUE")]
     pub(in crate::cli) set: Vec<String>,
 
-    /// Sweep once for each of these values of a key, and compare.
+    /// Run one sweep for each of these values of a key, and compare the results.
     #[arg(long, value_name = "KEY=A,B,C")]
     pub(in crate::cli) vary: Option<String>,
 
-    /// Repeat the sweep without each rule that the version adds to Redis 6.2.3, to find the rule behind a result.
+    /// Repeat the sweep with each version rule disabled in turn, to find which change since Redis
+    /// 6.2.3 causes a result.
     #[arg(long, conflicts_with = "vary")]
     pub(in crate::cli) without_each: bool,
 }
 
-/// `sim fuzz`
 #[derive(Debug, clap::Args)]
 #[command(args_conflicts_with_subcommands = true)]
 pub(in crate::cli) struct FuzzArgs {
@@ -63,7 +63,6 @@ pub(in crate::cli) struct FuzzArgs {
     pub(in crate::cli) search: SearchArgs,
 }
 
-/// The subcommands of `sim fuzz`.
 #[derive(Debug, Subcommand)]
 pub(in crate::cli) enum FuzzAction {
     /// Merge the results of several campaigns or shards.
@@ -74,7 +73,6 @@ pub(in crate::cli) enum FuzzAction {
     Report(ReportArgs),
 }
 
-/// `sim fuzz`, searching
 #[derive(Debug, clap::Args)]
 pub(in crate::cli) struct SearchArgs {
     /// Use the cluster, settings and workloads of this scenario, and generate only the faults.
@@ -85,7 +83,7 @@ pub(in crate::cli) struct SearchArgs {
     #[arg(long, value_name = "PROFILE", default_value = "default")]
     pub(in crate::cli) profile: String,
 
-    /// Print the test case of this seed as a scenario, and exit.
+    /// Print the test case for this seed as a scenario, and exit.
     #[arg(long, value_name = "SEED", conflicts_with_all = ["seeds", "time", "out", "shard"])]
     pub(in crate::cli) show: Option<u64>,
 
@@ -93,7 +91,8 @@ pub(in crate::cli) struct SearchArgs {
     #[arg(long = "as", value_name = "VERSION")]
     pub(in crate::cli) version: Option<String>,
 
-    /// `known` enables the fixes for all known weaknesses, so that only new ones are found.
+    /// Pass `known` to enable the fixes for all known weaknesses, so that only new ones are
+    /// reported.
     #[arg(long, value_name = "WEAKNESSES", value_parser = ["known"])]
     pub(in crate::cli) without: Option<String>,
 
@@ -123,16 +122,15 @@ pub(in crate::cli) struct SearchArgs {
     #[arg(long, value_name = "PROGRAM", requires = "out")]
     pub(in crate::cli) server: Vec<PathBuf>,
 
-    /// The share of the seeds that this process runs: `0/4` is the first of four. With `/4`, the index comes from
-    /// HQ_TASK_ID, SLURM_ARRAY_TASK_ID or JOB_COMPLETION_INDEX.
+    /// Run only one shard of the seeds: `0/4` is the first of four. With `/4`, the index is read
+    /// from HQ_TASK_ID, SLURM_ARRAY_TASK_ID or JOB_COMPLETION_INDEX.
     #[arg(long, value_name = "I/N")]
     pub(in crate::cli) shard: Option<String>,
 }
 
-/// `sim fuzz merge`
 #[derive(Debug, clap::Args)]
 pub(in crate::cli) struct MergeArgs {
-    /// The directories of the campaigns.
+    /// The campaign directories to merge.
     #[arg(value_name = "DIR", required = true)]
     pub(in crate::cli) from: Vec<PathBuf>,
 
@@ -144,10 +142,9 @@ pub(in crate::cli) struct MergeArgs {
     pub(in crate::cli) jobs: JobsArgs,
 }
 
-/// `sim fuzz report`
 #[derive(Debug, clap::Args)]
 pub(in crate::cli) struct ReportArgs {
-    /// The directory of the campaign.
+    /// The campaign directory.
     #[arg(value_name = "DIR")]
     pub(in crate::cli) from: PathBuf,
 
@@ -156,7 +153,6 @@ pub(in crate::cli) struct ReportArgs {
     pub(in crate::cli) output: Option<PathBuf>,
 }
 
-/// `sim fuzz shrink`
 #[derive(Debug, clap::Args)]
 pub(in crate::cli) struct ShrinkArgs {
     /// The scenario file, or `-` for standard input. The shrunk scenario is printed.
@@ -167,16 +163,15 @@ pub(in crate::cli) struct ShrinkArgs {
     pub(in crate::cli) jobs: JobsArgs,
 }
 
-/// The output format.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(in crate::cli) enum SweepFormat {
-    /// A table of seconds.
+    /// A summary table, in seconds.
     #[value(name = "text", alias = "table")]
     Table,
     /// CSV in microseconds, including every run.
     Csv,
     /// JSON Lines in microseconds, including every run.
     Json,
-    /// A picture with a curve for each distribution.
+    /// An SVG plot with a curve for each distribution.
     Svg,
 }

@@ -1,4 +1,4 @@
-//! `sim serve`
+//! Arguments of `sim serve`.
 
 use std::ffi::OsString;
 use std::net::{IpAddr, SocketAddr};
@@ -6,18 +6,18 @@ use std::path::PathBuf;
 
 use clap::ValueEnum;
 
-/// `sim serve`
 #[derive(Debug, clap::Args)]
 pub(in crate::cli) struct ServeArgs {
     /// The scenario to serve; its steps run first. The default is three masters with one replica each.
     #[arg(value_name = "SCENARIO")]
     pub(in crate::cli) file: Option<PathBuf>,
 
-    /// The port of the first node of `[cluster]`; 0 picks free ports and prints them.
+    /// The port of the first node in `[cluster]`; 0 picks free ports and prints them.
     #[arg(long, value_name = "N")]
     pub(in crate::cli) port: Option<u16>,
 
-    /// The control port, which accepts steps such as `SIM kill 7002` [default: the port below the first node].
+    /// The control port, which accepts steps such as `SIM kill 7002` [default: the first node's
+    /// port minus 1].
     #[arg(long, value_name = "N")]
     pub(in crate::cli) control: Option<u16>,
 
@@ -25,7 +25,7 @@ pub(in crate::cli) struct ServeArgs {
     #[arg(long, value_name = "ADDRESS")]
     pub(in crate::cli) bind: Option<IpAddr>,
 
-    /// How fast virtual time passes while no client waits.
+    /// How fast virtual time advances while no client is waiting for a reply.
     #[arg(long, value_enum, default_value_t = ServeSpeed::Real)]
     pub(in crate::cli) speed: ServeSpeed,
 
@@ -54,7 +54,6 @@ pub(in crate::cli) struct ServeArgs {
     pub(in crate::cli) command: Vec<OsString>,
 }
 
-/// How fast virtual time passes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(in crate::cli) enum ServeSpeed {
     /// Real time.

@@ -1,4 +1,4 @@
-//! `sim verify`
+//! Arguments of `sim verify`.
 
 use std::path::PathBuf;
 
@@ -7,7 +7,6 @@ use clap::ValueEnum;
 use crate::cli::args::ScenarioArgs;
 use sim_runner::sweep::Seeds;
 
-/// `sim verify`
 #[derive(Debug, clap::Args)]
 pub(in crate::cli) struct VerifyArgs {
     #[command(flatten)]
@@ -21,7 +20,7 @@ pub(in crate::cli) struct VerifyArgs {
     #[arg(long, value_name = "PROGRAM")]
     pub(in crate::cli) cli: Option<PathBuf>,
 
-    /// The number of runs on real servers. Timings are compared from 8 runs on.
+    /// The number of runs on real servers. Timings are compared only with 8 or more runs.
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..=10_000))]
     pub(in crate::cli) runs: u16,
 
@@ -29,7 +28,7 @@ pub(in crate::cli) struct VerifyArgs {
     #[arg(long, short, alias = "threads", value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..=64))]
     pub(in crate::cli) jobs: u16,
 
-    /// The inclusive range of seeds to simulate: 50 to 100,000 of them.
+    /// The inclusive range of seeds to simulate; it must contain 50 to 100,000 seeds.
     #[arg(long, value_name = "FIRST..LAST", default_value = "1..200", value_parser = seeds)]
     pub(in crate::cli) seeds: Seeds,
 
@@ -52,7 +51,6 @@ fn seeds(text: &str) -> Result<Seeds, String> {
     }
 }
 
-/// The output format.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(in crate::cli) enum VerifyFormat {
     /// A table.

@@ -12,7 +12,7 @@ use sim_scenario::FileSource;
 /// Reads each file once, and none after [`ImportedFiles::close`].
 pub(super) struct ImportedFiles {
     disk: RefCell<Option<ScenarioFiles>>,
-    /// The files and directory listings, by the names that the scenario gives them.
+    /// The files and directory listings, keyed by the path used in the scenario.
     copies: RefCell<BTreeMap<String, ImportedFile>>,
 }
 
@@ -26,7 +26,7 @@ impl ImportedFiles {
         ImportedFiles { disk: RefCell::new(Some(disk)), copies: RefCell::default() }
     }
 
-    /// Gives up the access to the file system.
+    /// Stops reading from the file system. Files that were already read stay available.
     pub(super) fn close(&self) {
         self.disk.take();
     }

@@ -1,7 +1,7 @@
-//! The scenario that is served, and its errors in terms of the user's file and options.
+//! Builds the scenario for `sim serve`, and maps its errors back to the user's input.
 //!
-//! A session runs on TOML that is generated from the file and the options. Diagnostics about that text are moved back
-//! to where the value came from.
+//! A session runs on TOML generated from the scenario file and the options. Diagnostics in that
+//! generated text are relocated to the file or option that the value came from.
 
 use jiff::Timestamp;
 
@@ -13,7 +13,7 @@ use sim_scenario::file::{HostTable, NetworkTable, NodeTable, ScenarioFile};
 use sim_scenario::located::Located;
 use sim_scenario::relocate::{OptionOrigin, relocate};
 
-/// The scenario that is served without a file.
+/// The scenario to serve when no file is given.
 const USUAL: &str = r#"
 [config]
 cluster-node-timeout = 5000
@@ -26,22 +26,23 @@ formed              = true
 [script]
 steps = ["wait until cluster ok"]
 "#;
-const USUAL_NAME: &str = "the usual cluster";
-/// The latency of loopback.
+const USUAL_NAME: &str = "the default cluster";
+/// A typical loopback latency.
 const LATENCY: &str = "5us..15us";
-/// Above the largest process id of Linux. Test suites kill the process that INFO names.
+/// The first simulated PID. It is above Linux's maximum because test suites kill the PID that INFO
+/// reports.
 const FIRST_PID: u32 = 5_000_000;
 
-const PORT_HINT: &str = "leave `--port` out; to move the cluster, change the ports in the scenario";
+const PORT_HINT: &str = "remove `--port`; to move the cluster, change the ports in the scenario";
 
-/// The user's input.
+/// The scenario file and options as the user gave them.
 pub(super) struct ScenarioOrigin {
     name: String,
     bytes: Vec<u8>,
     overrides: Vec<String>,
-    /// The values that other options have added.
+    /// The scenario keys that were set by options such as `--real`.
     options: Vec<OptionOrigin>,
-    /// The scenario with all options but `--port`.
+    /// The scenario with every option applied except `--port`.
     pub(super) file: ScenarioFile,
 }
 
@@ -70,7 +71,7 @@ impl ScenarioOrigin {
             key: "cluster.first-port".to_owned(),
             option: format!("--port {port}"),
         }));
-        // Clients compare dates with their own clock.
+        // Start at the current time, because clients compare timestamps with their own clock.
         file.start.get_or_insert_with(|| Located::new(Timestamp::now().to_string()));
         let network = file.network.get_or_insert_with(NetworkTable::default);
         network.latency.get_or_insert_with(|| Located::new(LATENCY.to_owned()));

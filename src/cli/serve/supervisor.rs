@@ -1,4 +1,5 @@
-//! Handles signals and the command after `--` on a thread of their own, so neither depends on the server's loop.
+//! Handles signals and supervises the command after `--`. This runs on its own thread, so that it
+//! keeps working while the server's loop is busy.
 
 use std::process::Command;
 use std::sync::Arc;
@@ -16,7 +17,8 @@ use sim_tools::real::RealError;
 use sim_tools::real::child::{SupervisedCommand, is_ignored};
 
 const TICK: Duration = Duration::from_millis(10);
-/// Signals within this time count as one: `timeout` signals both its child and its process group.
+/// Signals within this interval count as one, because `timeout` signals both its child and its
+/// process group.
 const REPEAT: Duration = Duration::from_millis(500);
 
 /// The handle of the supervising thread.
@@ -27,13 +29,13 @@ pub(super) struct Supervisor {
 
 #[derive(Default)]
 struct SupervisorFlags {
-    /// Set by the thread: a signal has arrived, and a running wait is to be cancelled.
+    /// Set by the supervisor when a signal arrives, to cancel a running wait.
     cancels_wait: AtomicBool,
-    /// Set by the thread: the server is to stop.
+    /// Set by the supervisor to stop the server.
     stops: AtomicBool,
-    /// Set by the server: it has stopped.
+    /// Set by the server once it has stopped.
     has_stopped: AtomicBool,
-    /// Set by the server: the session is saved.
+    /// Set by the server once the session is saved.
     is_saved: AtomicBool,
 }
 
@@ -61,7 +63,7 @@ impl Supervisor {
         Ok(Supervisor { flags, thread: thread::spawn(move || supervision.run()) })
     }
 
-    /// Returns the instruction for the server's loop.
+    /// Returns whether the server's loop should continue, cancel a wait or stop.
     pub(super) fn control(&self) -> ServeControl {
         if self.flags.stops.load(Ordering::Relaxed) {
             ServeControl::Stop
@@ -72,21 +74,21 @@ impl Supervisor {
         }
     }
 
-    /// Ends the command if it still runs, while `save` executes. Returns the result of `save`, and the exit code of the
-    /// signal or the command that has ended the session.
+    /// Runs `save` while terminating the command, if it is still running. Returns the result of
+    /// `save` and the exit code of the signal or command that ended the session.
     pub(super) fn finish<T>(self, save: impl FnOnce() -> T) -> (T, Option<u8>) {
         self.flags.has_stopped.store(true, Ordering::Relaxed);
         let saved = save();
         self.flags.is_saved.store(true, Ordering::Relaxed);
         self.thread.thread().unpark();
-        // A panic is our own bug, and is shown by the thread.
+        // If the thread panicked, it has already printed the message.
         (saved, self.thread.join().unwrap_or(Some(1)))
     }
 }
 
 struct Supervision {
     flags: Arc<SupervisorFlags>,
-    /// The number of the signal that has arrived since the last tick, or 0.
+    /// The number of the signal received since the last tick, or 0.
     pending: Arc<AtomicUsize>,
     suspends: Arc<AtomicBool>,
     command: Option<SupervisedCommand>,
@@ -119,7 +121,7 @@ impl Supervision {
                 }
                 if let Some(code) = command.poll() {
                     self.command = None;
-                    // After SIM SHUTDOWN, its exit code only reflects the SIGTERM.
+                    // After SIM SHUTDOWN, the command's exit code only reflects our SIGTERM.
                     exit_code = Some(code).filter(|_| !has_stopped);
                     self.flags.stops.store(true, Ordering::Relaxed);
                 }

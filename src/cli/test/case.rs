@@ -30,7 +30,7 @@ pub(super) struct TestCase {
     name: String,
     snapshot: SnapshotPath,
     mode: TestMode,
-    /// The outcome instead, if it is known without running the scenario.
+    /// The loaded case, or its outcome if that is known without running the scenario.
     ready: Result<ReadyCase, CaseOutcome>,
 }
 
@@ -48,21 +48,22 @@ pub(super) enum CaseOutcome {
     Created,
     /// `--update` replaced the snapshot.
     Updated,
-    /// Skipped, for this reason.
+    /// The scenario was skipped for the given reason.
     Ignored(String),
-    /// There is no snapshot for this text.
+    /// No snapshot exists. Holds the actual output.
     Missing(String),
     Mismatch {
         stored: String,
         actual: String,
     },
-    /// The run ended with another exit code than the scenario declares. `error` is rendered.
+    /// The exit code differs from the one that the scenario declares. `error` is the rendered
+    /// diagnostic.
     WrongExit {
         expected: u8,
         actual: ExitStatus,
         error: Option<String>,
     },
-    /// The scenario or a file could not be used. The error is rendered.
+    /// The scenario or its snapshot could not be loaded. Holds the rendered error.
     Invalid(String),
 }
 

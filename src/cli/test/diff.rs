@@ -9,9 +9,10 @@ use similar::{ChangeTag, TextDiff};
 use sim_scenario::visible::Visible;
 
 const CONTEXT_LINES: usize = 3;
-/// A longer diff is cut off: after an early change, nearly every timestamp differs.
+/// Longer diffs are truncated, because nearly every timestamp differs after an early change.
 const LINES_MAX: usize = 120;
-/// After this long the diff may not be minimal, but it is still correct.
+/// The time limit for computing a diff. If it is exceeded, the diff is correct but may not be
+/// minimal.
 const TIMEOUT: Duration = Duration::from_secs(2);
 
 const HUNK: Style = AnsiColor::Cyan.on_default();
@@ -21,7 +22,8 @@ pub(super) fn render(stored: &str, actual: &str) -> String {
     let diff = TextDiff::configure().timeout(TIMEOUT).diff_lines(stored, actual);
     let mut lines = Vec::new();
     for hunk in diff.unified_diff().context_radius(CONTEXT_LINES).iter_hunks() {
-        // As git names the enclosing function, name the command whose output changed.
+        // Label the hunk with the command whose output changed, the way git labels it with the
+        // enclosing function.
         let first = hunk.ops().iter().find(|op| op.tag() != similar::DiffTag::Equal);
         let above = &diff.old_slices()[..first.map_or(0, |op| op.old_range().start)];
         let heading = above.iter().rfind(|line| line.starts_with("$ ") || line.starts_with("# "));

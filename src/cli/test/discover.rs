@@ -10,10 +10,10 @@ use crate::cli::error::{CliError, CliResult};
 use crate::cli::input;
 use crate::cli::test::layout::{SCENARIOS, SNAPSHOTS};
 
-/// The scenarios under the paths of the command line.
+/// The scenario files found under the paths given on the command line.
 #[derive(Debug, Default)]
 pub(super) struct Discovered {
-    /// In the order of the arguments, and sorted by name within a directory.
+    /// The files in argument order, sorted by name within each directory.
     pub(super) files: Vec<PathBuf>,
     /// Every directory that was searched.
     pub(super) directories: Vec<PathBuf>,
@@ -67,7 +67,7 @@ fn search(directory: &Path, found: &mut Discovered) -> CliResult<()> {
         if path.is_dir() && path.is_symlink() && path != directory {
             // Its snapshots would be written next to the target, possibly outside the project.
             input::note(&format!(
-                "skipping {}, which is a symbolic link; name it to test it",
+                "skipping {}, which is a symbolic link; pass it explicitly to test it",
                 path.display()
             ));
         } else if path.is_dir() {
@@ -105,7 +105,7 @@ pub(super) fn filter<'f>(found: &'f Discovered, filters: &[String]) -> CliResult
         filters.iter().find(|filter| !all.clone().any(|path| matches(path, filter)))
     {
         let message = format!("`--filter {filter}` matches no scenario");
-        return Err(CliError::usage(message, "a filter is a part of the file's path"));
+        return Err(CliError::usage(message, "a filter must be a substring of the scenario's path"));
     }
     let is_selected = |path: &&Path| filters.iter().any(|filter| matches(path, filter));
     Ok(all.filter(|path| filters.is_empty() || is_selected(path)).collect())

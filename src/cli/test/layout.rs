@@ -52,7 +52,8 @@ fn shortened(path: &Path) -> PathBuf {
 }
 
 impl SnapshotPath {
-    /// With `--as`, the version is part of the name: `b@valkey-9.1.snap`.
+    /// Returns the snapshot path of a scenario. With `--as`, the version is part of the name:
+    /// `b@valkey-9.1.snap`.
     pub(super) fn of(scenario: &Path, version: Option<&str>) -> SnapshotPath {
         let scenario = resolve(scenario);
         let (root, directory) = snapshot_directory(scenario.parent().unwrap_or(&scenario));

@@ -91,7 +91,8 @@ fn run_in_order(
     results
 }
 
-/// Returns true if a mismatch leaves a `.snap.new` file for `cargo insta review`. Like insta, it does not in CI.
+/// Returns true if a mismatch should write a `.snap.new` file for `cargo insta review`. As in
+/// insta, this is disabled in CI.
 #[expect(clippy::disallowed_methods, reason = "the variables do not affect a run")]
 fn writes_pending() -> bool {
     match std::env::var("INSTA_UPDATE").as_deref() {

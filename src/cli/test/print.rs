@@ -18,7 +18,8 @@ const GOOD: Style = AnsiColor::Green.on_default();
 const BAD: Style = AnsiColor::Red.on_default();
 const NOTICE: Style = AnsiColor::Yellow.on_default();
 
-/// Keeps the first write error instead of returning it, so that a closed pipe does not hide a failed test.
+/// Prints test results. It stores the first write error instead of returning it, so that a closed
+/// pipe cannot hide a failed test.
 pub(super) struct TestPrinter<'o> {
     out: &'o mut dyn Write,
     mode: TestMode,
@@ -104,13 +105,13 @@ impl<'o> TestPrinter<'o> {
 
 /// The explanation of a failed test.
 pub(super) struct TestFailure {
-    /// One line.
+    /// A one-line summary.
     pub(super) summary: String,
-    /// Whole lines, with colours.
+    /// The full explanation, with ANSI colours and a trailing newline.
     pub(super) details: String,
 }
 
-/// Returns `None` if the test did not fail.
+/// Describes why a test failed, or returns `None` if it did not.
 pub(super) fn failure(result: &CaseResult, mode: TestMode) -> Option<TestFailure> {
     let version = mode.version.map_or(String::new(), |version| format!(" --as {version}"));
     let update = format!("sim test {}{version} --update", Visible(&shell_word(&result.name)));

@@ -15,9 +15,9 @@ const SNAPSHOT_FILES: OutputKind = OutputKind {
 /// The contents of a snapshot file.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct StoredSnapshot {
-    /// The file that produced it.
+    /// The path of the scenario that produced the snapshot.
     pub(super) source: String,
-    /// The text, normalised.
+    /// The normalised transcript.
     pub(super) text: String,
 }
 
@@ -25,13 +25,13 @@ fn has_header(text: &str) -> bool {
     text.lines().next() == Some("---")
 }
 
-/// Returns the text as it is stored and compared. Servers end lines with CRLF, and so do some checkouts. Editors strip
-/// trailing spaces, which a prompt has.
+/// Normalises line endings and trailing whitespace. Servers and some checkouts use CRLF, and
+/// editors strip the trailing space after a prompt.
 pub(super) fn normalise(text: &str) -> String {
     text.trim_end().lines().flat_map(|line| [line.trim_end(), "\n"]).collect()
 }
 
-/// Returns `None` if the file does not exist.
+/// Reads a snapshot, or returns `None` if the file does not exist.
 pub(super) fn read(path: &Path) -> CliResult<Option<StoredSnapshot>> {
     let invalid = |why: String| {
         let hint = "restore it, or delete it and run `sim test --update`".to_owned();
@@ -43,7 +43,7 @@ pub(super) fn read(path: &Path) -> CliResult<Option<StoredSnapshot>> {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
         Err(error) => return Err(invalid(plain(&error))),
     }
-    // insta would take any other text for its legacy format.
+    // insta would parse a file without a header as its legacy format.
     if !has_header(&fs::read_to_string(path).map_err(|error| invalid(plain(&error)))?) {
         return Err(invalid("the first line is not `---`".to_owned()));
     }
@@ -76,11 +76,11 @@ pub(super) fn pending(path: &Path) -> PathBuf {
     path.with_extension("snap.new")
 }
 
-/// Removes a proposed change that is out of date, so that it cannot be accepted by mistake.
+/// Removes an outdated `.snap.new` file, so that it cannot be accepted by mistake.
 pub(super) fn discard_pending(path: &Path) {
     let pending = pending(path);
     if matches!(read(&pending), Ok(Some(_))) {
-        // The result of the test does not depend on it.
+        // Failing to remove it does not affect the test result.
         let _ = fs::remove_file(pending);
     }
 }

@@ -1,4 +1,4 @@
-//! The lanes of time: what each node believed and what clients got, from the beginning on.
+//! The lanes of `sim watch`, which show the state of each node and shard over time.
 
 use std::collections::BTreeMap;
 
@@ -11,12 +11,12 @@ use sim_runner::story::Story;
 use sim_runner::story::playback::{Doubt, Playback, ShardService};
 use sim_runner::story::timeline::Shard;
 
-/// How a node is, the worst of it.
+/// The most significant state of a node, in increasing order of severity.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Mood {
     Well,
     Doubts(Doubt),
-    /// It wants to take over.
+    /// The node is a candidate in an election.
     Stands,
     Gone,
 }
@@ -54,7 +54,7 @@ fn service_sign(service: ShardService) -> (char, Style) {
     }
 }
 
-/// What lanes show in so many columns.
+/// The state of every node and shard, sampled once per terminal column.
 #[derive(Debug, Default)]
 pub(super) struct Lanes {
     columns: usize,
@@ -64,7 +64,7 @@ pub(super) struct Lanes {
 }
 
 impl Lanes {
-    /// The lanes of these shards.
+    /// Samples the given shards and their nodes.
     pub(super) fn of(
         story: &Story<'_>,
         pace: &ShowingPace,
@@ -74,7 +74,7 @@ impl Lanes {
         let mut lanes = Lanes { columns, end: pace.end(), ..Lanes::default() };
         let mut playback = Playback::of(story);
         for column in 0..columns {
-            // How it was when the column was full.
+            // Sample the state at the end of the column.
             let full = lanes.place(column + 1).saturating_sub(1);
             playback.go_to(pace.time(full));
             for shard in shards {
@@ -87,19 +87,19 @@ impl Lanes {
         lanes
     }
 
-    /// Where a column begins.
+    /// Returns the playback position at which a column starts.
     fn place(&self, column: usize) -> Place {
         self.end * column as u64 / (self.columns as u64).max(1)
     }
 
-    /// The column in which a place is.
+    /// Returns the column that contains a playback position.
     pub(super) fn column(&self, place: Place) -> usize {
         let column = place * self.columns as u64 / self.end.max(1);
         usize::try_from(column).unwrap_or(0).min(self.columns.saturating_sub(1))
     }
 
-    /// The lane of some nodes, the worst of them: pieces of equal style. What comes later than `now` was seen before, and is
-    /// faint.
+    /// Returns the combined lane of `nodes` as styled spans, showing the worst state in each
+    /// column. `at` holds the current column and the furthest column seen.
     pub(super) fn of_nodes(
         &self,
         nodes: &[NodeNo],
@@ -110,7 +110,7 @@ impl Lanes {
         pieces(&worst(lanes), now, at, Mood::sign)
     }
 
-    /// The lane of what clients of some shards get, the worst of it.
+    /// Returns the combined lane of `shards`, showing the worst availability in each column.
     pub(super) fn of_shards(
         &self,
         shards: &[&Shard],
@@ -122,7 +122,7 @@ impl Lanes {
     }
 }
 
-/// The greatest of each column.
+/// Returns the column-wise maximum of several lanes.
 fn worst<'l, T: Copy + Ord + 'l>(lanes: impl Iterator<Item = &'l Vec<T>>) -> Vec<T> {
     let mut worst: Vec<T> = Vec::new();
     for lane in lanes {
@@ -132,7 +132,8 @@ fn worst<'l, T: Copy + Ord + 'l>(lanes: impl Iterator<Item = &'l Vec<T>>) -> Vec
     worst
 }
 
-/// A lane up to the column that was seen last. In the column of now stands how it is now.
+/// Renders a lane up to the furthest column seen. The current column shows the exact current state,
+/// and later columns are dimmed.
 fn pieces<T: Copy>(
     states: &[T],
     is: T,

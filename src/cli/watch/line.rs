@@ -1,25 +1,26 @@
-//! A line of the picture: pieces of text in colours, and how many columns they take.
+//! Styled lines of text for `sim watch`, with their display width.
 
 use anstyle::{AnsiColor, Color, Style};
 use textwrap::core::display_width;
 
-/// A node suspects another one, or a master is one of those that do.
+/// The style for PFAIL.
 pub(super) const SUSPICION: Style = fill(AnsiColor::Black, AnsiColor::Yellow);
-/// A node has failed.
+/// The style for FAIL.
 pub(super) const FAILURE: Style = fill(AnsiColor::BrightWhite, AnsiColor::Red);
-/// A replica asks for votes.
+/// The style for a replica in an election.
 pub(super) const ELECTION: Style = fill(AnsiColor::BrightWhite, AnsiColor::Blue);
-/// Clients get nothing.
+/// The style for slots or nodes that are unavailable to clients.
 pub(super) const OUTAGE: Style = Style::new().invert();
 pub(super) const STRONG: Style = Style::new().bold();
 pub(super) const FAINT: Style = Style::new().dimmed();
 pub(super) const PLAIN: Style = Style::new();
 
+/// Sets both colours, so that the text is readable on light and dark terminals.
 const fn fill(text: AnsiColor, ground: AnsiColor) -> Style {
     Style::new().fg_color(Some(Color::Ansi(text))).bg_color(Some(Color::Ansi(ground)))
 }
 
-/// A line of the picture. Fills have both of their colours, so that they can be read on light and dark backgrounds.
+/// A line of styled text.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct PictureLine {
     text: String,
@@ -31,7 +32,7 @@ impl PictureLine {
         PictureLine::default().with(text, style)
     }
 
-    /// The same with more text at its end.
+    /// Appends text and returns the line.
     pub(super) fn with(mut self, text: &str, style: Style) -> PictureLine {
         self.push(text, style);
         self
@@ -49,7 +50,7 @@ impl PictureLine {
         self.width += display_width(text);
     }
 
-    /// Goes on at this column, or behind the text if that is longer.
+    /// Pads the line with spaces up to `column`, unless it is already longer.
     pub(super) fn fill_to(&mut self, column: usize) {
         let blanks = column.saturating_sub(self.width);
         self.push(&" ".repeat(blanks), PLAIN);
@@ -59,13 +60,13 @@ impl PictureLine {
         self.width
     }
 
-    /// The text with its colours.
+    /// Returns the text, including ANSI escape codes.
     pub(super) fn text(&self) -> &str {
         &self.text
     }
 }
 
-/// As much of a text as fits into so many columns.
+/// Truncates text to `columns`, ending it with an ellipsis if anything was removed.
 pub(super) fn cut(text: &str, columns: usize) -> String {
     if display_width(text) <= columns {
         return text.to_owned();

@@ -29,9 +29,9 @@ use crate::cli::watch::screen::Screen;
 use sim_runner::story::playback::Playback;
 use sim_scenario::units;
 
-/// How often the picture changes while time passes.
+/// The frame interval during playback.
 const FRAME: Duration = Duration::from_millis(50);
-/// How often a picture that stands still looks whether the program is asked to end.
+/// The interval at which a paused player checks for signals.
 const IDLE: Duration = Duration::from_millis(250);
 
 pub(super) fn run(
@@ -43,13 +43,13 @@ pub(super) fn run(
     if args.at.is_empty() && !can_play() {
         let file = args.scenario.file.display();
         let hint = format!(
-            "`sim watch {file} --at 5s` prints the picture of a moment, and `sim timeline {file}` tells the whole run"
+            "`sim watch {file} --at 5s` prints a single frame, and `sim timeline {file}` prints the whole run"
         );
-        return Err(CliError::Usage("there is no terminal to play the run in".to_owned(), hint));
+        return Err(CliError::Usage("`sim watch` needs an interactive terminal".to_owned(), hint));
     }
     let plan = load_to_run(&args.scenario)?;
     let times: Vec<String> = args.at.iter().map(|at| offset(at)).collect();
-    // A mistake in a time is said before anything runs.
+    // Validate the times before running the scenario.
     for at in &times {
         time("--at", Some(at), &plan)?;
     }
@@ -72,7 +72,7 @@ pub(super) fn run(
     Ok(story.summary.ending.into())
 }
 
-/// Whether there is a terminal on which the cursor can be moved.
+/// Returns true if stdout is a terminal that supports cursor movement.
 fn can_play() -> bool {
     io::stdout().is_terminal() && env::var_os("TERM").is_none_or(|name| name != "dumb")
 }
@@ -84,7 +84,7 @@ fn has_colors(color: Color) -> bool {
     }
 }
 
-/// `5s` is an offset, as `+5s` is.
+/// Turns a bare duration such as `5s` into the offset `+5s`.
 fn offset(text: &str) -> String {
     match units::duration(text) {
         Ok(_) => format!("+{text}"),
@@ -92,7 +92,7 @@ fn offset(text: &str) -> String {
     }
 }
 
-/// Prints the pictures of some moments.
+/// Prints the frames at the given times.
 fn print(run: &WatchedRun<'_>, times: &[String], out: &mut dyn io::Write) -> CliResult<()> {
     let columns = width().columns().max(COLUMNS_MIN);
     let lanes = run.lanes(columns);
@@ -112,7 +112,7 @@ fn print(run: &WatchedRun<'_>, times: &[String], out: &mut dyn io::Write) -> Cli
     Ok(())
 }
 
-/// Plays the run until the user has seen enough. Returns an exit code if a signal has ended it.
+/// Plays the run until the user quits. Returns an exit code if a signal ended it.
 fn play(run: &WatchedRun<'_>, has_colors: bool) -> CliResult<Option<u8>> {
     let signals = Signals::watch();
     let screen = Screen::take(has_colors)?;
@@ -150,7 +150,7 @@ fn play(run: &WatchedRun<'_>, has_colors: bool) -> CliResult<Option<u8>> {
     }
 }
 
-/// What fills the terminal: the picture, and the keys below it.
+/// Renders the current frame with the key help below it.
 fn lines(
     run: &WatchedRun<'_>,
     player: &Player,
@@ -160,7 +160,7 @@ fn lines(
     rows: usize,
 ) -> Vec<PictureLine> {
     if columns < COLUMNS_MIN || rows < LINES_MIN {
-        let text = format!("{COLUMNS_MIN} columns and {LINES_MIN} lines are needed");
+        let text = format!("the terminal must be at least {COLUMNS_MIN}x{LINES_MIN}");
         return vec![PictureLine::of(&cut(&text, columns), FAINT)];
     }
     let room = PictureRoom { columns, lines: Some(rows - 1) };

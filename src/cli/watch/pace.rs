@@ -1,21 +1,22 @@
-//! How fast a run is shown: quickly while nothing happens, and slowly enough to read what does.
+//! Maps virtual time to playback time. Idle periods are compressed, and each event stays on screen
+//! long enough to read.
 
 use sim_runner::story::Moment;
 use sim_store::time::{Span, Time};
 
-/// How many milliseconds a sentence takes to read: so many, and so many more for each character.
+/// The reading time of a caption in milliseconds is `SENTENCE` plus `CHARACTER` for each character.
 const SENTENCE: u64 = 900;
 const CHARACTER: u64 = 28;
-/// Time in which nothing happens passes in so many milliseconds at most.
+/// The maximum playback time for an idle period, in milliseconds.
 const QUIET_MAX: u64 = 4_000;
 
-/// A point in the showing of a run, in milliseconds at the usual speed.
+/// A playback position, in milliseconds at normal speed.
 pub(super) type Place = u64;
 
-/// Which time of the run is shown when.
+/// A piecewise linear mapping between playback positions and virtual time.
 #[derive(Debug)]
 pub(super) struct ShowingPace {
-    /// Before anything happens, each moment, and the end of the run.
+    /// The fixed points of the mapping: the start, each event, and the end of the run.
     stops: Vec<(Place, Time)>,
 }
 
@@ -26,7 +27,7 @@ impl ShowingPace {
         let ends = moments.iter().map(|moment| (moment.at, moment.text.chars().count() as u64));
         for (at, length) in ends.chain([(ended, 0)]) {
             let (place, before) = stops[stops.len() - 1];
-            // Moments of the same time follow each other, so that each can be read.
+            // Simultaneous events are shown one after another, so that each can be read.
             let at = at.max(before);
             let quiet = at.since(before).as_millis().min(QUIET_MAX);
             stops.push((place + quiet.max(reading), at));
@@ -35,17 +36,17 @@ impl ShowingPace {
         ShowingPace { stops }
     }
 
-    /// Where the showing ends.
+    /// Returns the position at which playback ends.
     pub(super) fn end(&self) -> Place {
         self.stops[self.stops.len() - 1].0
     }
 
-    /// Where a moment is shown, by its number.
+    /// Returns the position of the event with the given index.
     pub(super) fn place_of(&self, moment: usize) -> Place {
         self.stops[(moment + 1).min(self.stops.len() - 1)].0
     }
 
-    /// Where a time is shown: behind all that has happened by then.
+    /// Returns the position of a virtual time, after all events up to and including that time.
     pub(super) fn place_at(&self, at: Time) -> Place {
         let next = self.stops.partition_point(|&(_, time)| time <= at);
         let Some(&(from, begin)) = next.checked_sub(1).map(|last| &self.stops[last]) else {
@@ -55,24 +56,24 @@ impl ShowingPace {
         from + share(to - from, at.since(begin), end.since(begin))
     }
 
-    /// The time that is shown at a place.
+    /// Returns the virtual time at a playback position.
     pub(super) fn time(&self, place: Place) -> Time {
         let next = self.stops.partition_point(|&(other, _)| other <= place);
         let (from, begin) = self.stops[next.saturating_sub(1)];
         let Some(&(to, end)) = self.stops.get(next) else { return begin };
-        // What happens at the next stop has not happened before it.
+        // Stay strictly before the next event until its position is reached.
         let last = Span(end.since(begin).0.saturating_sub(1));
         begin + Span(share(last.0, Span(place - from), Span(to - from)))
     }
 
-    /// How many moments have been shown.
+    /// Returns the number of events shown up to a position.
     pub(super) fn shown(&self, place: Place) -> usize {
         let stops = &self.stops[1..self.stops.len() - 1];
         stops.partition_point(|&(other, _)| other <= place)
     }
 }
 
-/// As much of a number as `part` is of `whole`.
+/// Returns `of * part / whole` without overflow.
 fn share(of: u64, part: Span, whole: Span) -> u64 {
     let product = u128::from(of) * u128::from(part.0);
     u64::try_from(product / u128::from(whole.0.max(1))).unwrap_or(of)

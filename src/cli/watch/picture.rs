@@ -1,4 +1,5 @@
-//! The picture of a moment: what happens and why, the nodes with what each believes of the others, and the lanes of time.
+//! Renders one frame of `sim watch`: the latest event and its cause, each node's view of its peers,
+//! and the lanes.
 
 use anstyle::Style;
 
@@ -17,15 +18,15 @@ use sim_runner::story::{Moment, Story, moments};
 use sim_scenario::visible::Visible;
 use sim_store::time::{Span, Time};
 
-/// The picture needs this much room.
+/// The minimum terminal size.
 pub(super) const COLUMNS_MIN: usize = 60;
 pub(super) const LINES_MIN: usize = 16;
-/// A name of a node has so many columns at least and at most.
+/// The minimum and maximum width of the node name column.
 const NAME: [usize; 2] = [4, 21];
 const ROLE: usize = 8;
-/// What happens and why have so many lines each.
+/// The number of lines reserved for the caption, and again for its cause.
 const SENTENCE_LINES: usize = 2;
-/// What stands behind the numbers of shards and nodes.
+/// The labels for the counts in the summary rows of shards and nodes.
 const SERVICES: [(ShardService, &str, Style); 4] = [
     (ShardService::NoAnswer, "no answer", OUTAGE),
     (ShardService::Refused, "refused", OUTAGE),
@@ -38,43 +39,43 @@ const MOODS: [(Mood, &str, Style); 4] = [
     (Mood::Doubts(Doubt::Suspected), "?", SUSPICION),
     (Mood::Doubts(Doubt::Silent), "·", PLAIN),
 ];
-/// Text that stands still has so many lines for nodes, or says less of each.
+/// With `--at`, idle shards are summarised if the node list would be longer than this.
 const LINES_ALL: usize = 40;
-/// A wait for an answer is told when it is as long as this.
+/// An unanswered ping is mentioned once it has been pending this long.
 const WAIT_MIN: Span = Span::millis(50);
-const SIGNS: &str = "· no answer   ? suspected (1/2: by one master of the two that it takes)";
+const SIGNS: &str = "· no answer   ? PFAIL (1/2: one failure report, and the quorum is two)";
 const SERVICE_SIGNS: &str =
-    "✕ failed   ▲ wants to take over   clients: ━ served  ▒ refused  ░ no answer";
+    "✕ FAIL   ▲ in an election   clients: ━ served  ▒ refused  ░ no answer";
 
-/// A run that is over and is looked at.
+/// A finished run, prepared for playback.
 pub(super) struct WatchedRun<'s> {
     pub(super) story: &'s Story<'s>,
     pub(super) timeline: Timeline,
     pub(super) moments: Vec<Moment>,
     pub(super) pace: ShowingPace,
-    /// The shards in which something happens, and then the others, as places in the list of the time line.
+    /// Indices into the timeline's shards, with the shards that have events first.
     order: Vec<usize>,
-    /// How many are those in which something happens.
+    /// The number of shards that have events.
     busy: usize,
 }
 
-/// What of a run is shown.
+/// The playback position and scroll state.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) struct ShownPlace {
     pub(super) place: Place,
-    /// The exact time, if it is not just that of the place.
+    /// The exact virtual time, if it was given with `--at`.
     pub(super) at: Option<Time>,
-    /// The last place that was shown.
+    /// The furthest position shown so far.
     pub(super) seen: Place,
-    /// So many lines with nodes are above the picture.
+    /// The number of node rows scrolled off the top.
     pub(super) above: usize,
 }
 
-/// How much room there is for the picture.
+/// The space available for a frame.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct PictureRoom {
     pub(super) columns: usize,
-    /// None: as many lines as it takes.
+    /// The height, or `None` if it is unlimited.
     pub(super) lines: Option<usize>,
 }
 
@@ -92,7 +93,7 @@ impl<'s> WatchedRun<'s> {
         WatchedRun { story, timeline, moments, pace, order, busy }
     }
 
-    /// The lanes of a picture that is so wide.
+    /// Samples the lanes for a frame of the given width.
     pub(super) fn lanes(&self, columns: usize) -> Lanes {
         let shards: Vec<&Shard> = self.shards().collect();
         let room = columns.saturating_sub(self.lane_column(columns));
@@ -113,18 +114,18 @@ impl<'s> WatchedRun<'s> {
         longest.clamp(NAME[0], NAME[1]) + 1
     }
 
-    /// Where what a node believes stands.
+    /// Returns the column at which a node's view of its peers starts.
     fn belief_column(&self) -> usize {
         2 + self.name_columns() + ROLE
     }
 
-    /// Where lanes begin.
+    /// Returns the column at which the lanes start.
     fn lane_column(&self, columns: usize) -> usize {
         let rest = columns.saturating_sub(self.belief_column());
         self.belief_column() + (rest * 2 / 5).clamp(18, 40) + 1
     }
 
-    /// The picture, line by line. `playback` is taken to the time that is shown.
+    /// Renders a frame, after moving `playback` to the time shown.
     pub(super) fn picture(
         &self,
         shown: ShownPlace,
@@ -160,12 +161,12 @@ impl<'s> WatchedRun<'s> {
         lines
     }
 
-    /// How many nodes the cluster has.
+    /// Returns the number of nodes in the cluster.
     pub(super) fn members(&self) -> usize {
         self.story.plan.roster.members().count()
     }
 
-    /// The title with the clock, what happens, and why.
+    /// Renders the title and clock, the latest event and its cause.
     fn head(
         &self,
         shown: ShownPlace,
@@ -190,7 +191,8 @@ impl<'s> WatchedRun<'s> {
                 let rest = broken.split_off(SENTENCE_LINES - 1).join(" ");
                 broken.push(cut(&rest, width.columns().min(columns)));
             }
-            // The nodes below do not move when a sentence is short. Text that stands still needs no empty lines.
+            // During playback, pad the caption so that the rows below it do not jump. Printed
+            // frames need no padding.
             if is_moving {
                 broken.resize(SENTENCE_LINES, String::new());
             }
@@ -200,11 +202,11 @@ impl<'s> WatchedRun<'s> {
         lines
     }
 
-    /// What has happened last, and why; or for what nodes wait.
+    /// Returns the caption for the latest event, and either its cause or the longest pending ping.
     fn words(&self, shown: ShownPlace, playback: &Playback<'_>) -> (String, String) {
         let now = self.time(shown);
         let over = self.pace.shown(shown.place);
-        // What several nodes do is told while they do it.
+        // An event that spans several nodes is shown from the time the first one acts.
         let begun = self.moments.get(over).and_then(|next| Some((next, next.text_by(now)?)));
         let last = over.checked_sub(1).map(|last| &self.moments[last]);
         let (last, what) = match (begun, last) {
@@ -225,7 +227,7 @@ impl<'s> WatchedRun<'s> {
             (None, Some((node, about, since))) => {
                 let allowed = playback.node(node).node_timeout().span();
                 format!(
-                    "{} has had no answer from {} for {}; it suspects a node after {}",
+                    "{} has had no answer from {} for {}; the node timeout is {}",
                     self.name(node),
                     self.name(about),
                     duration(now.since(since)),
@@ -237,12 +239,12 @@ impl<'s> WatchedRun<'s> {
         (sentence(what), sentence(&why))
     }
 
-    /// The time that is shown.
+    /// Returns the virtual time being shown.
     fn time(&self, shown: ShownPlace) -> Time {
         shown.at.unwrap_or_else(|| self.pace.time(shown.place))
     }
 
-    /// Seconds since the first thing that was done.
+    /// Formats the time relative to the start of the timeline.
     fn clock(&self, now: Time) -> String {
         let zero = self.timeline.zero;
         let sign = if now < zero { '-' } else { '+' };
@@ -250,8 +252,8 @@ impl<'s> WatchedRun<'s> {
         format!("{sign}{}.{:03} s", us / 1_000_000, us / 1_000 % 1_000)
     }
 
-    /// A line for each shard and one for each of its nodes. If it is to be short, the shards in which nothing happens are
-    /// counted, and so are their nodes.
+    /// Renders a row for each shard and each of its nodes. If `is_short` is set, shards without
+    /// events and their nodes are summarised in two rows.
     fn nodes(
         &self,
         shown: ShownPlace,
@@ -297,8 +299,8 @@ impl<'s> WatchedRun<'s> {
         lines
     }
 
-    /// The names of the moments that were shown, where they are in the lanes. Where there is no room for all, the last
-    /// one counts most.
+    /// Renders the labels of the milestones above the lanes. If labels overlap, the most recent one
+    /// wins.
     fn names(&self, shown: ShownPlace, lanes: &Lanes, columns: usize) -> PictureLine {
         let begin = self.lane_column(columns);
         let named = self.moments.iter().enumerate().filter_map(|(number, moment)| {
@@ -321,7 +323,7 @@ impl<'s> WatchedRun<'s> {
         line
     }
 
-    /// The slots of a shard, and what clients get there.
+    /// Renders a shard's slots and their availability to clients.
     fn shard(&self, playback: &Playback<'_>, shard: &Shard, service: ShardService) -> PictureLine {
         let has = playback.holder(shard).map(|holder| the_slots(&playback.own_slots(holder)));
         let (word, style) = match service {
@@ -335,7 +337,7 @@ impl<'s> WatchedRun<'s> {
         PictureLine::of(&format!("{} ", has.unwrap_or_default()), PLAIN).with(word, style)
     }
 
-    /// A node: its name, its role, and what it believes of the others.
+    /// Renders a node's name, role and view of its peers.
     fn node(&self, playback: &Playback<'_>, node: NodeNo, room: usize) -> PictureLine {
         let name = cut(&self.name(node), NAME[1]);
         let is_master = playback.node(node).role() == NodeRole::Master;
@@ -368,7 +370,7 @@ impl<'s> WatchedRun<'s> {
         match playback.candidacy(node) {
             Some(&ElectionBid::Waits(until)) => {
                 let left = duration(Span::millis(until.since(playback.now()).as_millis()));
-                beliefs.push((format!("asks in {left}"), ELECTION));
+                beliefs.push((format!("election in {left}"), ELECTION));
             }
             Some(ElectionBid::Asks { votes, needed }) => {
                 beliefs.push((format!("votes {votes}/{needed}"), ELECTION));
@@ -398,7 +400,7 @@ impl<'s> WatchedRun<'s> {
         beliefs
     }
 
-    /// What the clients of workloads have felt so far.
+    /// Renders the current availability and lost writes of each workload.
     fn clients(&self, playback: &Playback<'_>) -> Vec<PictureLine> {
         let now = playback.now();
         let line = |its: &sim_engine::workload::Summary| {
@@ -409,7 +411,7 @@ impl<'s> WatchedRun<'s> {
                 .filter(|out| out.from <= now && (now < out.to || !out.recovered));
             match out.map(|out| out.from).min() {
                 Some(from) => {
-                    let text = format!("no write to some slots for {}", duration(now.since(from)));
+                    let text = format!("some slots unwritable for {}", duration(now.since(from)));
                     line.push(&text, OUTAGE);
                 }
                 None => line.push("can write", PLAIN),
@@ -419,17 +421,17 @@ impl<'s> WatchedRun<'s> {
             if lost > 0 {
                 let number = sim_runner::story::telling::count(lost);
                 line.push(", ", PLAIN);
-                line.push(&format!("{number} writes with an OK are lost"), FAILURE);
+                line.push(&format!("{number} acknowledged writes lost"), FAILURE);
             }
             line
         };
         self.story.workloads.iter().map(line).collect()
     }
 
-    /// What has happened before, as far as there is room for it.
+    /// Renders as many earlier events as fit in `room` lines.
     fn history(&self, shown: ShownPlace, room: usize, columns: usize) -> Vec<PictureLine> {
         let over = self.pace.shown(shown.place).saturating_sub(1);
-        // One line stays empty above it.
+        // Leave one blank line above the history.
         let count = over.min(room.saturating_sub(1));
         let mut lines = vec![PictureLine::default(); room - count];
         for moment in &self.moments[over - count..over] {
@@ -440,7 +442,7 @@ impl<'s> WatchedRun<'s> {
     }
 }
 
-/// How many of some shards or nodes are in which state.
+/// Renders a summary row with the number of shards or nodes in each state.
 fn counts<T: PartialEq>(
     what: &str,
     states: &[T],
@@ -457,7 +459,7 @@ fn counts<T: PartialEq>(
     line
 }
 
-/// A text as a sentence: with a capital letter and a full stop. Commands stay as they were typed.
+/// Capitalises text and adds a full stop. Commands are left as typed.
 fn sentence(text: &str) -> String {
     let is_command = ["redis-cli", "sim "].iter().any(|program| text.starts_with(program));
     let mut letters = text.chars();

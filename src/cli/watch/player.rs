@@ -1,4 +1,4 @@
-//! What keys and passing time do to the picture: the same keys as on the page of `sim page`.
+//! Playback state and key bindings for `sim watch`. The keys match those of `sim page`.
 
 use std::time::Duration;
 
@@ -7,28 +7,27 @@ use crossterm::event::{KeyCode, KeyEvent, KeyModifiers};
 use crate::cli::watch::pace::Place;
 use crate::cli::watch::picture::{ShownPlace, WatchedRun};
 
-/// How fast it can play, in percent of the usual speed.
+/// The available playback speeds, in percent.
 const SPEEDS: [u64; 8] = [10, 25, 50, 100, 200, 400, 1_000, 3_000];
 const USUAL: usize = 3;
 
-/// Plays a run.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Player {
     pub(super) shown: ShownPlace,
     pub(super) is_playing: bool,
-    /// The place of the speed in the list.
+    /// An index into `SPEEDS`.
     speed: usize,
-    /// Time that has passed and was too short to show anything, in a hundredth of a millisecond.
+    /// Playback time carried over from the last frame, in hundredths of a millisecond.
     rest: u64,
 }
 
 impl Player {
-    /// Plays from the beginning.
+    /// Creates a player that starts playing from the beginning.
     pub(super) fn new() -> Player {
         Player { shown: ShownPlace::default(), is_playing: true, speed: USUAL, rest: 0 }
     }
 
-    /// Lets time pass.
+    /// Advances playback by `time` of wall-clock time.
     pub(super) fn pass(&mut self, run: &WatchedRun<'_>, time: Duration) {
         if !self.is_playing {
             return;
@@ -48,14 +47,14 @@ impl Player {
         self.shown.seen = self.shown.seen.max(place);
     }
 
-    /// Goes to a place because the user wants to see it.
+    /// Pauses playback and seeks to a position.
     fn go(&mut self, place: Place) {
         self.is_playing = false;
         self.rest = 0;
         self.show(place);
     }
 
-    /// Does what a key asks for. Returns false if it asks for the end.
+    /// Handles a key press. Returns false if the user quit.
     pub(super) fn press(&mut self, run: &WatchedRun<'_>, key: KeyEvent) -> bool {
         let place = self.shown.place;
         let end = run.pace.end();
@@ -93,12 +92,12 @@ impl Player {
         true
     }
 
-    /// How it plays, and the keys.
+    /// Returns the status line: the playback state, the speed and the key bindings.
     pub(super) fn help(&self) -> String {
         let (sign, space) = if self.is_playing { ("▶", "stop") } else { ("■", "play") };
         let speed = SPEEDS[self.speed] as f64 / 100.0;
         format!(
-            "{sign} {speed}x  → ← step  space {space}  PgDn PgUp named moment  Home End  + - speed  q quit"
+            "{sign} {speed}x  → ← step  space {space}  PgDn PgUp milestone  Home End  + - speed  q quit"
         )
     }
 }

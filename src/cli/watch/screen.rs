@@ -1,4 +1,4 @@
-//! The whole terminal for a picture, and the terminal as it was before when that is over, also after an error.
+//! Switches the terminal to full-screen mode, and restores it on exit or panic.
 
 use std::io::{self, Write};
 use std::panic;
@@ -14,15 +14,16 @@ use crossterm::{execute, queue};
 
 use crate::cli::watch::line::PictureLine;
 
-/// The terminal while a picture has it. When this is dropped, the terminal is as it was.
+/// A guard for full-screen mode that restores the terminal when dropped.
 pub(super) struct Screen {
     has_colors: bool,
 }
 
 impl Screen {
-    /// Takes the terminal.
+    /// Enters raw mode and the alternate screen.
     pub(super) fn take(has_colors: bool) -> io::Result<Screen> {
-        // A bug is reported where it can be read. The program ends then without dropping anything.
+        // A panic exits without running destructors, so restore the terminal in the hook. Otherwise
+        // the message would be lost with the alternate screen.
         let report: Arc<dyn Fn(&panic::PanicHookInfo<'_>) + Send + Sync> =
             panic::take_hook().into();
         panic::set_hook(Box::new(move |bug| {
@@ -35,7 +36,7 @@ impl Screen {
         Ok(screen)
     }
 
-    /// Shows these lines and nothing else.
+    /// Replaces the contents of the screen with `lines`.
     pub(super) fn show(&self, lines: &[PictureLine], columns: usize) -> io::Result<()> {
         let mut out = io::stdout().lock();
         queue!(out, BeginSynchronizedUpdate)?;
@@ -45,7 +46,7 @@ impl Screen {
                 true => write!(out, "{}", line.text())?,
                 false => write!(out, "{}", anstream::adapter::strip_str(line.text()))?,
             }
-            // Behind a line that is full, the cursor stands on its last letter.
+            // After a full line the cursor stays on its last character, which clearing would erase.
             if line.width() < columns {
                 queue!(out, Clear(ClearType::UntilNewLine))?;
                 if usize::from(row) + 1 == lines.len() {
@@ -64,7 +65,7 @@ impl Drop for Screen {
     }
 }
 
-/// Makes the terminal what it was. Where it is gone, there is nothing to give back.
+/// Restores the terminal. Errors are ignored, since they mean that the terminal is gone.
 fn give_back() {
     let _ = execute!(io::stdout(), Show, EnableLineWrap, LeaveAlternateScreen);
     let _ = disable_raw_mode();

@@ -1,4 +1,4 @@
-//! What is said on the control port, and the answers.
+//! Executes control-port commands and builds their replies.
 
 use std::thread;
 
@@ -16,7 +16,8 @@ use sim_store::resp::Reply;
 use sim_store::resp3::{self, Frame};
 use sim_store::time::Span;
 
-/// The stack of a replay, as large as that of the main thread: scripts may recurse deeply.
+/// The stack size of a replay thread. It matches the main thread, because Lua scripts may recurse
+/// deeply.
 const REPLAY_STACK: usize = 8 << 20;
 
 impl LiveCluster<'_> {
@@ -30,7 +31,7 @@ impl LiveCluster<'_> {
             };
             let reply = match &watch.condition {
                 _ if is_so => took(now.since(watch.since)),
-                Some((_, text)) if is_over => Reply::Error(format!("TIMEOUT {text} is not so yet")),
+                Some((_, text)) if is_over => Reply::Error(format!("TIMEOUT timed out waiting for {text}")),
                 _ => {
                     self.watches.push(watch);
                     continue;
@@ -40,7 +41,8 @@ impl LiveCluster<'_> {
         }
     }
 
-    /// Executes a command of the control port. A step only gets here if it has to follow the wall clock.
+    /// Executes a control-port command. A step reaches this function only if it must follow the
+    /// wall clock.
     pub(super) fn obey(
         &mut self,
         token: Token,
@@ -48,7 +50,7 @@ impl LiveCluster<'_> {
     ) -> Result<(), ServerError> {
         let reply = self.answer(token, command).unwrap_or_else(|message| Some(Reply::err(message)));
         self.hear();
-        // After a reset, the nodes have to listen when the reply arrives.
+        // After a reset, the nodes must be listening by the time the reply arrives.
         self.set_ports()?;
         if let Some(reply) = reply {
             self.reply(token, reply);
@@ -56,7 +58,7 @@ impl LiveCluster<'_> {
         Ok(())
     }
 
-    /// Answers a question on a thread, because it replays the whole session.
+    /// Answers a question on a separate thread, because replaying the whole session can be slow.
     fn replay(
         &mut self,
         token: Token,
@@ -69,7 +71,7 @@ impl LiveCluster<'_> {
         Ok(None)
     }
 
-    /// The answer comes when this is so, or the time is over.
+    /// Defers the reply until the condition holds or the timeout expires.
     fn watch(
         &mut self,
         connection: Token,
@@ -115,7 +117,7 @@ impl LiveCluster<'_> {
             ControlCommand::Fingerprint => text(format!("{:016x}", self.session.fingerprint())),
             ControlCommand::Nodes => text(self.nodes()),
             ControlCommand::Scenario(with_clients) => {
-                let too_much = "clients have said too much to keep it: SIM SCENARIO BARE";
+                let too_much = "the clients sent too many commands to record; use SIM SCENARIO BARE";
                 text(self.session.scenario(with_clients).ok_or(too_much)?)
             }
             ControlCommand::Why(question) => {
@@ -144,7 +146,7 @@ impl LiveCluster<'_> {
         self.session.again(then).map_err(|error| error.to_string())
     }
 
-    /// The cluster is as it was in the beginning, and all clients have to connect again.
+    /// Resets the cluster to its initial state and disconnects all clients.
     fn reset(&mut self) -> Result<(), String> {
         self.session = (self.begin)().map_err(|rejected| rejected.render())?;
         self.session.listen();
@@ -178,7 +180,7 @@ impl LiveCluster<'_> {
     }
 }
 
-/// The answer to HELLO, as a server of Redis gives it.
+/// Builds a HELLO reply with the same fields as a Redis server.
 fn hello(protocol: i64) -> Frame {
     let fields = [
         ("server", Reply::bulk("sim")),
@@ -203,7 +205,8 @@ pub(super) fn step_reply(outcome: Result<StepResult, StepError>) -> Reply {
     }
 }
 
-/// The answer to a step: that it was done, or how much time has passed until it was.
+/// Returns the reply to a step without output: `OK`, with the elapsed virtual time if there was
+/// any.
 fn took(time: Span) -> Reply {
     match time.as_millis() {
         0 => Reply::ok(),
@@ -211,12 +214,12 @@ fn took(time: Span) -> Reply {
     }
 }
 
-/// Whether time jumps in a step. A real server cannot follow there.
+/// Returns true if a step fast-forwards virtual time, which a real server cannot follow.
 pub(super) fn jumps(line: &str) -> bool {
     matches!(line.split_whitespace().next(), Some("wait" | "redis-cli" | "reboot"))
 }
 
-/// What a step waits for, and how long, so that time can follow the clock on the wall meanwhile.
+/// Parses a `wait` step into a condition and a timeout, so that it can run on the wall clock.
 fn patient(line: &str) -> Result<(Option<String>, Option<Span>), String> {
     let waits = line.strip_prefix("wait").map(str::trim_start);
     if let Some(condition) = waits.and_then(|rest| rest.strip_prefix("until ")) {
@@ -225,18 +228,18 @@ fn patient(line: &str) -> Result<(Option<String>, Option<Span>), String> {
     }
     match waits.map(units::duration) {
         Some(Ok(span)) => Ok((None, Some(span))),
-        _ => Err("time would jump, and a real server cannot follow: use programs of this machine"
+        _ => Err("this step fast-forwards time, which a real server cannot follow; run a real client instead"
             .to_owned()),
     }
 }
 
-/// A condition, and how long it is waited for.
+/// Splits `CONDITION within DURATION` into the condition and the timeout.
 fn within(condition: &str) -> Result<(String, Option<Span>), String> {
     let condition = condition.strip_prefix("until ").unwrap_or(condition);
     let Some((condition, within)) = condition.rsplit_once(" within ") else {
         return Ok((condition.to_owned(), None));
     };
     let span = units::duration(within.trim());
-    let span = span.map_err(|_| format!("`{within}` is no duration such as `10s`"))?;
+    let span = span.map_err(|_| format!("invalid duration `{within}`: expected a value such as `10s`"))?;
     Ok((condition.to_owned(), Some(span)))
 }

@@ -12,19 +12,20 @@ use crate::live::server::answers::{jumps, step_reply};
 use crate::live::server::{LiveCluster, ServeControl, ServerError};
 use sim_store::resp::Reply;
 
-/// A step runs undisturbed for this long. Most steps end sooner, and so appear atomic to clients.
+/// How long a step runs before sockets are polled. Most steps finish sooner, so they appear atomic
+/// to clients.
 const FIRST_SLICE: Duration = Duration::from_millis(20);
-/// After that, the sockets are served at this interval.
+/// The polling interval once a step has exceeded [`FIRST_SLICE`].
 const SLICE: Duration = Duration::from_millis(2);
-/// A wait is cancelled for a disconnected client only after this time: `nc` half-closes its connection and still
-/// expects the reply.
+/// The delay before a wait is cancelled for a disconnected client. `nc` half-closes its connection
+/// and still expects the reply.
 const ABANDONED_AFTER: Duration = Duration::from_secs(1);
-/// A request waits this long for the step of another connection, and then gets BUSY.
+/// How long a request waits for another connection's step before it fails with BUSY.
 const BUSY_AFTER: Duration = Duration::from_secs(2);
-/// The most replays that run at a time. Each has a thread.
+/// The maximum number of concurrent replays, each of which has its own thread.
 const REPLAYS_MAX: usize = 4;
 
-const BUSY: &str = "BUSY a step of another connection is still running; SIM RESET interrupts it";
+const BUSY: &str = "BUSY another connection's step is still running; SIM RESET interrupts it";
 
 /// A request on the control port.
 #[derive(Debug)]
@@ -36,14 +37,14 @@ pub(super) enum ControlRequest {
     Malformed(Reply),
 }
 
-/// The requests that have no reply yet.
+/// The control-port requests that have not been answered yet.
 #[derive(Debug, Default)]
 pub(super) struct ControlQueue {
     /// The requests in order of arrival, each with the time at which it began to wait.
     waiting: VecDeque<(Token, Duration, ControlRequest)>,
     /// The step that starts after this turn of the loop.
     next_step: Option<(Token, String)>,
-    /// The connection of the running step.
+    /// The connection whose step is running.
     running: Option<Token>,
     /// The connection whose RESET interrupts the running step.
     resetting: Option<Token>,
@@ -69,7 +70,7 @@ impl ControlQueue {
 }
 
 impl LiveCluster<'_> {
-    /// Answers every request that need not wait, and selects the next step.
+    /// Answers every request that can run now, and selects the next step.
     pub(super) fn dispatch(&mut self) -> Result<(), ServerError> {
         let replays = self.queue.replays.extract_if(.., |(_, thread)| thread.is_finished());
         for (token, thread) in replays.collect::<Vec<_>>() {
@@ -126,7 +127,7 @@ impl LiveCluster<'_> {
         }
     }
 
-    /// Runs the steps that are due, until the other clients need a turn.
+    /// Runs queued steps until it is time to poll the sockets again.
     pub(super) fn run_steps(
         &mut self,
         events: &mut Events,
@@ -139,7 +140,7 @@ impl LiveCluster<'_> {
         {
             let reply = self.run_step(token, &line, events, control)?;
             self.hear();
-            // A node that was started has to listen when the reply arrives.
+            // A restarted node must be listening by the time the reply arrives.
             self.set_ports()?;
             self.reply(token, reply);
             if let Some(token) = self.queue.resetting.take() {
