@@ -1,4 +1,5 @@
-//! The analysis tools, each built on many runs: `sim fuzz`, `whatif`, `diagnose` and `verify`.
+//! The analysis tools behind `sim fuzz`, `sim whatif`, `sim diagnose` and `sim verify`. Each works
+//! by running many simulations.
 
 pub mod diagnosis;
 pub mod fuzz;

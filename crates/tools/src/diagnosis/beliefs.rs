@@ -1,4 +1,4 @@
-//! Where the nodes that were asked disagree.
+//! Compares the listings of different nodes to find inconsistent views.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,7 +8,7 @@ use sim_store::id::NodeId;
 use sim_store::slot::{SLOTS, Slot, SlotSet};
 
 impl Diagnosis {
-    /// Nodes that do not know others, and slots that have another owner in each listing.
+    /// Finds nodes that are missing peers, and slots whose owner differs between listings.
     pub(super) fn disagreements(&self) -> Vec<Trouble> {
         let known: Vec<BTreeSet<NodeId>> = self
             .views
@@ -29,7 +29,7 @@ impl Diagnosis {
         troubles
     }
 
-    /// Nodes that one node does not reach, although they run for all that is known.
+    /// Finds peers that one node flags as PFAIL although they are not known to be down.
     pub(super) fn suspicions(&self) -> Vec<Trouble> {
         let mut troubles = Vec::new();
         for view in &self.views {
@@ -52,20 +52,20 @@ impl Diagnosis {
         troubles
     }
 
-    /// Whether a node has answered itself, or another one has listed it as healthy.
+    /// Returns true if any listing shows the node as healthy, including its own.
     fn is_reached(&self, id: NodeId) -> bool {
         let mut entries = self.views.iter().flat_map(|view| &view.entries);
         entries.any(|entry| entry.id == id && !entry.flags.failing() && !entry.flags.passing())
     }
 
-    /// What messages call the node that a listing is of.
+    /// Returns the name of the node that produced a listing.
     fn speaker(&self, at: usize, view: &NodeListing) -> String {
         let myself = view.entries.iter().find(|entry| entry.flags.myself);
         myself.map_or_else(|| format!("listing {}", at + 1), |entry| self.name(entry.id))
     }
 
     fn two_owners(&self) -> Vec<Trouble> {
-        // Slots with the same owners belong to one trouble.
+        // Group slots with the same set of claimed owners into one problem.
         let mut disputed: BTreeMap<Vec<NodeId>, SlotSet> = BTreeMap::new();
         let mut owners: Vec<Vec<NodeId>> = vec![Vec::new(); SLOTS.into()];
         for entry in self.views.iter().flat_map(|view| &view.entries) {

@@ -1,4 +1,4 @@
-//! What the next failure would break, and what is left over.
+//! Finds layouts that would not survive the next failure, and stale nodes.
 
 use std::net::IpAddr;
 
@@ -7,7 +7,7 @@ use sim_scenario::listing::ListedNode;
 use sim_store::id::NodeId;
 use sim_store::rules::majority;
 
-/// With fewer of them the loss of one leaves no majority.
+/// The minimum number of masters that keeps a quorum after losing one.
 pub(super) const FEWEST_MASTERS: usize = 3;
 
 impl Diagnosis {
@@ -20,7 +20,7 @@ impl Diagnosis {
         let ids =
             |nodes: Vec<&ListedNode>| nodes.iter().map(|node| node.id).collect::<Vec<NodeId>>();
         let bare = self.shards().filter(|master| self.replicas(master.id).next().is_none());
-        // Replicas that are down with their master are named there.
+        // Replicas of a lost shard are already reported together with their master.
         let is_named = |node: &ListedNode| {
             let master = node.master().and_then(|master| self.node(master));
             master.is_some_and(|master| {
@@ -59,7 +59,7 @@ impl Diagnosis {
         troubles
     }
 
-    /// The host whose loss leaves no majority.
+    /// Finds a host whose failure would leave the masters without a quorum.
     fn masters_on_one_host(&self) -> Option<Trouble> {
         let of = self.shards().count();
         let on = |host: IpAddr| self.shards().filter(move |node| node.address.ip() == host);

@@ -1,10 +1,10 @@
-//! What is wrong with a cluster, as its nodes list it, and what helps.
+//! Finds problems in the listings of an existing cluster, and suggests fixes.
 //!
-//! [`Diagnosis::read`] takes the listings of one node or of several. [`Diagnosis::findings`] names what is wrong, the worst
-//! first. Each remedy was carried out on simulated nodes before it is named: they are put into the same trouble,
-//! and the commands that are printed have to end it.
+//! [`Diagnosis::read`] parses the listings of one or more nodes, and [`Diagnosis::findings`]
+//! returns the problems, most severe first. Every remedy is tested before it is suggested: a
+//! simulated cluster is given the same problem, and the suggested commands must resolve it.
 //!
-//! *Architecture invariant:* no address of a listing is ever contacted.
+//! The addresses in a listing are never contacted.
 
 mod beliefs;
 mod layout;
@@ -26,165 +26,155 @@ use sim_store::id::NodeId;
 use sim_store::rules::Version;
 use sim_store::slot::{Slot, SlotSet};
 
-/// The listings of a cluster.
+/// The listings of a cluster, and the combined view derived from them.
 #[derive(Debug)]
 pub struct Diagnosis {
     survey: ClusterSurvey,
     views: Vec<NodeListing>,
-    /// The version on which remedies are tried.
+    /// The server version used to test remedies.
     version: &'static str,
 }
 
-/// Something that is wrong, and what was found to help.
+/// A problem and its suggested remedy.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Finding {
-    /// What is wrong.
     pub trouble: Trouble,
-    /// What helps; none if nothing that was tried did.
+    /// The remedy, or `None` if none of those tested resolved the problem.
     pub remedy: Option<Remedy>,
-    /// The reason why a remedy could not be tested.
+    /// The error that prevented a remedy from being tested.
     pub error: Option<RemedyError>,
 }
 
-/// What can be wrong, the worst first.
+/// A problem in a cluster. The variants are ordered from most to least severe.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Trouble {
-    /// Masters with slots are down, and too few others are left to elect replicas.
+    /// So many masters are down that the rest cannot form a quorum to elect replicas.
     NoMajority {
-        /// Those that are down.
         down: Vec<NodeId>,
-        /// How many masters have slots.
+        /// The number of masters that own slots.
         of: usize,
     },
-    /// Masters with slots are down, and so is every replica that could take over.
+    /// These masters are down, and so are all of their replicas.
     NoHeir(Vec<NodeId>),
-    /// Masters with slots are down, and their replicas have not taken over yet.
+    /// These masters are down, and their replicas have not been promoted yet.
     NotReplacedYet(Vec<NodeId>),
-    /// Masters with slots are down, and their replicas run, but are set never to take over by themselves.
+    /// These masters are down, and their live replicas have `cluster-replica-no-failover` set.
     HeldBack(Vec<NodeId>),
-    /// The node that was asked does not know any more where this one is.
+    /// The queried node has lost the address of this node (`noaddr`).
     LostAddress(NodeId),
-    /// No node has these slots.
     Unowned(SlotSet),
-    /// A node does not reach others (`fail?`), and no other listing tells whether they run.
+    /// A node flags peers as PFAIL, and no other listing shows whether they are up.
     Suspected {
-        /// The node, if its listing says which it is.
         asked: Option<NodeId>,
-        /// Those that it does not reach.
+        /// The peers flagged as PFAIL.
         suspects: Vec<NodeId>,
     },
-    /// A node does not reach others (`fail?`) that run.
+    /// A node flags peers as PFAIL that another listing shows to be up.
     CutLink {
-        /// The node, if its listing says which it is.
+        /// The queried node, if its listing has a `myself` entry.
         asked: Option<NodeId>,
-        /// Those that it does not reach.
         others: Vec<NodeId>,
     },
     /// Nodes disagree about the owner of these slots.
     TwoOwners {
-        /// The slots.
         slots: SlotSet,
-        /// Each owner, and the nodes that believe in it.
+        /// Each claimed owner, with the nodes that list it as the owner.
         claims: Vec<(NodeId, Vec<String>)>,
     },
-    /// A node does not know others that the rest of the cluster knows.
+    /// A node is missing peers that the rest of the cluster knows.
     Stranger {
-        /// The node, if its listing says which it is.
         asked: Option<NodeId>,
-        /// Those that it does not know.
+        /// The peers missing from its listing.
         unknown: Vec<NodeId>,
     },
-    /// Slots were on their way from one node to another, and still are.
+    /// Slots are still in the migrating or importing state.
     OpenSlots(Vec<Move>),
     /// All nodes are on one host.
     OneHost(IpAddr),
-    /// Only one or two masters have slots: if one dies, no majority is left.
+    /// Only one or two masters own slots, so losing one of them loses the quorum.
     FewMasters(Vec<NodeId>),
-    /// Half of the masters with slots are on one host, or more.
+    /// At least half of the masters that own slots are on one host.
     MastersOnOneHost {
-        /// The host.
         host: IpAddr,
-        /// The masters on it.
         masters: Vec<NodeId>,
-        /// How many masters have slots.
+        /// The number of masters that own slots.
         of: usize,
     },
-    /// Masters that have no replica.
+    /// These masters have no replica.
     NoReplica(Vec<NodeId>),
-    /// Masters, all of whose replicas are set never to take over by themselves.
+    /// Every replica of these masters has `cluster-replica-no-failover` set.
     NoFailover(Vec<NodeId>),
-    /// A master, all of whose replicas are on its own host.
+    /// All replicas of this master are on the same host as the master.
     ReplicasOnItsHost(NodeId),
-    /// Nodes without slots that are down.
+    /// These nodes are down but own no slots.
     Down(Vec<NodeId>),
-    /// Masters without slots: they store nothing and have no vote.
+    /// These masters own no slots, so they store no data and cannot vote.
     Empty(Vec<NodeId>),
-    /// Nodes that were there once, or were never met.
+    /// Stale entries for nodes that were removed or never completed a handshake.
     Leftovers(Vec<NodeId>),
 }
 
-/// A slot that is set as migrating, as importing, or both.
+/// An open slot: one that is migrating, importing, or both.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Move {
-    /// The slot.
     pub slot: Slot,
-    /// The node where it is set as migrating.
+    /// The node on which the slot is migrating.
     pub from: Option<NodeId>,
-    /// The node where it is set as importing.
+    /// The node on which the slot is importing.
     pub to: Option<NodeId>,
 }
 
-/// What was found to help.
+/// A remedy that resolved a problem in simulation.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Remedy {
-    /// What it comes to.
     pub way: Way,
-    /// What to type.
+    /// The shell commands to run.
     pub commands: Vec<String>,
 }
 
-/// What a remedy comes to.
+/// The kind of action that a remedy takes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Way {
-    /// Nothing: it was seen to end by itself.
+    /// Do nothing; the problem resolves itself.
     Wait,
-    /// To see first what a node says.
+    /// Get another node's listing before deciding.
     Ask,
-    /// To start processes again.
+    /// Restart the stopped processes.
     Start,
-    /// To promote replicas without a vote.
+    /// Promote replicas with CLUSTER FAILOVER TAKEOVER, which needs no votes.
     TakeOver,
-    /// To let replicas take over that do not by themselves.
+    /// Promote replicas that have automatic failover disabled.
     Promote,
-    /// To let replicas take over by themselves.
+    /// Enable automatic failover on replicas.
     Allow,
-    /// To let redis-cli repair it.
+    /// Run `redis-cli --cluster fix`.
     Fix,
-    /// To give the owner of slots a new config epoch, so that all nodes believe it.
+    /// Bump the slot owner's config epoch, so that every node accepts its claim.
     Claim,
-    /// To give slots to a master.
+    /// Assign the unowned slots to a master.
     AddSlots,
-    /// To introduce nodes to each other.
+    /// Reconnect nodes with CLUSTER MEET.
     Meet,
-    /// To let replicas take over from masters that run.
+    /// Run a manual failover of live masters.
     FailOver,
-    /// To let nodes copy other masters.
+    /// Reassign nodes as replicas with CLUSTER REPLICATE.
     Replicate,
-    /// To add a server that is not there yet.
+    /// Add a new server as a replica.
     AddNode,
-    /// To spread the slots.
+    /// Rebalance the slots.
     Rebalance,
-    /// To add an empty server, and spread the slots.
+    /// Add a new server as a master, then rebalance.
     AddMaster,
-    /// To let every node forget others.
+    /// Remove stale entries with CLUSTER FORGET on every node.
     Forget,
 }
 
 impl Diagnosis {
-    /// Reads texts, each with the place where its first byte counts from in messages.
+    /// Parses listings. Each text comes with its byte offset in the combined source, for
+    /// diagnostics.
     ///
     /// # Errors
-    /// If one of them lists no cluster, or they list several.
+    /// Returns an error if a text is not a listing, or if the listings describe different clusters.
     pub fn read(texts: &[(usize, &str)]) -> Result<Diagnosis, Vec<Mistake>> {
         let (survey, views) = sim_scenario::listing::survey(texts)?;
         let origin = texts.iter().find_map(|(_, text)| Origin::of(text));
@@ -192,7 +182,7 @@ impl Diagnosis {
         Ok(Diagnosis { survey, views, version })
     }
 
-    /// A cluster whose listing is whole.
+    /// Creates a diagnosis for a cluster whose layout is fully known.
     #[must_use]
     pub fn of(cluster: &ListedCluster) -> Diagnosis {
         let survey = ClusterSurvey {
@@ -206,47 +196,48 @@ impl Diagnosis {
         Diagnosis { survey, views: Vec::new(), version: Version::newest() }
     }
 
-    /// The cluster, as most of what was read says.
+    /// Returns the cluster layout that most of the listings agree on.
     #[must_use]
     pub fn cluster(&self) -> &ListedCluster {
         &self.survey.cluster
     }
 
-    /// How many nodes were asked.
+    /// Returns the number of listings.
     #[must_use]
     pub fn asked(&self) -> usize {
         self.views.len()
     }
 
-    /// Whether nothing that was read shows which nodes are down.
+    /// Returns true if none of the listings is in a format that shows failed nodes.
     #[must_use]
     pub fn is_blind_to_failures(&self) -> bool {
         !self.views.is_empty() && self.views.iter().all(NodeListing::hides_failures)
     }
 
-    /// Whether a master that seems to have no replica may have one that is down.
+    /// Returns true if a master that appears to have no replica might have one that is down.
     #[must_use]
     pub fn may_hide_replicas(&self) -> bool {
-        // A check by redis-cli does not tell which of several nodes that it did not reach are masters.
+        // `redis-cli --cluster check` does not report the roles of the nodes that it could not
+        // reach.
         let missing = self.survey.missing.len();
         let away: BTreeSet<_> = self.views.iter().flat_map(|view| &view.unreachable).collect();
         self.is_blind_to_failures() || missing > 0 && away.len() > missing
     }
 
-    /// Everything that is wrong, the worst first.
+    /// Returns all problems, most severe first.
     #[must_use]
     pub fn troubles(&self) -> Vec<Trouble> {
         let beliefs = [self.suspicions(), self.disagreements()].concat();
         [self.service(), beliefs, self.open_slots(), self.layout()].concat()
     }
 
-    /// The same with what helps, each tried out.
+    /// Returns all problems with their tested remedies.
     #[must_use]
     pub fn findings(&self) -> Vec<Finding> {
         self.with_remedies(self.troubles())
     }
 
-    /// Why slots are not served now, with what helps.
+    /// Returns only the problems that make slots unavailable now, with their tested remedies.
     #[must_use]
     pub fn outages(&self) -> Vec<Finding> {
         self.with_remedies(self.service())
@@ -260,20 +251,20 @@ impl Diagnosis {
         troubles.into_iter().map(finding).collect()
     }
 
-    /// A node by its id.
     #[must_use]
     pub fn node(&self, id: NodeId) -> Option<&ListedNode> {
         self.cluster().nodes.iter().find(|node| node.id == id)
     }
 
-    /// What messages call a node: its address, or the beginning of its id if that is not known.
+    /// Returns a node's address for use in messages, or an abbreviated ID if the address is
+    /// unknown.
     #[must_use]
     pub fn name(&self, id: NodeId) -> String {
         let known = self.node(id).filter(|_| !self.survey.lost.contains(&id));
         known.map_or_else(|| format!("{}...", &id.to_string()[..8]), ListedNode::called)
     }
 
-    /// The masters that have slots.
+    /// Returns the masters that own slots.
     fn shards(&self) -> impl Iterator<Item = &ListedNode> + Clone {
         self.cluster().nodes.iter().filter(|node| node.slots().is_some())
     }
@@ -282,7 +273,7 @@ impl Diagnosis {
         self.cluster().nodes.iter().filter(move |node| node.master() == Some(master))
     }
 
-    /// Masters, and those of their replicas that are down with them.
+    /// Returns the given masters followed by those of their replicas that are down.
     #[must_use]
     pub fn with_dead_replicas(&self, masters: &[NodeId]) -> Vec<NodeId> {
         let replicas = masters.iter().flat_map(|master| self.replicas(*master));
@@ -290,19 +281,19 @@ impl Diagnosis {
         masters.iter().copied().chain(dead).collect()
     }
 
-    /// The replicas of masters that run and never take over by themselves.
+    /// Returns the live replicas of `masters` that have automatic failover disabled.
     #[must_use]
     pub fn held_back(&self, masters: &[NodeId]) -> Vec<NodeId> {
         let replicas = masters.iter().flat_map(|master| self.replicas(*master));
         replicas.filter(|node| node.is_up && node.never_takes_over).map(|node| node.id).collect()
     }
 
-    /// Whether a master and all of its replicas are down.
+    /// Returns true if a master and all of its replicas are down.
     fn is_lost(&self, master: &ListedNode) -> bool {
         !master.is_up && self.replicas(master.id).all(|replica| !replica.is_up)
     }
 
-    /// Every machine.
+    /// Returns the IP addresses of all nodes.
     #[must_use]
     pub fn hosts(&self) -> BTreeSet<IpAddr> {
         self.cluster().nodes.iter().map(|node| node.address.ip()).collect()

@@ -1,4 +1,4 @@
-//! What helps where slots have no owner, or another one in each listing.
+//! Remedies for slots that have no owner, or a different owner in different listings.
 
 use crate::diagnosis::trial::{MINUTE, Tested, wait_or};
 use crate::diagnosis::{Diagnosis, Way};
@@ -8,7 +8,7 @@ use sim_scenario::listing::ListedNode;
 use sim_scenario::step::{RedisCli, Step};
 use sim_store::slot::{Slot, SlotSet};
 
-/// `CLUSTER SUBCOMMAND SLOT…`. The command line has ranges such as `{0..5460}`, which a shell expands.
+/// Builds `CLUSTER SUBCOMMAND SLOT…`. The printed command uses shell ranges such as `{0..5460}`.
 fn with_slots(node: &ListedNode, subcommand: &str, slots: &SlotSet) -> RedisCli {
     let mut cli = RedisCli::to(node.address, argv!["cluster", subcommand]);
     cli.words.extend(slots.iter().map(|slot| slot.to_string()));
@@ -20,9 +20,11 @@ fn with_slots(node: &ListedNode, subcommand: &str, slots: &SlotSet) -> RedisCli 
 }
 
 impl Diagnosis {
-    /// Lets all nodes believe the owner with the greatest config epoch. Mostly they do after a moment. They never do
-    /// where one of them believes in a node with a greater epoch that does not claim the slots: the owner needs a new
-    /// epoch then.
+    /// Tests how to make all nodes agree on a slot owner.
+    ///
+    /// Gossip normally converges on the owner with the greatest config epoch. It never does if a
+    /// node assigns the slots to a master that has a greater epoch but does not claim them; the
+    /// real owner then has to bump its epoch.
     pub(super) fn agree(&self, slots: &SlotSet) -> Tested {
         let slot = slots.iter().next()?;
         let has_it = |node: &&ListedNode| node.slots().is_some_and(|slots| slots.contains(slot));
@@ -30,7 +32,8 @@ impl Diagnosis {
         wait_or(self.mistaken(slot, owner, false), self.mistaken(slot, owner, true))
     }
 
-    /// Tests a node that assigns a slot to the wrong master. If that has a greater epoch, the owner bumps its own.
+    /// Simulates a node that assigns a slot to the wrong master. If that master has a greater
+    /// epoch, the remedy is for the real owner to bump its own.
     fn mistaken(&self, slot: Slot, owner: &ListedNode, is_greater: bool) -> Tested {
         let others = || self.shards().filter(|node| node.id != owner.id);
         let believed = match is_greater {
@@ -60,7 +63,7 @@ impl Diagnosis {
         let owned = |node: &&ListedNode| node.slots().map_or(0, SlotSet::len);
         let master = self.shards().filter(|node| node.is_up).min_by_key(owned)?;
         self.test(Way::AddSlots, &self.healthy(), &|trial| {
-            // The owner drops the slots first, or it would announce them again.
+            // Remove the slots from their owner first, or it would announce them again.
             let others = self.cluster().nodes.iter().filter(|node| node.slots().is_none());
             for node in self.shards().chain(others) {
                 trial.script.push(with_slots(node, "delslots", slots));

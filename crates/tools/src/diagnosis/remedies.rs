@@ -1,4 +1,5 @@
-//! What helps, for each trouble. Nothing is named here that did not help simulated nodes.
+//! Selects and tests a remedy for each kind of problem. Only remedies that work in simulation are
+//! returned.
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
@@ -13,11 +14,11 @@ use sim_scenario::step::{ProcessAction, RedisCli, Step};
 use sim_store::id::NodeId;
 use sim_store::rules::majority;
 
-/// The seconds until a forgotten node can be met again.
+/// The number of seconds to wait for the CLUSTER FORGET blacklist to expire.
 const FORGOTTEN: u64 = 61;
-/// The seconds until all nodes know a new one.
+/// The number of seconds to wait for gossip to spread a new node.
 const SETTLED: u64 = 5;
-/// Where a server is that has yet to be bought.
+/// The placeholder address of a server that the operator has yet to add.
 const NEWCOMER: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::new(198, 19, 255, 1)), 6_379);
 
 impl Diagnosis {
@@ -57,7 +58,8 @@ impl Diagnosis {
         }
     }
 
-    /// The cluster with this trouble alone: other masters run, and all replicas that do.
+    /// Returns a copy of the cluster in which `down` are down and every other slot owner is up.
+    /// This isolates one problem from the others.
     fn with_down(&self, down: &[NodeId]) -> ListedCluster {
         let mut cluster = self.cluster().clone();
         for node in &mut cluster.nodes {
@@ -67,7 +69,7 @@ impl Diagnosis {
         cluster
     }
 
-    /// The cluster with all of its nodes running.
+    /// Returns a copy of the cluster with every node up.
     pub(super) fn healthy(&self) -> ListedCluster {
         let mut cluster = self.cluster().clone();
         cluster.nodes.iter_mut().for_each(|node| node.is_up = true);
@@ -78,7 +80,7 @@ impl Diagnosis {
     pub(super) fn printed(&self, command: &str) -> String {
         let mut command = command.replace(&NEWCOMER.ip().to_string(), "NEW-HOST");
         let mut named: Vec<&ListedNode> = self.cluster().nodes.iter().collect();
-        // The longer address first: another one may be its beginning.
+        // Replace longer addresses first, since a shorter one may be a prefix of them.
         named.sort_by_key(|node| std::cmp::Reverse(node.address.ip().to_string().len()));
         for node in named {
             let called = self.name(node.id);
@@ -97,7 +99,7 @@ impl Diagnosis {
         self.node(id).filter(|node| node.is_up)
     }
 
-    /// The replica that is to be promoted: one that takes over by itself, if there is one.
+    /// Returns the replica to promote, preferring one with automatic failover enabled.
     fn heir(&self, master: NodeId) -> Option<&ListedNode> {
         self.replicas(master).filter(|node| node.is_up).min_by_key(|node| node.never_takes_over)
     }
@@ -106,7 +108,8 @@ impl Diagnosis {
         ids.iter().filter_map(|id| self.node(*id)).map(|node| node.address).collect()
     }
 
-    /// Tests whether all slots are served again if these commands follow the death of some masters.
+    /// Tests whether all slots are served again if `commands` run after the given masters are
+    /// killed.
     fn after_loss_of(&self, down: &[NodeId], way: Way, commands: &[RedisCli]) -> Tested {
         self.test(way, &self.with_down(&[]), &|trial| {
             trial.kill(&self.addresses(down));
@@ -115,13 +118,14 @@ impl Diagnosis {
         })
     }
 
-    /// `CLUSTER FAILOVER OPTION` on one replica of each master that has any.
+    /// Builds `CLUSTER FAILOVER OPTION` for one live replica of each master.
     fn failovers(&self, masters: &[NodeId], option: &str) -> Vec<RedisCli> {
         let heirs = masters.iter().filter_map(|master| self.heir(*master));
         heirs.map(|heir| RedisCli::to(heir.address, argv!["cluster", "failover", option])).collect()
     }
 
-    /// Lets replicas take over by themselves. It is tried with one master, if the others are a majority without it.
+    /// Enables automatic failover. If a quorum would remain, the test also kills one master to
+    /// check that it works.
     fn allow_failover(&self, masters: &[NodeId]) -> Tested {
         self.test(Way::Allow, &self.healthy(), &|trial| {
             for replica in self.addresses(&self.held_back(masters)) {
@@ -136,7 +140,7 @@ impl Diagnosis {
         })
     }
 
-    /// Promotes as many replicas as it takes to have a majority of masters again.
+    /// Promotes enough replicas with TAKEOVER to restore a quorum of masters.
     fn take_over(&self, down: &[NodeId], missing: usize) -> Tested {
         self.after_loss_of(down, Way::TakeOver, self.failovers(down, "takeover").get(..missing)?)
     }
@@ -152,7 +156,8 @@ impl Diagnosis {
         })
     }
 
-    /// Asks a node that has not been asked yet: a master, or else one that is suspected itself.
+    /// Suggests getting the listing of another node, preferably a master that is not itself
+    /// suspected.
     fn ask_another(&self, asked: Option<NodeId>, suspects: &[NodeId]) -> Tested {
         let others =
             self.cluster().nodes.iter().filter(|node| node.is_up && Some(node.id) != asked);
@@ -162,21 +167,23 @@ impl Diagnosis {
         Some(Ok(Remedy { way: Way::Ask, commands: vec![self.printed(&command.line)] }))
     }
 
-    /// Introduces a node again whose address was lost.
+    /// Suggests CLUSTER MEET for a node whose address was lost.
     fn find_again(&self, id: NodeId) -> Tested {
         let speaker =
             self.views.iter().flat_map(|view| &view.entries).find(|entry| entry.flags.myself);
         self.meet(speaker.map(|entry| entry.id), &[id])
     }
 
-    /// Introduces nodes that do not know each other. All that the one knows are on its side.
+    /// Tests CLUSTER MEET on a cluster split into two groups: the nodes that `asked` knows, and the
+    /// rest.
     fn meet(&self, asked: Option<NodeId>, unknown: &[NodeId]) -> Tested {
         let asked = self.node(asked?)?;
         let (there, here): (Vec<&ListedNode>, Vec<&ListedNode>) =
             self.cluster().nodes.iter().partition(|node| unknown.contains(&node.id));
         let other = there.first()?;
         self.test(Way::Meet, &self.healthy(), &|trial| {
-            // A replica cannot forget its master, so both are on the same side, or the problem is a different one.
+            // A replica cannot forget its master, so this only reproduces splits that keep each
+            // shard together.
             for (side, forgotten) in [(&here, &there), (&there, &here)] {
                 for node in side {
                     for ListedNode { id, .. } in forgotten {
@@ -227,7 +234,8 @@ impl Diagnosis {
         })
     }
 
-    /// Moves so many masters to other hosts that a majority survives the loss of any.
+    /// Tests manual failovers that move enough masters off a host for a quorum to survive the loss
+    /// of any host.
     fn spread(&self, host: IpAddr, of: usize) -> Tested {
         let heirs = spread::heirs(self, of - majority(of))?;
         let addresses = self.cluster().nodes.iter().map(|node| node.address);
@@ -242,7 +250,7 @@ impl Diagnosis {
         })
     }
 
-    /// Gives slots to masters that have none, or to a server that is not there yet.
+    /// Tests giving slots to empty masters, or to a new server if there are too few.
     fn more_masters(&self, masters: &[NodeId]) -> Tested {
         let asked = self.node(*masters.first()?)?.address;
         let idle = self
@@ -267,7 +275,7 @@ impl Diagnosis {
         }
         let write = |trial: &mut RemedyTrial| {
             trial.fix(RedisCli::cluster_manager(argv!["add-node", NEWCOMER, asked]));
-            // The new node has to be known to all before slots are moved.
+            // Every node must know the new one before slots can be moved.
             trial.wait(SETTLED);
             trial.commands.push(format!("sleep {SETTLED}"));
             rebalance(trial);
@@ -275,7 +283,7 @@ impl Diagnosis {
         self.test_with(Some(NEWCOMER), Way::AddMaster, &self.healthy(), &write).transpose()
     }
 
-    /// Nodes that have nothing to do, or a master has more than one of, copy the masters without replicas.
+    /// Tests assigning empty masters and spare replicas to the masters that have no replica.
     fn give_replicas(&self, bare: &[NodeId]) -> Tested {
         let is_idle = |node: &&ListedNode| match &node.role {
             ListedRole::Master(slots) => slots.is_empty() && self.replicas(node.id).count() == 0,
@@ -288,7 +296,7 @@ impl Diagnosis {
             let at = idle.iter().position(|node| node.address.ip() != master.address.ip());
             let Some(at) = at else { continue };
             let replica = idle.remove(at);
-            // Of the replicas of a master one stays.
+            // Take at most one replica from each master.
             idle.retain(|node| node.master().is_none() || node.master() != replica.master());
             pairs.push((replica, master));
         }
@@ -298,7 +306,8 @@ impl Diagnosis {
         self.replicate(&pairs)
     }
 
-    /// A master that is down and has no slots had some before a replica took over. It comes back as a replica.
+    /// Tests restarting masters that are down and own no slots. They were replaced in a failover,
+    /// and will rejoin as replicas.
     fn welcome_back(&self, bare: &[NodeId]) -> Tested {
         let mut cluster = self.healthy();
         let mut start = Vec::new();
@@ -340,7 +349,8 @@ impl Diagnosis {
         self.test_with(Some(NEWCOMER), Way::AddNode, &self.healthy(), &write).transpose()
     }
 
-    /// A replica of another master on another host changes places with one of its own.
+    /// Tests swapping a replica on the master's own host with another master's replica on a
+    /// different host.
     fn swap_replicas(&self, master: NodeId) -> Tested {
         let master = self.node(master)?;
         let own = self.replicas(master.id).find(|node| node.is_up)?;
@@ -355,7 +365,8 @@ impl Diagnosis {
         }
     }
 
-    /// Lets masters without slots be replicas, or gives them slots if there are too few others.
+    /// Tests turning empty masters into replicas, or giving them slots if the cluster has too few
+    /// masters.
     fn employ(&self, empty: &[NodeId]) -> Tested {
         let masters: Vec<NodeId> = self.shards().map(|node| node.id).collect();
         if masters.len() < FEWEST_MASTERS {

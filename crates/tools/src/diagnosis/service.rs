@@ -1,4 +1,4 @@
-//! Slots that are not served, or will not be if nothing is done.
+//! Finds slots that are unavailable or stuck in a migration.
 
 use crate::diagnosis::{Diagnosis, Move, Trouble};
 use sim_scenario::listing::ListedNode;
@@ -6,9 +6,10 @@ use sim_store::id::NodeId;
 use sim_store::rules::majority;
 
 impl Diagnosis {
-    /// Why slots are not served now.
+    /// Returns the problems that make slots unavailable now.
     pub(super) fn service(&self) -> Vec<Trouble> {
-        // Masters that redis-cli could not reach are down, others were lost by the node that was asked.
+        // A master that redis-cli could not reach is down. For the others, the queried node only
+        // lost the address.
         let missing = &self.survey.missing;
         let is_missing = |id: &NodeId| missing.iter().any(|(known, _)| known == id);
         let lost = self.survey.lost.iter().filter(|id| !is_missing(id));
@@ -29,7 +30,7 @@ impl Diagnosis {
             down.into_iter().partition(has_heir);
         let (held_back, stuck): (Vec<&ListedNode>, Vec<&ListedNode>) =
             stuck.into_iter().partition(|master| !self.is_lost(master));
-        // With a majority these would still be down.
+        // These shards would stay down even with a quorum.
         troubles.extend((!stuck.is_empty()).then(|| Trouble::NoHeir(ids(&stuck))));
         if !has_no_majority {
             troubles.extend((!waiting.is_empty()).then(|| Trouble::NotReplacedYet(ids(&waiting))));
@@ -45,7 +46,8 @@ impl Diagnosis {
         troubles
     }
 
-    /// Slots that are set as migrating or importing. Each node says that of itself only.
+    /// Finds migrating and importing slots. Each node lists only its own, so the listings are
+    /// combined.
     pub(super) fn open_slots(&self) -> Vec<Trouble> {
         let mut moves: Vec<Move> = Vec::new();
         for entry in self.views.iter().flat_map(|view| &view.entries) {

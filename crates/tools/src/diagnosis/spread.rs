@@ -1,4 +1,5 @@
-//! Which replicas have to take over so that no host has too many masters.
+//! Chooses replicas to promote so that no host has too many masters. This is a bipartite matching
+//! of shards to hosts.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -6,15 +7,15 @@ use std::net::IpAddr;
 use crate::diagnosis::Diagnosis;
 use sim_scenario::listing::ListedNode;
 
-/// The nodes that can be masters of each shard, and which of them is.
+/// The candidates for each shard's master, and the one currently chosen.
 struct MasterPlaces<'p> {
     candidates: Vec<Vec<&'p ListedNode>>,
     chosen: Vec<Option<usize>>,
     most: usize,
 }
 
-/// The replicas that become masters; none if no arrangement leaves `most` masters on each host, or all is so
-/// already. As few masters move as that takes.
+/// Returns the replicas to promote so that each host has at most `most` masters, moving as few as
+/// possible. Returns `None` if that is impossible or already the case.
 pub(super) fn heirs(diagnosis: &Diagnosis, most: usize) -> Option<Vec<&ListedNode>> {
     let candidates: Vec<Vec<&ListedNode>> = diagnosis
         .shards()
@@ -48,18 +49,18 @@ impl MasterPlaces<'_> {
         self.candidates[shard][candidate].address.ip()
     }
 
-    /// The shards whose master is on a host.
+    /// Returns the shards whose chosen master is on `host`.
     fn on(&self, host: IpAddr) -> Vec<usize> {
         let is_there =
             |shard: &usize| self.chosen[*shard].is_some_and(|at| self.host(*shard, at) == host);
         (0..self.chosen.len()).filter(is_there).collect()
     }
 
-    /// Finds a host for a shard's master, and for another one that has to leave that host. `tried` has the hosts
-    /// that need not be looked at again.
+    /// Places a shard's master along an augmenting path, moving other masters if necessary. `tried`
+    /// holds the hosts already visited.
     fn seat(&mut self, shard: usize, tried: &mut BTreeSet<IpAddr>) -> bool {
         let candidates = 0..self.candidates[shard].len();
-        // Where a host has room, no other master has to move.
+        // Prefer a host with spare capacity, so that no other master has to move.
         let has_room = |candidate: &usize| self.on(self.host(shard, *candidate)).len() < self.most;
         if let Some(candidate) = candidates.clone().find(has_room) {
             self.chosen[shard] = Some(candidate);

@@ -1,4 +1,5 @@
-//! Tests a remedy: simulated nodes are given the problem, then the commands, and must reach a goal.
+//! Tests a remedy by reproducing the problem in a simulated cluster, running the commands and
+//! checking for recovery.
 
 use std::net::SocketAddr;
 
@@ -21,7 +22,7 @@ const SEEDS: u64 = 3;
 
 pub(super) const MINUTE: Span = Span::secs(60);
 
-/// A remedy could not be tested, because its scenario is invalid. Whether it works is unknown.
+/// The error returned when the scenario that tests a remedy is invalid, so its effect is unknown.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{}: {}", .0.message, .0.label)]
 pub struct RemedyError(pub Diagnostic);
@@ -32,10 +33,10 @@ impl From<Box<Rejected>> for RemedyError {
     }
 }
 
-/// The outcome of the search for a remedy; `None` if none applies or none has worked.
+/// The result of searching for a remedy, or `None` if no remedy applies or works.
 pub(super) type Tested = Option<Result<Remedy, RemedyError>>;
 
-/// The script of a test.
+/// Builds the scenario that tests a remedy.
 pub(super) struct RemedyTrial {
     pub(super) script: ScriptBuilder,
     /// The command lines of the remedy.
@@ -43,7 +44,8 @@ pub(super) struct RemedyTrial {
 }
 
 impl RemedyTrial {
-    /// Returns the node at an address. For an unknown address it is one that validation rejects.
+    /// Returns the node at an address. An unknown address yields a node number that fails
+    /// validation.
     pub(super) fn node(&self, address: SocketAddr) -> NodeNo {
         self.script.plan.roster.at(address).unwrap_or(NodeNo(u32::MAX))
     }
@@ -59,7 +61,8 @@ impl RemedyTrial {
         self.script.push(Step::Process(action, nodes));
     }
 
-    /// Kills nodes, and waits until the others have noticed. Replicas keep their data, as in a real cluster.
+    /// Kills nodes and waits for the failure to be detected. Replicas keep their data, as in a real
+    /// cluster.
     pub(super) fn kill(&mut self, addresses: &[SocketAddr]) {
         self.process(ProcessAction::Kill, addresses);
         self.wait(20);
@@ -91,7 +94,7 @@ impl RemedyTrial {
 }
 
 impl Diagnosis {
-    /// Returns the remedy if the script that `write` adds runs to its end with every seed.
+    /// Returns the remedy if the steps added by `write` succeed with every seed.
     pub(super) fn test(
         &self,
         way: Way,
@@ -101,7 +104,7 @@ impl Diagnosis {
         self.test_with(None, way, cluster, write).transpose()
     }
 
-    /// Like [`Diagnosis::test`], with an optional server that runs outside of the cluster.
+    /// Like [`Diagnosis::test`], but can also start a server that is not yet part of the cluster.
     pub(super) fn test_with(
         &self,
         newcomer: Option<SocketAddr>,
@@ -147,7 +150,8 @@ pub(super) fn either(first: Tested, second: impl FnOnce() -> Tested) -> Tested {
     }
 }
 
-/// Combines the test of doing nothing with that of a remedy, which becomes the fallback if waiting is enough.
+/// Combines the result of waiting with that of a remedy. If waiting is enough, the remedy's
+/// commands are kept as a fallback.
 pub(super) fn wait_or(by_itself: Tested, fallback: Tested) -> Tested {
     match (by_itself, fallback) {
         (Some(Ok(wait)), Some(Ok(Remedy { commands, .. }))) => {

@@ -1,9 +1,9 @@
-//! Real servers on this machine: processes of `redis-server` or `valkey-server`, clients over TCP, `redis-cli` at a
-//! terminal, and a network between the servers that can be broken.
+//! Runs real servers on this machine: `redis-server` or `valkey-server` processes, TCP clients,
+//! `redis-cli` on a pseudo-terminal, and a proxy network that can be partitioned.
 //!
-//! *Architecture invariant:* only 127.0.0.1 is used, and whatever is started here ends with this process, however this
-//! process ends. Nothing here knows what the servers are for.
-#![allow(clippy::disallowed_methods, clippy::disallowed_types)] // Real servers live in real time.
+//! Only 127.0.0.1 is used, and every child process is killed when this process exits, however it
+//! exits. This module is independent of scenarios.
+#![allow(clippy::disallowed_methods, clippy::disallowed_types)] // Real servers run on the wall clock.
 
 pub mod allowlist;
 pub mod checked;
@@ -20,70 +20,63 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-/// How often something is looked at that is waited for.
+/// The interval at which conditions are polled.
 pub const GLANCE: Duration = Duration::from_millis(5);
 
-/// Why real servers cannot be used.
+/// An error while starting or controlling real servers.
 #[derive(Debug, thiserror::Error)]
 pub enum RealError {
-    /// The program cannot be run.
+    /// The program could not be executed.
     #[error("cannot run {}: {cause}", program.display())]
     CannotRun {
-        /// The program.
         program: PathBuf,
-        /// The operating system's reason.
         cause: io::Error,
     },
-    /// The program is something else.
-    #[error("{} is no server of Redis or Valkey{}", program.display(), quoted(says))]
+    /// The program is not a Redis or Valkey server.
+    #[error("{} is not a Redis or Valkey server{}", program.display(), quoted(says))]
     NoServer {
-        /// The program.
         program: PathBuf,
-        /// What it printed when it was asked for its version.
+        /// The output of `--version`.
         says: String,
     },
-    /// Too few ports are free.
-    #[error("{0} free ports are needed between 11000 and 22767, with those 10000 above them")]
+    /// Not enough ports are free.
+    #[error("cannot find {0} free ports between 11000 and 22767 with free bus ports (+10000)")]
     NoPorts(usize),
-    /// A server ended by itself.
-    #[error("a server ended while it was started. It said last:\n{}", last.join("\n"))]
+    /// A server exited during startup.
+    #[error("a server exited during startup; its last log lines were:\n{}", last.join("\n"))]
     Died {
-        /// Its last lines.
+        /// The last lines of the server's log.
         last: Vec<String>,
     },
-    /// Something did not happen in time.
-    #[error("waited {} s in vain for {what}", waited.as_secs())]
+    /// A wait timed out.
+    #[error("timed out after {} s waiting for {what}", waited.as_secs())]
     InVain {
-        /// What was waited for.
         what: String,
-        /// For how long.
         waited: Duration,
     },
-    /// The operating system refuses something else.
+    /// A system call failed.
     #[error("cannot {what}: {cause}")]
     Refused {
-        /// What was to be done.
+        /// The failed operation, as a verb phrase.
         what: String,
-        /// Why it cannot be.
         cause: io::Error,
     },
-    /// Input was stopped before it reached a process.
+    /// The allowlist rejected input before it reached a process.
     #[error("{0}: {reason}", reason = .0.reason)]
     NotAllowed(#[from] allowlist::NotAllowed),
-    /// The same for a step whose values were only known at run time.
+    /// The allowlist rejected a step whose values were only known at run time.
     #[error("`{step}`: {refusal}: {}", refusal.reason)]
     StepNotAllowed {
         /// The text of the step.
         step: String,
         /// The step's byte range in the scenario.
         span: std::ops::Range<usize>,
-        /// The refused input.
         refusal: allowlist::NotAllowed,
     },
 }
 
 impl RealError {
-    /// Says what an error of the operating system has prevented.
+    /// Returns a closure for `map_err` that adds the failed operation to an I/O error.
     pub fn refused(what: impl Into<String>) -> impl FnOnce(io::Error) -> RealError {
         let what = what.into();
         move |cause| RealError::Refused { what, cause }
@@ -94,7 +87,7 @@ fn quoted(says: &str) -> String {
     if says.is_empty() { String::new() } else { format!(": `--version` prints `{says}`") }
 }
 
-/// The last lines of a file; none if it cannot be read.
+/// Returns the last non-blank lines of a file, or nothing if it cannot be read.
 #[must_use]
 pub fn last_lines(path: &Path, count: usize) -> Vec<String> {
     let text = std::fs::read(path).unwrap_or_default();

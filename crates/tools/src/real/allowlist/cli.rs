@@ -1,11 +1,12 @@
-//! The arguments and the input that a real `redis-cli` may receive.
+//! Checks the arguments and input of a real `redis-cli`.
 //!
-//! The parser here accepts only command lines that every version of redis-cli reads the same way.
+//! The parser accepts only command lines that every version of redis-cli interprets the same way.
 
 use crate::real::allowlist::{Allowlist, NotAllowed, check_printable, is_listed};
 use sim_engine::codec::split_args;
 
-/// Options without a value. Not `--quoted-input`: it changes the command after it was checked.
+/// The allowed options that take no value. `--quoted-input` is excluded because it would change the
+/// command after it has been checked.
 const FLAGS: &str = "
     -2 -3 -c -e -v -x --csv --help --json --no-auth-warning --no-raw --quoted-json --raw --verbose --version
     --cluster-copy --cluster-fix-with-unreachable-masters --cluster-fix-with-unreachable-primaries
@@ -13,7 +14,7 @@ const FLAGS: &str = "
     --cluster-search-multiple-owners --cluster-simulate --cluster-slave --cluster-use-atomic-slot-migration
     --cluster-use-empty-masters --cluster-use-empty-primaries --cluster-yes
 ";
-/// Options with a value that is neither an address nor a path.
+/// The allowed options whose value is neither an address nor a path.
 const OPTIONS: &str = "
     -a -d -D -i -n -r --pass --show-pushes --user
     --cluster-from-pass --cluster-from-user --cluster-master-id --cluster-pipeline --cluster-primary-id
@@ -25,10 +26,11 @@ const ONLY_ADDRESSES: &str = "add-node check create fix import info rebalance re
 const ADDRESS_FIRST: &str = "call del-node set-timeout";
 /// Commands that an interactive redis-cli executes itself.
 const LOCAL_COMMANDS: &str = "? clear exit help quit";
-/// A terminal truncates a line at 4095 bytes, which could turn it into another command.
+/// The maximum length of an input line. A terminal truncates lines at 4095 bytes, which could turn
+/// one command into another.
 const LINE_BYTES_MAX: usize = 4_000;
 
-/// The meaning of the lines that are typed into a redis-cli.
+/// How redis-cli interprets the lines on its standard input.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum CliInput {
     /// Commands of an interactive session.
@@ -37,13 +39,13 @@ pub enum CliInput {
     Data,
 }
 
-/// The parts of a command line that decide where redis-cli connects and what it sends.
+/// The parts of a command line that determine where redis-cli connects and what it sends.
 #[derive(Debug, Default)]
 struct CliLine<'a> {
     host: Option<&'a str>,
     port: Option<&'a str>,
     reads_argument: bool,
-    /// It prints its usage or its version and exits.
+    /// Whether redis-cli only prints its usage or version and exits.
     only_prints: bool,
     subcommand: Option<&'a str>,
     cluster_from: Option<&'a str>,
@@ -52,10 +54,11 @@ struct CliLine<'a> {
 }
 
 impl Allowlist {
-    /// Checks the arguments of redis-cli, and returns how it reads its input.
+    /// Checks the arguments of redis-cli, and returns how it will interpret its input.
     ///
     /// # Errors
-    /// If an option or the command is not listed, or if it would connect to a foreign address.
+    /// Returns an error if an option or command is not allowed, or if it would connect outside the
+    /// run.
     pub fn cli_arguments(&self, arguments: &[String]) -> Result<CliInput, NotAllowed> {
         let line = CliLine::parse(arguments)?;
         let connects = line.subcommand.is_none() && !line.only_prints;
@@ -97,10 +100,8 @@ impl Allowlist {
         if subcommand == "call" { self.command(rest) } else { Ok(()) }
     }
 
-    /// Checks a line that is typed into redis-cli.
-    ///
-    /// # Errors
-    /// If it is a command that is not listed, or if the terminal would change it.
+    /// Checks a line of input to redis-cli. Fails if the command is not allowed, or if the terminal
+    /// would alter the line.
     pub fn cli_input(&self, input: CliInput, line: &str) -> Result<(), NotAllowed> {
         check_printable(line, "a typed line")?;
         if line.len() > LINE_BYTES_MAX {

@@ -7,7 +7,8 @@ use std::sync::LazyLock;
 use crate::real::allowlist::{Allowlist, NotAllowed, check_printable, directives, is_listed};
 use sim_store::id::Endpoint;
 
-/// Commands that are safe with any arguments. Those that persist data write into the server's own directory.
+/// Commands that are safe with any arguments. The persistence commands only write to the server's
+/// own directory.
 const UNRESTRICTED: &str = "
     asking auth bgrewriteaof bgsave dbsize discard echo exec hello info lastsave lolwut monitor multi ping quit
     readonly readwrite reset role save select shutdown swapdb time unwatch wait waitaof watch
@@ -57,7 +58,7 @@ const SUBCOMMANDS: [(&str, &str); 16] = [
     ),
     ("command", "count docs getkeys getkeysandflags info list"),
     ("config", "get resetstat rewrite set"),
-    // Not ERROR: a forged MOVED would send `redis-cli -c` to any host.
+    // DEBUG ERROR is excluded, because a forged MOVED could send `redis-cli -c` to any host.
     (
         "debug",
         "assert change-repl-id digest digest-value loadaof log object oom panic populate protocol reload segfault
@@ -75,23 +76,26 @@ const SUBCOMMANDS: [(&str, &str); 16] = [
     ("xinfo", "consumers groups stream"),
 ];
 
-/// Commands that run Lua. They are refused like any unlisted command, and only get a more helpful reason.
+/// Commands that run Lua. They are refused like any unlisted command, but with a more specific
+/// reason.
 const SCRIPTS: &str = "eval eval_ro evalsha evalsha_ro fcall fcall_ro";
 
 impl Allowlist {
     /// Returns true if the command is allowed with any arguments.
     #[must_use]
     pub fn is_unrestricted(name: &[u8]) -> bool {
-        // Workloads pass here with every command.
+        // Cache the set, since workloads call this for every command.
         static NAMES: LazyLock<BTreeSet<&[u8]>> =
             LazyLock::new(|| UNRESTRICTED.split_ascii_whitespace().map(str::as_bytes).collect());
         NAMES.contains(name.to_ascii_lowercase().as_slice())
     }
 
-    /// Checks a command. Those between MULTI and EXEC are sent, and therefore checked, one by one.
+    /// Checks a command. The commands of a transaction are sent individually, so each is checked on
+    /// its own.
     ///
     /// # Errors
-    /// If the command or its subcommand is not listed, or if it names a file or a foreign address.
+    /// Returns an error if the command or subcommand is not allowed, or if it names a file or an
+    /// address outside the run.
     pub fn command(&self, words: &[impl AsRef<[u8]>]) -> Result<(), NotAllowed> {
         if words.first().is_none_or(|name| Allowlist::is_unrestricted(name.as_ref())) {
             return Ok(());

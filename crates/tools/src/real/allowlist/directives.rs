@@ -59,8 +59,8 @@ const UNRESTRICTED: &str = "
     server-cpulist server_cpulist vset-force-single-threaded-execution
 ";
 
-/// Directives that are safe with these values only. The others unlock commands, write to the system log, or make
-/// peers and clients connect to an address of the scenario's choice.
+/// Directives that are safe only with the listed values. Other values would unlock commands, write
+/// to syslog, or let the scenario redirect peers and clients to an arbitrary address.
 const RESTRICTED: [(&str, &[&str]); 7] = [
     ("enable-module-command enable-protected-configs syslog-enabled", &["no"]),
     ("cluster-preferred-endpoint-type", &["ip", "unknown-endpoint"]),
@@ -78,8 +78,8 @@ const RESTRICTED: [(&str, &[&str]); 7] = [
     ("cluster-announce-client-ipv6 locale-collate preload-file", &[""]),
 ];
 
-/// Directives that name a file in the server's directory, and the suffix that keeps it from replacing redis.conf,
-/// nodes.conf or the log.
+/// Directives that name a file in the server's directory, each with a required suffix that prevents
+/// it from overwriting redis.conf, nodes.conf or the log.
 const FILE_NAMES: [(&str, &str); 4] = [
     ("dbfilename", ".rdb"),
     ("appendfilename", ".aof"),
@@ -87,15 +87,15 @@ const FILE_NAMES: [(&str, &str); 4] = [
     ("backupdirname", ""),
 ];
 
-/// Directives that describe the machine for which a configuration was written.
+/// Directives that are specific to the machine for which a configuration was written.
 const SET_BY_THE_RUN: &str = "
     aclfile bind bind-source-addr cluster-announce-bus-port cluster-announce-ip cluster-announce-port cluster-config-file
     cluster-port daemonize dir enable-debug-command logfile pidfile port supervised unixsocket unixsocketgroup
     unixsocketperm
 ";
 
-/// Returns true if a line of redis.conf sets a path or an address that the run chooses itself. Such lines are left
-/// out instead of refused, so that a production configuration can be used as it is.
+/// Returns true if a redis.conf line sets a path or address that the run chooses itself. Such lines
+/// are dropped rather than refused, so that a production configuration works unmodified.
 #[must_use]
 pub fn is_set_by_the_run(line: &str) -> bool {
     let name = line.split(' ').next().unwrap_or_default();
@@ -103,10 +103,8 @@ pub fn is_set_by_the_run(line: &str) -> bool {
 }
 
 impl Allowlist {
-    /// Checks a line of redis.conf.
-    ///
-    /// # Errors
-    /// If the directive or its value is not listed, or if the server could read the line as several.
+    /// Checks a line of redis.conf. Fails if the directive or its value is not allowed, or if the
+    /// server could parse it as several lines.
     pub fn config_line(&self, line: &str) -> Result<(), NotAllowed> {
         let what =
             format!("the directive `{}`", line.split_whitespace().next().unwrap_or_default());

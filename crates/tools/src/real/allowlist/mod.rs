@@ -24,7 +24,7 @@ pub use directives::is_set_by_the_run;
 use crate::real::ports::BUS_OFFSET;
 use sim_store::id::Endpoint;
 
-/// The input that real processes of one run may receive.
+/// The rules for what the real processes of one run may receive.
 #[derive(Debug, Clone, Default)]
 pub struct Allowlist {
     /// The client addresses of the run's nodes.
@@ -42,7 +42,6 @@ pub struct NotAllowed {
 }
 
 impl NotAllowed {
-    /// Refuses `subject` for `reason`.
     pub fn new(subject: impl Into<String>, reason: impl Into<String>) -> NotAllowed {
         NotAllowed { subject: subject.into(), reason: reason.into() }
     }
@@ -54,28 +53,23 @@ impl NotAllowed {
 }
 
 impl Allowlist {
-    /// Creates the allow-list of a run whose nodes accept clients at these addresses.
+    /// Creates the allowlist for a run whose nodes accept clients at these addresses.
     pub fn new(nodes: impl IntoIterator<Item = SocketAddr>) -> Allowlist {
         Allowlist { nodes: Arc::new(nodes.into_iter().collect()) }
     }
 
-    /// Creates the allow-list of a run whose nodes listen on these ports of 127.0.0.1.
+    /// Creates the allowlist for a run whose nodes listen on these ports of 127.0.0.1.
     pub fn loopback(ports: impl IntoIterator<Item = u16>) -> Allowlist {
         Allowlist::new(ports.into_iter().map(|port| (Ipv4Addr::LOCALHOST, port).into()))
     }
 
-    /// Checks an address that a client or a server is to connect to.
-    ///
-    /// # Errors
-    /// If it is not the client address of a node.
+    /// Checks that an address is the client address of one of the run's nodes.
     pub fn address(&self, address: SocketAddr) -> Result<(), NotAllowed> {
         if self.nodes.contains(&address) { Ok(()) } else { Err(NotAllowed::address(address)) }
     }
 
-    /// Checks an address on the cluster bus. Without an IP, the receiver uses that of the connection.
-    ///
-    /// # Errors
-    /// If its client port and bus port are not those of a node.
+    /// Checks that a bus address matches the client and bus ports of a node. If it has no IP, the
+    /// receiver uses the peer address of the connection.
     pub fn endpoint(&self, Endpoint { ip, port, cport, .. }: Endpoint) -> Result<(), NotAllowed> {
         let is_node = match ip {
             Some(ip) => self.nodes.contains(&SocketAddr::new(ip, port)),
@@ -88,9 +82,9 @@ impl Allowlist {
         Err(NotAllowed::address(format_args!("{ip}:{port}@{cport}")))
     }
 
-    /// Checks a host and a port as a command or an option spells them, and returns the address.
+    /// Checks a host and port given as command arguments, and returns the address.
     fn host_and_port(&self, host: &str, port: &str) -> Result<SocketAddr, NotAllowed> {
-        // No other name is resolved: the lookup itself would leave the machine.
+        // Never resolve other names, since the DNS lookup itself would leave the machine.
         let ip = match host {
             "localhost" => Some(IpAddr::V4(Ipv4Addr::LOCALHOST)),
             _ => host.parse().ok(),

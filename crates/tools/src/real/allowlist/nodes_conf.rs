@@ -1,19 +1,18 @@
-//! The nodes.conf that a real server may start with. The server connects to every address in it.
+//! Checks the nodes.conf that a real server starts with, since the server connects to every address
+//! in it.
 
 use crate::real::allowlist::{Allowlist, NotAllowed, check_printable, is_listed};
 use sim_engine::codec::split_args;
 use sim_store::id::Endpoint;
 
-/// Redis reads the rest of a much longer line as a line of its own. All slots, listed one by one, need 90 kB.
+/// The maximum line length. Redis splits a much longer line in two, and listing every slot
+/// individually takes only 90 kB.
 const LINE_BYTES_MAX: usize = 128 << 10;
 /// Auxiliary fields that contain no address.
 const AUXILIARY_FIELDS: &str = "availability-zone nodename shard-id";
 
 impl Allowlist {
-    /// Checks a line of nodes.conf.
-    ///
-    /// # Errors
-    /// If it has an address that is not that of a node.
+    /// Checks that every address on a nodes.conf line belongs to one of the run's nodes.
     pub fn nodes_conf_line(&self, line: &str) -> Result<(), NotAllowed> {
         check_printable(&line.replace('\t', " "), "nodes.conf")?;
         let words = split_args(line.as_bytes()).filter(|_| line.len() <= LINE_BYTES_MAX);
