@@ -1,4 +1,4 @@
-//! A cluster in a few lines of Rust: build it, break something, and see what happens when.
+//! A high-level API for building a simulated cluster, injecting faults and waiting for conditions.
 
 use std::cell::{Ref, RefCell};
 use std::rc::Rc;
@@ -12,12 +12,13 @@ use sim_node::config::{Config, ConfigError};
 use sim_store::rng::Seed;
 use sim_store::time::{Span, Time};
 
-/// The port of the first master. The others follow, then the replicas: the first of each master, the second, …
+/// The port of the first master. The other masters follow, then the first replica of each master,
+/// then the second, and so on.
 const FIRST_PORT: u16 = 7_000;
-/// A cluster that has not settled after this time never will.
+/// The virtual time limit for cluster startup and for a `redis-cli` invocation.
 const PATIENCE: Span = Span::secs(600);
 
-/// A cluster of virtual nodes, at 127.0.0.1 on ports from 7000 on.
+/// A simulated cluster whose nodes listen on 127.0.0.1, starting at port 7000.
 ///
 /// ```
 /// # use sim_engine::{cluster::Cluster, world::Fault};
@@ -27,7 +28,7 @@ const PATIENCE: Span = Span::secs(600);
 /// let (master, replica) = (cluster.at(7000)?, cluster.at(7003)?);
 /// cluster.apply(Fault::Kill(master))?;
 /// let took = cluster.run_until(Span::secs(60), |view| view.is_master(replica))?;
-/// assert!(took > Span::secs(15), "the node timeout");
+/// assert!(took > Span::secs(15), "failover should wait for the node timeout");
 /// assert!(cluster.redis_cli("-p 7003 cluster info")?.contains("cluster_state:ok"));
 /// # Ok::<(), sim_engine::cluster::ClusterError>(())
 /// ```
@@ -37,7 +38,7 @@ pub struct Cluster {
     view: Rc<RefCell<View>>,
 }
 
-/// How a [`Cluster`] is to be.
+/// A builder for a [`Cluster`].
 #[derive(Debug, Clone)]
 #[must_use]
 pub struct ClusterBuilder {
@@ -47,66 +48,66 @@ pub struct ClusterBuilder {
     settings: Vec<(String, String)>,
 }
 
-/// Why something could not be done with a [`Cluster`].
+/// An error from a [`Cluster`] operation.
 #[derive(Debug, Clone, PartialEq, thiserror::Error)]
 pub enum ClusterError {
-    /// A directive of redis.conf is wrong.
+    /// A redis.conf directive is invalid.
     #[error(transparent)]
     Setting(#[from] ConfigError),
-    /// No node has this port.
-    #[error("no node has port {0}")]
+    /// No node listens on this port.
+    #[error("no node listens on port {0}")]
     NoNode(u16),
-    /// A fault is not possible now.
+    /// The fault cannot be applied in the current state.
     #[error(transparent)]
     Fault(#[from] FaultError),
-    /// What was waited for did not come.
-    #[error("it was not so within {0}")]
+    /// The condition did not become true within the time limit.
+    #[error("timed out after {0}")]
     TooLate(Span),
-    /// redis-cli has not ended by itself.
-    #[error("redis-cli did not end: {0}")]
+    /// `redis-cli` could not run to completion.
+    #[error("redis-cli did not finish: {0}")]
     Tool(String),
-    /// The run was stopped.
+    /// The simulation exhausted its budget.
     #[error(transparent)]
     Stopped(#[from] BudgetSpent),
 }
 
 impl Cluster {
-    /// Begins to describe a cluster: three masters without replicas, unless more is said. The seed decides everything
-    /// that is left to chance.
+    /// Returns a builder for a cluster, which defaults to three masters and no replicas. The seed
+    /// determines every random choice in the simulation.
     pub fn build(seed: Seed) -> ClusterBuilder {
         ClusterBuilder { seed, masters: 3, replicas: 0, settings: Vec::new() }
     }
 
-    /// The node on a port.
+    /// Returns the node that listens on `port`.
     ///
     /// # Errors
-    /// If there is none.
+    /// Returns an error if no node has that port.
     pub fn at(&self, port: u16) -> Result<NodeNo, ClusterError> {
         let nodes = (0..self.stage.world.node_count() as u32).map(NodeNo);
         let mut nodes = nodes.filter(|&node| self.stage.world.address(node).port() == port);
         nodes.next().ok_or(ClusterError::NoNode(port))
     }
 
-    /// Does something to processes, machines or the network.
+    /// Applies a process, machine or network fault.
     ///
     /// # Errors
-    /// If that is not possible now, such as to kill a node that does not run.
+    /// Returns an error if the fault is not applicable, such as killing a node that is not running.
     pub fn apply(&mut self, fault: Fault) -> Result<(), ClusterError> {
         Ok(self.stage.world.apply(&fault)?)
     }
 
-    /// Lets time pass.
+    /// Advances virtual time by the given duration.
     ///
     /// # Errors
-    /// If the run is stopped.
+    /// Returns an error if the simulation exhausts its budget.
     pub fn run_for(&mut self, time: Span) -> Result<(), ClusterError> {
         Ok(self.stage.run_until(self.stage.now() + time)?)
     }
 
-    /// Lets time pass until something is so. Says how long that took.
+    /// Runs until a condition holds and returns the elapsed virtual time.
     ///
     /// # Errors
-    /// If it was not so within the longest time.
+    /// Returns an error if the condition does not hold within the time limit.
     pub fn run_until(
         &mut self,
         longest: Span,
@@ -119,10 +120,12 @@ impl Cluster {
         }
     }
 
-    /// What `redis-cli` prints with these arguments, such as `-p 7000 cluster nodes`. Time passes until it has ended.
+    /// Runs `redis-cli` to completion with the given arguments, such as `-p 7000 cluster nodes`,
+    /// and returns its output.
     ///
     /// # Errors
-    /// If it does not end by itself, or is used in a way that is not simulated.
+    /// Returns an error if `redis-cli` times out, prompts for input or needs a feature that is not
+    /// simulated.
     pub fn redis_cli(&mut self, arguments: &str) -> Result<String, ClusterError> {
         let unbalanced = || ClusterError::Tool("unbalanced quotes in its arguments".to_owned());
         let words = split_args(arguments.as_bytes()).ok_or_else(unbalanced)?;
@@ -141,55 +144,55 @@ impl Cluster {
         match status {
             Status::Ended(_) => Ok(String::from_utf8_lossy(&printed).into_owned()),
             Status::Stuck(why) => Err(ClusterError::Tool(why.to_string())),
-            Status::Asks { question } => Err(ClusterError::Tool(format!("it asks `{question}`"))),
+            Status::Asks { question } => Err(ClusterError::Tool(format!("waiting for input at the prompt `{question}`"))),
             Status::Running | Status::Interrupted => Err(ClusterError::TooLate(PATIENCE)),
         }
     }
 
-    /// What the nodes believe of each other now.
+    /// Returns the nodes' current views of the cluster.
     #[must_use]
     pub fn view(&self) -> Ref<'_, View> {
         self.view.borrow()
     }
 
-    /// The time since the processes were started.
+    /// Returns the virtual time since the nodes were started.
     #[must_use]
     pub fn now(&self) -> Time {
         self.stage.now()
     }
 
-    /// The nodes and all that acts on them, for what cannot be done here.
+    /// Returns the underlying [`Stage`], for operations that this API does not cover.
     pub fn stage(&mut self) -> &mut Stage {
         &mut self.stage
     }
 }
 
 impl ClusterBuilder {
-    /// How many masters there are.
+    /// Sets the number of masters.
     pub fn masters(self, masters: u16) -> ClusterBuilder {
         ClusterBuilder { masters, ..self }
     }
 
-    /// How many replicas each master has.
+    /// Sets the number of replicas per master.
     pub fn replicas(self, replicas: u16) -> ClusterBuilder {
         ClusterBuilder { replicas, ..self }
     }
 
-    /// `cluster-node-timeout`; 15 s if nothing is said.
+    /// Sets `cluster-node-timeout`. The default is 15 seconds.
     pub fn node_timeout(self, timeout: Span) -> ClusterBuilder {
         self.set("cluster-node-timeout", &timeout.as_millis().to_string())
     }
 
-    /// A directive of redis.conf, for all nodes.
+    /// Sets a redis.conf directive on every node.
     pub fn set(mut self, directive: &str, value: &str) -> ClusterBuilder {
         self.settings.push((directive.to_owned(), value.to_owned()));
         self
     }
 
-    /// Starts the nodes and waits until all slots are served and nothing more changes.
+    /// Starts the nodes and waits until the cluster is quiescent and serves all slots.
     ///
     /// # Errors
-    /// If a directive is wrong, or the nodes never serve all slots.
+    /// Returns an error if a directive is invalid or the cluster never serves all slots.
     pub fn start(self) -> Result<Cluster, ClusterError> {
         let mut config = Config { port: FIRST_PORT, ..Config::default() };
         for (directive, value) in &self.settings {

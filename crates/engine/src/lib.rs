@@ -1,7 +1,7 @@
-//! The simulation engine: an event queue on virtual time that runs nodes over a simulated network, together with
-//! redis-cli, workloads and the invariant checker.
+//! The simulation engine: a discrete-event loop that runs nodes over a simulated network in virtual
+//! time, together with redis-cli, workloads and the invariant checker.
 //!
-//! Nothing here knows how a scenario is written or how a result is shown.
+//! This crate does not depend on the scenario format or on any output format.
 
 pub mod admin;
 pub mod cluster;

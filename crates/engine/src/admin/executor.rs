@@ -1,23 +1,21 @@
-//! The smallest executor that can run a tool: one thread, no wakers, no queue.
+//! A minimal single-threaded executor for redis-cli futures.
 //!
-//! The caller that drives a [`Task`] knows what it waits for, as the host of the task has told it. So the task is
-//! polled exactly when the answer is there. Wakers carry no information here.
+//! The caller already knows which request a [`Task`] is blocked on, and polls it when the response
+//! is ready. No wakers or run queue are needed.
 
 use std::pin::{Pin, pin};
 use std::task::{Context, Poll, Waker};
 
-/// A tool under way.
 pub struct Task<'a, T> {
     future: Pin<Box<dyn Future<Output = T> + 'a>>,
 }
 
 impl<'a, T> Task<'a, T> {
-    /// A task that has not begun yet.
     pub fn new(future: impl Future<Output = T> + 'a) -> Task<'a, T> {
         Task { future: Box::pin(future) }
     }
 
-    /// Runs the task until it ends or waits for something.
+    /// Polls the task once, returning its output if it has finished.
     pub fn run(&mut self) -> Option<T> {
         match self.future.as_mut().poll(&mut Context::from_waker(Waker::noop())) {
             Poll::Ready(output) => Some(output),
@@ -26,14 +24,14 @@ impl<'a, T> Task<'a, T> {
     }
 }
 
-/// Runs a future whose host answers everything at once.
+/// Runs a future that never blocks.
 ///
 /// # Panics
-/// If it waits for something after all.
+/// Panics if the future returns `Poll::Pending`.
 pub fn run_at_once<T>(future: impl Future<Output = T>) -> T {
     match pin!(future).poll(&mut Context::from_waker(Waker::noop())) {
         Poll::Ready(output) => output,
-        Poll::Pending => panic!("a host that answers at once left a request open"),
+        Poll::Pending => panic!("future blocked on a host that should respond immediately"),
     }
 }
 

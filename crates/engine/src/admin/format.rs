@@ -1,4 +1,4 @@
-//! How replies look when they are printed (cli §18.2).
+//! Reply formatting for redis-cli's output modes (cli §18.2).
 
 mod json;
 
@@ -10,8 +10,8 @@ use sim_store::text::quoted;
 
 const BREAKS_BEFORE_NESTED_VALUES: Since = Since::redis(7, 0);
 
-/// The text of a reply, in the format that the options ask for. `verbatim` replies (INFO,
-/// CLUSTER NODES, …) are printed as they are in every format.
+/// Formats a reply in the selected output mode. If `verbatim` is set, as it is for `INFO` and
+/// `CLUSTER NODES`, the reply is printed raw in every mode.
 pub(super) fn reply(
     reply: &Reply,
     options: &ToolOptions,
@@ -42,14 +42,14 @@ pub(super) fn reply(
     text
 }
 
-/// The raw text of a reply with one element per line, as `--cluster call` prints it (cli §13).
+/// Formats a reply in raw mode with one element per line, as `--cluster call` does (cli §13).
 pub fn raw(reply: &sim_store::resp::Reply) -> Vec<u8> {
     let mut text = Vec::new();
     push_raw(&reply.clone().into(), "\n", &mut text);
     text
 }
 
-/// Replies for people: quotes, types, numbered elements.
+/// The human-readable format, with quoted strings, type annotations and numbered elements.
 struct Formatter {
     release: ToolRelease,
 }
@@ -78,8 +78,8 @@ impl Formatter {
         text.push(b'\n');
     }
 
-    /// The elements of an array, numbered. The first stands on the line of its parent; the others begin
-    /// with the parents' indentation.
+    /// Appends numbered elements. The first continues its parent's line, and the rest are indented
+    /// by `prefix`.
     fn push_numbered(
         &self,
         elements: &[Reply],
@@ -99,7 +99,8 @@ impl Formatter {
         }
     }
 
-    /// `1# "name" => "value"`. Since 7.0 a value of several lines begins on a line of its own.
+    /// Appends map entries as `1# "name" => "value"`. Since 7.0, a multi-line value starts on a new
+    /// line.
     fn push_fields(&self, fields: &[Reply], prefix: &str, text: &mut Vec<u8>) {
         let width = (fields.len() / 2).to_string().len();
         let inner = format!("{prefix}{:1$}", "", width + 2);
@@ -118,7 +119,6 @@ impl Formatter {
     }
 }
 
-/// Whether a value takes several lines.
 fn has_lines(value: &Reply) -> bool {
     match value {
         Reply::Array(elements)
@@ -190,7 +190,7 @@ fn push_csv(reply: &Reply, text: &mut Vec<u8>) {
         | Reply::Pairs(elements)
         | Reply::Set(elements)
         | Reply::Push(elements) => elements,
-        // There are no maps in this format.
+        // CSV has no map syntax, so maps are flattened.
         Reply::Map(fields) | Reply::PairedMap(fields) => fields,
     };
     for (index, element) in elements.iter().enumerate() {

@@ -1,15 +1,14 @@
-//! What a person does with `redis-cli`: the plain client with its redirections, and every `--cluster` command. The tool
-//! is that of 6.2.3; what later ones and valkey-cli do otherwise depends on its release.
+//! A model of `redis-cli`, covering the plain client and every `--cluster` subcommand. The baseline
+//! is version 6.2.3; differences in later versions and in valkey-cli are gated on the release.
 //!
-//! The tool is written as straight-line `async fn`s against the [`Host`] trait, which is all that
-//! it sees of the world. It knows nothing of virtual nodes or of how a scenario is written: it
-//! sends commands, reads replies, prints, asks and waits like the real program, mistakes included.
-//! Its rules have numbers of their own (`cli §9.2`).
+//! The client is written as sequential `async fn`s against the [`Host`] trait, which is its only
+//! interface to the simulation. It reproduces the commands, output, prompts and delays of the real
+//! program, including its bugs. Its rules are numbered separately from the server's (`cli §9.2`).
 //!
-//! What a shell would give its output to, `grep` and the like, is in `sim_scenario::shell`.
+//! Shell filters such as `grep` are implemented in `sim_scenario::shell`.
 //!
-//! Floats are allowed in this one place: `redis-cli` computes its plans and percentages with 32-bit
-//! floats, which IEEE 754 makes as deterministic as integers.
+//! This module may use floating point: `redis-cli` computes its plans and percentages with 32-bit
+//! floats, and IEEE 754 arithmetic is deterministic.
 
 mod cluster;
 pub mod executor;
@@ -29,47 +28,43 @@ pub use session::is_simulated;
 use options::{OptionError, ToolOptions};
 use release::ToolRelease;
 
-/// How a process ended: 0 is success.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ExitCode(pub u8);
 
-/// What the tool finds around it: its terminal and its environment (cli §2.4, cli §2.8).
+/// The terminal and environment variables of a `redis-cli` process (cli §2.4, cli §2.8).
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Shell {
-    /// Standard input is a terminal: there are prompts, and a missing command starts a dialogue.
+    /// Whether stdin is a terminal. If so, prompts are shown and the client starts a REPL when no
+    /// command is given.
     pub stdin_is_terminal: bool,
-    /// Standard output is a terminal: replies are formatted for people.
+    /// Whether stdout is a terminal, which selects human-readable reply formatting.
     pub stdout_is_terminal: bool,
-    /// `TERM` contains `xterm`: messages of `--cluster` are coloured.
+    /// Whether `TERM` contains `xterm`, which enables coloured `--cluster` output.
     pub colours: bool,
-    /// `REDISCLI_AUTH`.
+    /// The value of `REDISCLI_AUTH`.
     pub password: Option<String>,
-    /// `REDISCLI_CLUSTER_YES` is 1.
+    /// Whether `REDISCLI_CLUSTER_YES` is set to 1.
     pub cluster_yes: bool,
 }
 
-/// Why the tool cannot be followed any further, although it has not ended.
+/// The reason a `redis-cli` process cannot be simulated to completion.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Stuck {
-    /// A mode or command of the tool that is not simulated.
     #[error("`{0}` is not simulated")]
     Unsupported(String),
-    /// The input ended and the tool asks the same question again and again (cli §2.9).
-    #[error("there is no answer to `{0}`, and redis-cli would ask for ever")]
+    /// Input is at EOF, so `redis-cli` would repeat the prompt forever (cli §2.9).
+    #[error("no input for the prompt `{0}`: redis-cli would repeat it forever")]
     AsksForEver(String),
 }
 
-/// Why a step did not go on.
+/// The reason an operation ended early.
 #[derive(Debug)]
 enum Stop {
-    /// It failed, and everything there is to print about it was printed. Mostly this ends the
-    /// command with exit code 1, but some callers go on.
+    /// The operation failed and has already printed its error. Most callers exit with status 1, but
+    /// some continue.
     Failed,
-    /// The process ends here and now.
     Exit(ExitCode),
-    /// A part of the tool that is not simulated was asked for.
     Unsupported(String),
-    /// There is no more input, and the question would be repeated for ever.
     AsksForEver(String),
 }
 
@@ -79,8 +74,8 @@ impl Stop {
     }
 }
 
-/// The servers that `redis-cli` connects to before it does anything else, with these words behind its
-/// name; none if it ends before that. Without any of them it can do nothing.
+/// Returns the servers that `redis-cli` first connects to when run with these arguments. The list
+/// is empty if it exits before connecting.
 #[must_use]
 pub fn contacts(words: &[String]) -> Vec<Address> {
     match ToolOptions::parse(words, &Shell::default(), ToolRelease::ANY) {
@@ -90,8 +85,8 @@ pub fn contacts(words: &[String]) -> Vec<Address> {
     }
 }
 
-/// The option among these words behind the name of `redis-cli` that asks for a mode that is not simulated, such as
-/// `--scan`; none if the tool does not get that far.
+/// Returns the option that selects an unsupported mode, such as `--scan`, if argument parsing
+/// reaches one.
 #[must_use]
 pub fn unsimulated_mode(words: &[String]) -> Option<String> {
     match ToolOptions::parse(words, &Shell::default(), ToolRelease::ANY) {
@@ -100,10 +95,10 @@ pub fn unsimulated_mode(words: &[String]) -> Option<String> {
     }
 }
 
-/// Runs `redis-cli` with these words behind its name until it ends.
+/// Runs `redis-cli` with the given arguments and returns its exit code.
 ///
 /// # Errors
-/// If it gets to something that cannot be simulated.
+/// Returns an error if the invocation needs behaviour that is not simulated.
 pub async fn run<H: Host>(
     host: &mut H,
     shell: &Shell,
@@ -151,7 +146,7 @@ async fn try_run<H: Host>(host: &mut H, shell: &Shell, words: &[String]) -> Resu
     }
 }
 
-/// `--askpass` and `--cluster-from-askpass`. Only a terminal shows the questions.
+/// Handles `--askpass` and `--cluster-from-askpass`. The prompts are only shown on a terminal.
 async fn ask_passwords<H: Host>(host: &mut H, shell: &Shell, options: &mut ToolOptions) {
     if options.ask_password {
         let password = ask_password(host, shell, "Please input password: ").await;

@@ -1,11 +1,10 @@
-//! Numbers as the C library reads and writes them.
+//! Number parsing and conversion with C semantics.
 //!
-//! The tool computes plans with 32-bit floats (cli §5.3, cli §9.2, cli §10), and so do the
-//! functions that read weights and thresholds. IEEE arithmetic is deterministic; nothing here
-//! decides what a *node* does.
+//! redis-cli uses 32-bit floats for its plans, weights and thresholds (cli §5.3, cli §9.2, cli
+//! §10). IEEE 754 arithmetic is deterministic, and node behaviour never depends on this module.
 
-/// C's `strtol` in base ten: the number at the start of the text, and what follows it. No digits at
-/// all give 0 and the whole text.
+/// Parses a decimal prefix like C's `strtol`, returning the value and the remaining text. If there
+/// are no digits, returns 0 and the whole input.
 pub(super) fn strtol(text: &str) -> (i64, &str) {
     let trimmed = text.trim_start_matches(is_c_space);
     let (negative, digits) = match trimmed.as_bytes().first() {
@@ -25,12 +24,12 @@ pub(super) fn strtol(text: &str) -> (i64, &str) {
     (number, &digits[end..])
 }
 
-/// C's `atoi`: `strtol`, of which only the lowest 32 bits are kept.
+/// Parses an integer like C's `atoi`, truncating it to 32 bits.
 pub(super) fn atoi(text: &str) -> i32 {
     strtol(text).0 as i32
 }
 
-/// C's `atof` for decimal numbers: the longest number at the start of the text, else 0.
+/// Parses the longest decimal prefix like C's `atof`, returning 0 if there is none.
 pub(super) fn atof(text: &str) -> f64 {
     let text = text.trim_start_matches(is_c_space);
     let numeric = |c: char| c.is_ascii_digit() || matches!(c, '+' | '-' | '.' | 'e' | 'E');
@@ -38,8 +37,8 @@ pub(super) fn atof(text: &str) -> f64 {
     (0..=end).rev().find_map(|end| text[..end].parse().ok()).unwrap_or(0.0)
 }
 
-/// C's conversion of a float to `int` on the machines that Redis runs on: towards zero, and the
-/// smallest `int` for everything that has no place in it.
+/// Converts a float to `int` as C does on x86, truncating towards zero and returning `i32::MIN` if
+/// the value is out of range.
 pub(super) fn to_int(number: f32) -> i32 {
     if number >= i32::MIN as f32 && number < -(i32::MIN as f32) { number as i32 } else { i32::MIN }
 }

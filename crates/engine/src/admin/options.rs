@@ -1,9 +1,8 @@
-//! The command line of `redis-cli`, read as the tool itself reads it (cli §2.1-cli §2.5,
-//! cli §18.0).
+//! Command-line parsing for `redis-cli` (cli §2.1-cli §2.5, cli §18.0).
 //!
-//! Its parser has habits that no library copies: words are applied from left to right, a mistake
-//! ends the program only when it is reached, positional words of `--cluster` end at the first dash,
-//! and stray words are ignored in silence.
+//! The parser is hand-written to reproduce redis-cli's quirks. Arguments are applied from left to
+//! right, and an error is only reported when it is reached. The positional arguments of `--cluster`
+//! end at the first dash, and stray arguments are silently ignored.
 
 use super::Shell;
 use super::host::Address;
@@ -17,7 +16,6 @@ const HELP_SUCCEEDS: Since = Since::redis(7, 0);
 const HAS_JSON: Since = Since::redis(7, 0);
 const HAS_RESP2_FLAG: Since = Since::redis(7, 0);
 
-/// Everything the command line says.
 #[derive(Debug, Clone)]
 pub(super) struct ToolOptions {
     pub(super) address: Address,
@@ -28,26 +26,26 @@ pub(super) struct ToolOptions {
     pub(super) database: i32,
     pub(super) follow_redirections: bool,
     pub(super) errors_set_exit_code: bool,
-    /// How often a command is sent; negative: for ever.
+    /// The number of times to send the command. A negative value repeats it forever.
     pub(super) repeat: i64,
     pub(super) interval: Span,
     pub(super) format: ReplyFormat,
-    /// Between the elements of an array in raw format.
+    /// The separator between array elements in raw mode.
     pub(super) element_delimiter: String,
-    /// After a reply in raw format.
+    /// The terminator after each reply in raw mode.
     pub(super) reply_delimiter: String,
     pub(super) resp3: Resp3,
-    /// `-2`: whatever else is said.
+    /// Set by `-2`, which overrides any option that would enable RESP3.
     pub(super) resp2: bool,
     pub(super) quoted_input: bool,
     pub(super) last_argument_from_stdin: bool,
     pub(super) verbose: bool,
     pub(super) cluster: Option<ClusterCommand>,
-    /// The command to send; none starts a dialogue.
+    /// The command to send. If it is empty, the client starts a REPL.
     pub(super) command: Vec<String>,
 }
 
-/// What AUTH is told after each connect.
+/// The credentials sent with `AUTH` on each new connection.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Credentials {
     pub(super) user: Option<String>,
@@ -55,7 +53,7 @@ pub(super) struct Credentials {
 }
 
 impl Credentials {
-    /// The AUTH command, if there is a password.
+    /// Returns the `AUTH` command, or `None` if no password is set.
     pub(super) fn auth_command(&self) -> Option<Args> {
         let password = self.password.as_deref()?;
         Some(match &self.user {
@@ -64,7 +62,7 @@ impl Credentials {
         })
     }
 
-    /// The words that MIGRATE takes for the same.
+    /// Returns the `AUTH` or `AUTH2` arguments for `MIGRATE`.
     pub(super) fn migrate_words(&self) -> Args {
         match (&self.user, &self.password) {
             (_, None) => Args::new(),
@@ -74,32 +72,29 @@ impl Credentials {
     }
 }
 
-/// How replies are printed (cli §18.2).
+/// The output mode for replies (cli §18.2).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum ReplyFormat {
-    /// For people: quotes, types, numbered arrays.
+    /// Human-readable output with quotes, type annotations and numbered arrays.
     Formatted,
-    /// The bytes as they are.
+    /// Unmodified bytes.
     Raw,
-    /// Comma separated.
     Csv,
-    /// `--json`
     Json,
-    /// `--quoted-json`
     QuotedJson,
 }
 
-/// Whether a connection is switched to RESP3.
+/// Whether to switch new connections to RESP3.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Resp3 {
     No,
-    /// If the server can: a format asks for it.
+    /// Use RESP3 if the server supports it, as the JSON modes do.
     IfPossible,
-    /// `-3`
+    /// Require RESP3 (`-3`).
     Yes,
 }
 
-/// A `--cluster` sub-command with its arguments and every `--cluster-*` option (cli §2.3).
+/// A `--cluster` subcommand with its arguments and options (cli §2.3).
 #[derive(Debug, Clone)]
 pub(super) struct ClusterCommand {
     pub(super) name: String,
@@ -107,7 +102,7 @@ pub(super) struct ClusterCommand {
     pub(super) options: ClusterOptions,
 }
 
-/// The `--cluster-*` options. Any of them is accepted with any sub-command.
+/// The `--cluster-*` options. Every subcommand accepts all of them.
 #[derive(Debug, Clone, Default)]
 pub(super) struct ClusterOptions {
     pub(super) replicas: i32,
@@ -134,16 +129,15 @@ pub(super) struct ClusterOptions {
     pub(super) from_ask_password: bool,
 }
 
-/// Why the command line was not taken: what is printed, and the exit code.
+/// The reason that argument parsing ended early.
 #[derive(Debug)]
 pub(super) enum OptionError {
-    /// Printed on standard error; exit code 1.
+    /// An error to print to stderr before exiting with status 1.
     Error(String),
-    /// `--help`: printed on standard output; exit code 0.
+    /// The `--help` text to print to stdout before exiting with status 0.
     Help(String),
-    /// `-v`: printed on standard output; exit code 0.
+    /// The version was requested with `-v`.
     Version,
-    /// A mode that is not simulated.
     Unsupported(String),
 }
 
@@ -177,7 +171,7 @@ impl ToolOptions {
         }
     }
 
-    /// Reads the words after `redis-cli`.
+    /// Parses the arguments, excluding the program name.
     pub(super) fn parse(
         words: &[String],
         shell: &Shell,
@@ -201,7 +195,8 @@ impl ToolOptions {
         Ok(parser.finish(shell))
     }
 
-    /// The warning that a password on the command line earns (cli §2.4).
+    /// Returns true if the warning about passwords on the command line should be printed (cli
+    /// §2.4).
     pub(super) fn warns_of_password(&self) -> bool {
         !self.no_auth_warning && self.credentials.password.is_some()
     }
@@ -212,7 +207,7 @@ struct Parser<'a> {
     rest: &'a [String],
     options: ToolOptions,
     cluster: ClusterOptions,
-    /// The sub-command, once `--cluster` was read.
+    /// The subcommand name, once `--cluster` has been parsed.
     name: Option<String>,
     arguments: Vec<String>,
     weights_given: bool,
@@ -241,7 +236,7 @@ impl<'a> Parser<'a> {
         Ok(())
     }
 
-    /// An option without a value.
+    /// Parses an option that takes no value. Returns false if `word` is not one.
     fn read_flag(&mut self, word: &str) -> Result<bool, OptionError> {
         let options = &mut self.options;
         match word {
@@ -280,10 +275,10 @@ impl<'a> Parser<'a> {
         Ok(true)
     }
 
-    /// A `--cluster-*` option without a value.
+    /// Parses a `--cluster-*` option that takes no value. Returns false if `word` is not one.
     fn read_cluster_flag(&mut self, word: &str) -> bool {
         let (options, release) = (&mut self.cluster, self.release);
-        // valkey-cli knows both names.
+        // valkey-cli accepts both the old and the new spellings.
         let word = match word {
             "--cluster-only-primaries" if release.has(SAYS_PRIMARY) => "--cluster-only-masters",
             "--cluster-replica" if release.has(SAYS_PRIMARY) => "--cluster-slave",
@@ -316,8 +311,8 @@ impl<'a> Parser<'a> {
         true
     }
 
-    /// An option with a value: how many of the words after it were taken, or `None` if it is no
-    /// such option, or the last word (which is then no option at all).
+    /// Parses an option that takes a value and returns the number of values consumed. Returns
+    /// `None` if `word` is not such an option or is the last argument.
     fn read_option_with_value(
         &mut self,
         word: &str,
@@ -355,7 +350,7 @@ impl<'a> Parser<'a> {
             "-u" => super::uri::apply(options, value).map_err(OptionError::Error)?,
             "-d" => options.element_delimiter = value.to_owned(),
             "-D" => options.reply_delimiter = value.to_owned(),
-            // The tool does not listen to channels here.
+            // Push messages are not simulated, so this option has no effect.
             "--show-pushes" => {}
             "--pattern" | "--quoted-pattern" | "--pipe-timeout" => {}
             "--lru-test" | "--intrinsic-latency" | "--rdb" | "--eval" => {
@@ -396,13 +391,13 @@ impl<'a> Parser<'a> {
             return Err(self.usage());
         }
         self.name = Some(name.to_owned());
-        // A name that begins with a dash has no arguments: the run of words ends before it.
+        // If the name starts with a dash, redis-cli finds no positional arguments after it.
         let arguments = if name.starts_with('-') { &[] } else { words_before_dash(&after[1..]) };
         self.arguments = arguments.to_vec();
         Ok(1 + arguments.len())
     }
 
-    /// All following words with a `=`; none is no mistake (cli §2.3).
+    /// Consumes the following `name=weight` arguments. An empty list is not an error (cli §2.3).
     fn read_weights(&mut self, after: &'a [String]) -> Result<usize, OptionError> {
         if self.weights_given {
             return Err(OptionError::Error(
@@ -419,8 +414,8 @@ impl<'a> Parser<'a> {
         Ok(count)
     }
 
-    /// Words that are no options after `--cluster`: the arguments, if there are none yet, else
-    /// noise (cli §2.1).
+    /// Handles positional arguments that follow other options. They are used only if the subcommand
+    /// has no arguments yet (cli §2.1).
     fn read_late_arguments(&mut self) {
         let run = words_before_dash(self.rest);
         if self.arguments.is_empty() {

@@ -1,4 +1,4 @@
-//! The release of redis-cli or valkey-cli, and how each differs from redis-cli 6.2.3, which the code follows.
+//! Differences between releases of redis-cli and valkey-cli. The baseline is redis-cli 6.2.3.
 
 use sim_store::rules::version::Release;
 use sim_store::rules::{ByRelease, Since};
@@ -19,18 +19,17 @@ const USAGE: ByRelease<&str> = ByRelease(
     ],
 );
 
-/// The release of the tool.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct ToolRelease(pub(super) Release);
 
-/// What the programs call themselves and the nodes.
+/// The product names and role names used in output.
 #[derive(Debug)]
 pub(super) struct Words {
     pub(super) tool: &'static str,
     pub(super) server: &'static str,
     pub(super) master: &'static str,
     pub(super) masters: &'static str,
-    /// `master` at the start of a line.
+    /// The capitalised form of `master`.
     pub(super) a_master: &'static str,
     pub(super) replica: &'static str,
     pub(super) replicas: &'static str,
@@ -65,7 +64,8 @@ impl ToolRelease {
         if self.has(SAYS_PRIMARY) { &VALKEY } else { &REDIS }
     }
 
-    /// All that any tool can do, for reading words before it is known which tool gets them.
+    /// The release that accepts the most options, used to parse arguments before the actual release
+    /// is known.
     pub(super) const ANY: ToolRelease = ToolRelease(Release::Valkey(9, 1, 2));
 
     /// Returns the text for `--help` and for invalid options.
@@ -73,7 +73,7 @@ impl ToolRelease {
         self.title() + "\n" + USAGE.get(self.0)
     }
 
-    /// The name and number that it gives for itself.
+    /// Returns the program name and version, as printed by `--version`.
     pub(super) fn title(self) -> String {
         let (major, minor, patch) = self.0.number();
         format!("{} {major}.{minor}.{patch}", self.words().tool)

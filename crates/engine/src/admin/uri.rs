@@ -1,9 +1,9 @@
-//! `redis://[[user:]password@]host[:port][/database]`, the value of `-u` (cli §18.0).
+//! Parsing of the `-u` option, `redis://[[user:]password@]host[:port][/database]` (cli §18.0).
 
 use super::numbers::atoi;
 use super::options::ToolOptions;
 
-/// Applies a URI to the options; the error is what is printed on standard error.
+/// Applies a URI to the options, returning redis-cli's error message if it is invalid.
 pub(super) fn apply(options: &mut ToolOptions, uri: &str) -> Result<(), String> {
     let scheme = "redis://";
     if uri.to_ascii_lowercase().starts_with("rediss://") {

@@ -1,9 +1,7 @@
-//! The bytes of the bus (§4.2): packets encoded as a real node would send them, and decoded as a
-//! real node would read them.
+//! Encoding and decoding of cluster bus packets in the real wire format (§4.2).
 //!
-//! The typed packets carry everything that the real ones do, in as many bytes.
-//!
-//! A stream is cut into packets by [`length`], each of which [`decode`] reads.
+//! A typed packet holds the same fields as a real one and has the same size on the wire. Use
+//! [`length`] to split a stream into packets and [`decode`] to parse each one.
 
 mod extensions;
 
@@ -25,34 +23,34 @@ const NAME_BYTES: usize = 40;
 const IP_BYTES: usize = 46;
 const SLOT_BYTES: usize = SLOTS as usize / 8;
 const RESERVED_BYTES: usize = 30;
-/// Type and length stand in the first bytes of a packet.
+/// The size of the signature and length fields that start every packet.
 const PREFIX_BYTES: usize = 8;
 const PAUSED: u8 = 1;
 const FORCE_ACK: u8 = 2;
 
-/// Why bytes are not a packet.
+/// An error from decoding a bus packet.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum WireError {
-    /// The first bytes are not those of a bus packet, or announce less than a header (§3.6): a
-    /// node closes such a link.
+    /// The signature is wrong or the length is shorter than a header. A node closes the link in
+    /// this case (§3.6).
     #[error("bad message length or signature")]
     Signature,
-    /// The packet has another length than its type and counts ask for, or another version: a node
-    /// ignores it (§4.2.3).
-    #[error("not a packet of this version")]
+    /// The protocol version is wrong or the length does not match the contents. A node ignores such
+    /// a packet (§4.2.3).
+    #[error("malformed packet or unsupported protocol version")]
     Malformed,
-    /// There is no such type, or it carries what virtual nodes have no use for (MODULE).
+    /// The packet type is unknown or is `MODULE`, which is not simulated.
     #[error("unknown packet type {0}")]
     UnknownType(u16),
 }
 
-/// Encodes a packet for a receiver that knows nothing of extensions.
+/// Encodes a packet without extensions.
 #[must_use]
 pub fn encode(packet: &Packet, ids: &Ids) -> Vec<u8> {
     encode_with(packet, (0, Vec::new()), ids)
 }
 
-/// Encodes a packet for a receiver that [takes extensions](takes_extensions).
+/// Encodes a packet for a receiver that [supports extensions](takes_extensions).
 #[must_use]
 pub fn encode_extended(packet: &Packet, ids: &Ids) -> Vec<u8> {
     match packet.kind {
@@ -86,10 +84,11 @@ fn encode_with(packet: &Packet, (count, extensions): (u16, Vec<u8>), ids: &Ids) 
     out.0
 }
 
-/// How many bytes the packet has that begins here, if enough of it is there to say so.
+/// Returns the length of the packet at the start of `bytes`, or `None` if more bytes are needed.
 ///
 /// # Errors
-/// [`WireError::Signature`]: this is no packet, and nothing behind it can be read either.
+/// Returns [`WireError::Signature`] if the prefix is invalid. The stream cannot be resynchronised
+/// after that.
 pub fn length(bytes: &[u8]) -> Result<Option<usize>, WireError> {
     let signature = &bytes[..SIGNATURE.len().min(bytes.len())];
     if !SIGNATURE.starts_with(signature) {
@@ -100,16 +99,16 @@ pub fn length(bytes: &[u8]) -> Result<Option<usize>, WireError> {
     if length < HEADER_BYTES { Err(WireError::Signature) } else { Ok(Some(length as usize)) }
 }
 
-/// The port for clients that the sender of a packet gives as its own.
+/// Returns the client port that the sender announces in a packet's header.
 #[must_use]
 pub fn sender_port(packet: &[u8]) -> Option<u16> {
     FieldReader(packet.get(PREFIX_BYTES + 2..)?).u16().ok()
 }
 
-/// Decodes a packet; ids and addresses that are new are interned.
+/// Decodes a packet, interning any new node IDs and addresses.
 ///
 /// # Errors
-/// If the bytes are not exactly one packet that a node would look at.
+/// Returns an error unless `bytes` is exactly one valid packet.
 pub fn decode(bytes: &[u8], ids: &mut Ids) -> Result<Packet, WireError> {
     let length = length(bytes)?.ok_or(WireError::Signature)?;
     if length != bytes.len() {
@@ -148,7 +147,7 @@ pub fn decode(bytes: &[u8], ids: &mut Ids) -> Result<Packet, WireError> {
     if input.0.is_empty() { Ok(packet) } else { Err(WireError::Malformed) }
 }
 
-/// Appends fields, most significant byte first.
+/// A writer for big-endian fields.
 struct FieldWriter(Vec<u8>);
 
 impl FieldWriter {
@@ -164,7 +163,7 @@ impl FieldWriter {
         self.0.extend_from_slice(&value.to_be_bytes());
     }
 
-    /// 40 digits, or 40 zero bytes.
+    /// Writes a node ID as 40 hex digits, or 40 zero bytes for `None`.
     fn name(&mut self, node: Option<NodeIx>, ids: &Ids) {
         match node {
             Some(node) => self.0.extend_from_slice(ids.id(node).to_string().as_bytes()),
@@ -178,7 +177,7 @@ impl FieldWriter {
         self.0.resize(start + IP_BYTES, 0);
     }
 
-    /// The header of a packet of so many bytes with so many extensions.
+    /// Writes the packet header with the given total length and extension count.
     fn header(&mut self, packet: &Packet, (length, extensions): (u32, u16), ids: &Ids) {
         let endpoint = ids.endpoint(packet.endpoint);
         self.0.extend_from_slice(SIGNATURE);
@@ -202,7 +201,7 @@ impl FieldWriter {
         self.0.push(u8::from(!packet.state_ok));
         let paused = if packet.paused { PAUSED } else { 0 };
         let force_ack = if packet.force_ack { FORCE_ACK } else { 0 };
-        // Every version with shards knows extensions.
+        // Every version that has shard IDs also supports extensions.
         let takes = packet.gossip.extensions.shard.map_or(0, |_| TAKES_EXTENSIONS);
         self.0.extend_from_slice(&[paused | force_ack | takes, 0, 0]);
     }
@@ -221,7 +220,7 @@ impl FieldWriter {
     }
 }
 
-/// Takes fields off the front.
+/// A reader for big-endian fields.
 struct FieldReader<'a>(&'a [u8]);
 
 impl<'a> FieldReader<'a> {
@@ -278,13 +277,14 @@ impl<'a> FieldReader<'a> {
         Ok(SlotSet::from_bytes(&self.array::<SLOT_BYTES>()?))
     }
 
-    /// The header from the port on, and the numbers of gossip entries and of extensions.
+    /// Reads the header from the port field onwards. Also returns the number of gossip entries and
+    /// of extensions.
     fn header(&mut self, ids: &mut Ids) -> Result<(Packet, u16, u16), WireError> {
         let port = self.u16()?;
         let number = self.u16()?;
         let kind = match usize::from(number) {
             MessageType::COUNT => Some(MessageType::Module),
-            // What modules send has no form that is known here.
+            // Module messages have no known format, so their type number is rejected.
             number => MessageType::ALL[..MessageType::Module as usize].get(number).copied(),
         };
         let kind = kind.ok_or(WireError::UnknownType(number))?;

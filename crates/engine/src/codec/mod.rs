@@ -1,11 +1,11 @@
-//! What stands on a real wire: packets of the cluster bus and RESP, as bytes.
+//! Wire formats for the cluster bus and RESP.
 //!
-//! Virtual nodes exchange typed packets, commands and replies, and need none of this. A program that puts a real
-//! socket in front of one, or talks to a real server, turns them into bytes here and back.
+//! Simulated nodes exchange typed values and never use this module. It is needed to expose a node
+//! on a real socket or to talk to a real server.
 //!
-//! *Architecture invariant:* nothing here knows a socket, a clock or a node's state: bytes in, values
-//! out. Whatever the bytes are, the worst that comes of them is a typed error, and no length that they
-//! announce takes memory before the data is there.
+//! *Architecture invariant:* the codecs have no access to sockets, clocks or node state. Malformed
+//! input produces a typed error, and memory is never allocated from a declared length before the
+//! data has arrived.
 
 pub mod bus;
 mod incoming;

@@ -1,4 +1,4 @@
-//! Replies as a server writes them, and as a client reads them.
+//! RESP reply encoding and incremental decoding.
 
 use crate::codec::incoming::{ByteQueue, LINE_END};
 use crate::codec::requests::write_string;
@@ -6,27 +6,23 @@ use sim_store::resp::Reply;
 use sim_store::resp3::{self, Frame};
 use sim_store::text::number;
 
-/// How deep arrays may stand in each other. No command of a cluster answers deeper than half of this.
+/// The maximum nesting depth of arrays. Cluster commands need less than half of this.
 const DEPTH_MAX: usize = 9;
 
-/// Why bytes are no reply.
+/// An error from decoding a RESP reply.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum BadReply {
-    /// No reply begins like this.
-    #[error("no reply begins with {:?}", char::from(*.0))]
+    #[error("invalid reply type byte {:?}", char::from(*.0))]
     Type(u8),
-    /// Something else stands where a number belongs.
-    #[error("{0:?} is no number, or none that can stand there")]
+    #[error("invalid integer or length {0:?}")]
     Number(String),
-    /// A string does not end where it says.
-    #[error("a string does not end where it says")]
+    #[error("bulk string is not terminated by CRLF at its declared length")]
     End,
-    /// Arrays stand in arrays, and so on.
-    #[error("more than {DEPTH_MAX} arrays stand in each other")]
+    #[error("arrays are nested more than {DEPTH_MAX} levels deep")]
     Depth,
 }
 
-/// Writes a reply as a server sends it.
+/// Encodes a reply in RESP2.
 pub fn write_reply(reply: &Reply, out: &mut Vec<u8>) {
     match reply {
         Reply::Status(text) => write_line(b'+', text, out),
@@ -44,7 +40,7 @@ pub fn write_reply(reply: &Reply, out: &mut Vec<u8>) {
     }
 }
 
-/// Writes a frame in the protocol of its connection.
+/// Encodes a frame in the protocol version of its connection.
 pub fn write_frame(frame: Frame, out: &mut Vec<u8>) {
     match frame.is_resp3 {
         true => write_resp3(&frame.reply, out),
@@ -52,7 +48,7 @@ pub fn write_frame(frame: Frame, out: &mut Vec<u8>) {
     }
 }
 
-/// Writes a reply in RESP3.
+/// Encodes a reply in RESP3.
 pub fn write_resp3(reply: &resp3::Reply, out: &mut Vec<u8>) {
     use resp3::Reply::*;
     let mut write_all = |kind: u8, len: usize, items: &[resp3::Reply]| {
@@ -79,8 +75,8 @@ pub fn write_resp3(reply: &resp3::Reply, out: &mut Vec<u8>) {
     }
 }
 
-/// A line of text. Errors repeat what clients have sent; a line end in there becomes a space, as in a
-/// real server.
+/// Writes a single-line reply. Error messages can quote client input, so CR and LF are replaced
+/// with spaces, as in Redis.
 fn write_line(kind: u8, text: &str, out: &mut Vec<u8>) {
     out.push(kind);
     out.extend(text.bytes().map(|byte| if matches!(byte, b'\r' | b'\n') { b' ' } else { byte }));
@@ -93,7 +89,7 @@ pub(super) fn write_number(kind: u8, number: i64, out: &mut Vec<u8>) {
     out.extend_from_slice(LINE_END);
 }
 
-/// A client's end of a connection: bytes in, as they come, and replies out.
+/// An incremental decoder for RESP2 replies.
 ///
 /// ```
 /// use sim_engine::codec::Replies;
@@ -110,35 +106,34 @@ pub(super) fn write_number(kind: u8, number: i64, out: &mut Vec<u8>) {
 #[derive(Debug, Clone, Default)]
 pub struct Replies {
     incoming: ByteQueue,
-    /// Arrays that are not complete, the outermost first.
+    /// The stack of partially decoded arrays, outermost first.
     open: Vec<OpenArray>,
 }
 
-/// An array that is not complete.
 #[derive(Debug, Clone)]
 struct OpenArray {
     elements: Vec<Reply>,
     missing: usize,
 }
 
-/// What was read at once.
+/// The result of parsing one RESP item.
 enum Read {
     Whole(Reply),
-    /// The head of an array with so many elements, at least one.
+    /// The header of a non-empty array with the given length.
     Head(usize),
 }
 
 impl Replies {
-    /// Takes bytes as they come from the server.
+    /// Appends bytes received from the server.
     pub fn push(&mut self, bytes: &[u8]) {
         self.incoming.push(bytes);
     }
 
-    /// The next reply, if all of it has come. Text that is not UTF-8 is made so: errors repeat whatever a
-    /// client has sent.
+    /// Returns the next complete reply, if any. Status and error text is decoded lossily, because
+    /// errors can quote arbitrary client input.
     ///
     /// # Errors
-    /// If what comes next is no reply. Nothing can be read behind it, so the error stays.
+    /// Returns an error if the input is malformed. Later calls return the same error.
     pub fn take(&mut self) -> Result<Option<Reply>, BadReply> {
         while let Some((read, end)) = self.read()? {
             self.incoming.take(end);
@@ -154,7 +149,7 @@ impl Replies {
         Ok(None)
     }
 
-    /// Puts a reply where it belongs. Returns it, or the array that it completes, if that belongs nowhere.
+    /// Adds a value to the innermost open array. Returns the top-level reply once it is complete.
     fn close(&mut self, mut reply: Reply) -> Option<Reply> {
         while let Some(array) = self.open.last_mut() {
             array.elements.push(reply);
@@ -167,7 +162,7 @@ impl Replies {
         Some(reply)
     }
 
-    /// What comes next and where it ends, if all of that is there.
+    /// Parses the next item and returns it with its encoded length, or `None` if it is incomplete.
     fn read(&self) -> Result<Option<(Read, usize)>, BadReply> {
         let rest = self.incoming.rest();
         let Some(&kind) = rest.first() else { return Ok(None) };
@@ -177,7 +172,7 @@ impl Replies {
         let Some((text, start)) = self.incoming.line() else { return Ok(None) };
         let words = || String::from_utf8_lossy(text).into_owned();
         let bad = || BadReply::Number(words());
-        // Nothing has -1 elements or bytes: it is not there.
+        // A length of -1 encodes a null.
         let length = || match number::parse(text) {
             Some(-1) => Ok(None),
             Some(length) => usize::try_from(length).map(Some).map_err(|_| bad()),
@@ -202,7 +197,7 @@ impl Replies {
     }
 }
 
-/// A string of this length, if all of it is there.
+/// Parses the body of a bulk string, or returns `None` if it is incomplete.
 fn read_string(
     rest: &[u8],
     start: usize,
@@ -238,13 +233,13 @@ mod tests {
         })
     }
 
-    /// The first reply in these bytes.
+    /// Decodes the first reply in `bytes`.
     fn read(bytes: &[u8]) -> Result<Option<Reply>, BadReply> {
         let mut replies = Replies::default();
         replies.push(bytes);
         let first = replies.take();
         if first.is_err() {
-            assert_eq!(replies.take(), first, "an error stays");
+            assert_eq!(replies.take(), first, "errors should be sticky");
         }
         first
     }

@@ -1,5 +1,4 @@
-//! Commands as clients send them, and as a server reads them: arrays of strings, or plain lines as they are typed
-//! into a bare connection.
+//! Command encoding, and incremental decoding of multibulk and inline commands.
 
 use crate::codec::incoming::{ByteQueue, LINE_END};
 use crate::codec::replies::write_number;
@@ -7,40 +6,33 @@ use crate::codec::split_args;
 use sim_store::resp::Args;
 use sim_store::text::number;
 
-/// The longest line without an end that a server waits for.
+/// The maximum length of an unterminated line (`PROTO_INLINE_MAX_SIZE`).
 const LINE_BYTES_MAX: usize = 64 * 1024;
-/// The most words of a command.
+/// The maximum number of arguments in a command.
 const WORDS_MAX: i64 = 1024 * 1024;
-/// The longest word, unless `proto-max-bulk-len` says otherwise.
+/// The maximum size of an argument, which is the default `proto-max-bulk-len`.
 const WORD_BYTES_MAX: i64 = 512 * 1024 * 1024;
 
-/// Why bytes are no command. A server answers `-ERR` and this text, and closes the connection.
+/// A malformed request. Redis replies with `-ERR` and this message, then closes the connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum ProtocolError {
-    /// A plain line does not end.
     #[error("Protocol error: too big inline request")]
     EndlessLine,
-    /// The quotes of a plain line do not balance.
     #[error("Protocol error: unbalanced quotes in request")]
     UnbalancedQuotes,
-    /// The line with the number of words does not end.
     #[error("Protocol error: too big mbulk count string")]
     EndlessCount,
-    /// The number of words is none, or too great.
     #[error("Protocol error: invalid multibulk length")]
     Count,
-    /// The line with the length of a word does not end.
     #[error("Protocol error: too big bulk count string")]
     EndlessLength,
-    /// Something else stands where the length of a word belongs.
     #[error("Protocol error: expected '$', got '{}'", char::from(*.0))]
     NoLength(u8),
-    /// The length of a word is none, or too great.
     #[error("Protocol error: invalid bulk length")]
     Length,
 }
 
-/// Writes a command as clients send it.
+/// Encodes a command as an array of bulk strings.
 pub fn write_command(command: &Args, out: &mut Vec<u8>) {
     write_number(b'*', command.len() as i64, out);
     for word in command {
@@ -48,14 +40,14 @@ pub fn write_command(command: &Args, out: &mut Vec<u8>) {
     }
 }
 
-/// Writes a string of bytes behind its length.
+/// Encodes a bulk string.
 pub(super) fn write_string(bytes: &[u8], out: &mut Vec<u8>) {
     write_number(b'$', bytes.len() as i64, out);
     out.extend_from_slice(bytes);
     out.extend_from_slice(LINE_END);
 }
 
-/// A server's end of a client's connection: bytes in, as they come, and commands out.
+/// An incremental decoder for client commands.
 ///
 /// ```
 /// use sim_engine::codec::Requests;
@@ -71,30 +63,30 @@ pub(super) fn write_string(bytes: &[u8], out: &mut Vec<u8>) {
 #[derive(Debug, Clone, Default)]
 pub struct Requests {
     incoming: ByteQueue,
-    /// The words of an array that is not complete.
+    /// The arguments decoded so far for the current command.
     words: Args,
-    /// How many are still to come.
+    /// The number of arguments still to be decoded.
     missing: usize,
-    /// How many bytes the words have that are there.
+    /// The total size of `words` in bytes.
     held: usize,
 }
 
 impl Requests {
-    /// Takes bytes as they come from the client.
+    /// Appends bytes received from the client.
     pub fn push(&mut self, bytes: &[u8]) {
         self.incoming.push(bytes);
     }
 
-    /// How many bytes are kept of what was not taken yet.
+    /// Returns the number of buffered bytes, including any partially decoded command.
     #[must_use]
     pub fn kept_bytes(&self) -> usize {
         self.held + self.incoming.rest().len()
     }
 
-    /// The next command, if all of it has come. Empty ones are passed over, as a server does.
+    /// Returns the next complete command, if any. Empty commands are skipped, as in Redis.
     ///
     /// # Errors
-    /// If what comes next is no command. Nothing can be read behind it, so the error stays.
+    /// Returns an error if the input is malformed. Later calls return the same error.
     pub fn take(&mut self) -> Result<Option<Args>, ProtocolError> {
         loop {
             let read = match self.incoming.rest().first() {
@@ -113,7 +105,7 @@ impl Requests {
         }
     }
 
-    /// Reads a plain line, if all of it is there.
+    /// Parses an inline command. Returns false if more input is needed.
     fn read_line(&mut self) -> Result<bool, ProtocolError> {
         let rest = self.incoming.rest();
         let Some(end) = rest.iter().position(|&byte| byte == b'\n') else {
@@ -125,7 +117,7 @@ impl Requests {
         Ok(true)
     }
 
-    /// Reads how many words follow, if all of that is there.
+    /// Parses a multibulk header. Returns false if more input is needed.
     fn read_count(&mut self) -> Result<bool, ProtocolError> {
         let Some((text, end)) = self.incoming.line() else {
             return self.wait_for_line(ProtocolError::EndlessCount);
@@ -137,7 +129,7 @@ impl Requests {
         Ok(true)
     }
 
-    /// Reads a word of an array, if all of it is there.
+    /// Parses one bulk argument. Returns false if more input is needed.
     fn read_word(&mut self) -> Result<bool, ProtocolError> {
         let Some((text, start)) = self.incoming.line() else {
             return self.wait_for_line(ProtocolError::EndlessLength);
@@ -158,7 +150,7 @@ impl Requests {
         Ok(true)
     }
 
-    /// Waits for the end of a line, but not for ever.
+    /// Requests more input, or fails if the unterminated line is already too long.
     fn wait_for_line(&self, endless: ProtocolError) -> Result<bool, ProtocolError> {
         if self.incoming.rest().len() > LINE_BYTES_MAX { Err(endless) } else { Ok(false) }
     }
@@ -171,7 +163,7 @@ mod tests {
     use sim_node::wire::replication::StreamCommand;
     use sim_store::resp::args;
 
-    /// All commands in these bytes, and what ends them.
+    /// Decodes all commands in `bytes`, stopping at the first error.
     fn read(bytes: &[u8]) -> (Vec<Args>, Option<ProtocolError>) {
         let mut requests = Requests::default();
         requests.push(bytes);
@@ -181,7 +173,7 @@ mod tests {
                 Ok(Some(command)) => commands.push(command),
                 Ok(None) => return (commands, None),
                 Err(error) => {
-                    assert_eq!(requests.take(), Err(error), "an error stays");
+                    assert_eq!(requests.take(), Err(error), "errors should be sticky");
                     return (commands, Some(error));
                 }
             }
@@ -234,7 +226,7 @@ mod tests {
                 let before = bytes.len();
                 write_command(command, &mut bytes);
                 let length = StreamCommand::write(command.clone()).wire_bytes();
-                prop_assert_eq!((bytes.len() - before) as u64, length, "as offsets count it");
+                prop_assert_eq!((bytes.len() - before) as u64, length, "length should match the replication offset accounting");
             }
             let mut requests = Requests::default();
             let mut back = Vec::new();

@@ -1,22 +1,21 @@
-//! The addresses that connections are opened from and to, as small numbers.
+//! Interning of IP addresses as small integers.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
-/// The number of an address.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct AddressIx(pub(crate) u32);
 
-/// All addresses that were ever used.
+/// The table of interned IP addresses.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct AddressBook {
     all: Vec<IpAddr>,
-    /// By their bits, which are faster to compare.
+    /// The index of each address, keyed by its bits because integers compare faster than `IpAddr`.
     numbers: BTreeMap<u128, AddressIx>,
 }
 
 impl AddressBook {
-    /// The number of an address.
+    /// Interns an address and returns its index.
     pub(crate) fn number(&mut self, ip: IpAddr) -> AddressIx {
         let all = &mut self.all;
         *self.numbers.entry(bits(ip)).or_insert_with(|| {
@@ -25,14 +24,13 @@ impl AddressBook {
         })
     }
 
-    /// The address with a number.
     #[inline]
     pub(crate) fn ip(&self, number: AddressIx) -> IpAddr {
         self.all[number.0 as usize]
     }
 }
 
-/// The bits of an address, be it of the old kind or of the new one.
+/// Converts an address to 128 bits, mapping IPv4 into IPv6.
 pub(crate) fn bits(ip: IpAddr) -> u128 {
     match ip {
         IpAddr::V4(old) => old.to_ipv6_mapped().to_bits(),

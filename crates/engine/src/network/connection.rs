@@ -1,5 +1,7 @@
-//! The record of one connection. There are a million of them in a cluster of a thousand nodes, and
-//! each packet touches one twice, so it is kept small: places and addresses are numbers here.
+//! Per-connection state.
+//!
+//! A 1,000-node cluster has a million connections, and every packet touches its connection twice,
+//! so sites and addresses are stored as integers to keep the struct small.
 
 use crate::network::addresses::AddressIx;
 use crate::network::held::HeldList;
@@ -13,50 +15,48 @@ use sim_node::effect::LinkId;
 use sim_store::rng::{SmallStream, Wander};
 use sim_store::time::Time;
 
-/// The ephemeral ports of Linux, from which the opener's port is taken.
+/// The start of Linux's default ephemeral port range.
 const EPHEMERAL_FIRST: u16 = 32_768;
 const EPHEMERAL_COUNT: u32 = 28_232;
 
-/// The state of one end.
+/// The state of one end of a connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum EndState {
-    /// The peer has not accepted the connection yet.
+    /// The connection has not been accepted on this side yet.
     Absent,
-    /// The opener waits for an answer.
+    /// The connect is in progress.
     Connecting,
-    /// Messages can be sent and received.
     Open,
-    /// Closed by its own side, or the close of the other side was seen.
+    /// The socket was closed locally, or the peer's close was received.
     Closed,
-    /// Its machine lost its power: it is gone, and the peer was not told.
+    /// The machine lost power, so the socket disappeared without notifying the peer.
     Vanished,
 }
 
 impl EndState {
-    /// Whether there is a socket.
+    /// Returns true if this end has a socket.
     #[must_use]
     pub const fn is_in_use(self) -> bool {
         matches!(self, EndState::Connecting | EndState::Open)
     }
 }
 
-/// One end of a connection.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct ConnectionEnd {
     place: u32,
     pub(crate) state: EndState,
-    /// Whether the path there or back is impaired: only then is it looked up for each message.
+    /// Whether the path is impaired in either direction. If not, sends skip the path lookup.
     pub(crate) impaired: bool,
-    /// Whether nothing gets back, no acknowledgement either.
+    /// Whether the return path is blocked, so that no ACKs arrive.
     pub(crate) deaf: bool,
-    /// Whether it is noted that something from here met with what is wrong with the path.
+    /// Whether traffic from this end has already been recorded as hitting the impaired path.
     pub(crate) hit: bool,
 }
 
-/// What stands for the place of all clients, and for an address that no node ever had.
+/// Sentinel values of `place` for the default client site and for an address with no node.
 const CLIENTS: u32 = u32::MAX;
 const NOWHERE: u32 = u32::MAX - 1;
-/// What is added to a node's number for the place of the clients beside it.
+/// The offset added to a node number to encode `Site::Beside`.
 const BESIDE: u32 = 1 << 31;
 
 impl ConnectionEnd {
@@ -67,7 +67,6 @@ impl ConnectionEnd {
         end
     }
 
-    /// Where it is.
     #[inline]
     pub(crate) fn site(&self) -> Option<Site> {
         match self.place {
@@ -78,7 +77,7 @@ impl ConnectionEnd {
         }
     }
 
-    /// A number that no other place has: 0 is nowhere, 1 is that of the clients.
+    /// Returns a unique number for this end's site. 0 means no site and 1 is the client site.
     #[inline]
     fn number(&self) -> u64 {
         self.place.wrapping_add(2).into()
@@ -94,25 +93,24 @@ impl ConnectionEnd {
     }
 }
 
-/// One connection.
 #[derive(Debug, Clone)]
 pub(crate) struct TcpConnection {
-    /// When the last message arrives that was sent so far, in each direction.
+    /// The arrival time of the most recently sent message in each direction.
     last_arrivals: [Time; 2],
-    /// What the kernels at both ends hold.
+    /// The messages buffered in the kernel at each end.
     held: [HeldList; 2],
     ends: [ConnectionEnd; 2],
     pub(crate) nagle: Nagle,
-    /// How many events and buffered inputs refer to it.
+    /// The number of queued events and buffered inputs that refer to this connection.
     pub(crate) references: u32,
     pub(crate) opener_ip: AddressIx,
-    /// What was dialled.
+    /// The destination address and port.
     pub(crate) dialled: PortIx,
     pub(crate) opener_port: u16,
     pub(crate) kind: Kind,
-    /// How its messages go out.
+    /// How messages on this connection are split into segments.
     pub(crate) segments: Segments,
-    /// Whether its number was given back.
+    /// Whether the connection's ID has been released for reuse.
     pub(crate) retired: bool,
 }
 
@@ -140,12 +138,12 @@ impl TcpConnection {
         }
     }
 
-    /// Draws the opener's port.
+    /// Picks a random ephemeral port for the connecting side.
     pub(crate) fn draw_port(&mut self, mut draws: SmallStream) {
         self.opener_port = EPHEMERAL_FIRST + draws.below(EPHEMERAL_COUNT) as u16;
     }
 
-    /// What stands for a number that was never used.
+    /// Returns a placeholder for an unused connection ID.
     pub(crate) fn none() -> TcpConnection {
         let nowhere = (AddressIx(0), PortIx(0));
         let mut none = TcpConnection::new(Kind::Call, (None, None), nowhere);
@@ -154,8 +152,8 @@ impl TcpConnection {
         none
     }
 
-    /// How long the way is from an end to the other one. It is the same for all connections between two
-    /// places, so nothing overtakes what left before it.
+    /// Returns the one-way latency from the given end. All connections between two sites share it,
+    /// so messages on different connections do not overtake each other.
     #[inline]
     pub(crate) fn latency(&self, from: LinkId, latencies: &mut Latencies) -> Wander {
         let (from, to) = (self.end(from), self.end(from.other()));
@@ -172,14 +170,13 @@ impl TcpConnection {
         &mut self.ends[link.side()]
     }
 
-    /// When the last message arrives that an end has sent so far.
+    /// Returns the arrival time of the last message sent from an end.
     #[inline]
     pub(crate) fn last_arrival(&self, from: LinkId) -> Time {
         self.last_arrivals[from.side()]
     }
 
-    /// The time at which something from an end arrives that would arrive at `at` if nothing were in front
-    /// of it.
+    /// Delays an arrival time as needed to preserve send order, and records it.
     #[inline]
     pub(crate) fn in_order(&mut self, from: LinkId, at: Time) -> Time {
         let last = &mut self.last_arrivals[from.side()];
@@ -187,7 +184,7 @@ impl TcpConnection {
         *last
     }
 
-    /// What the kernel at an end holds.
+    /// Returns the messages buffered in the kernel at an end.
     #[inline]
     pub(crate) fn held(&self, from: LinkId) -> &HeldList {
         &self.held[from.side()]
@@ -198,13 +195,13 @@ impl TcpConnection {
         &mut self.held[from.side()]
     }
 
-    /// Whether what the opener sends is held back until what it sent before is acknowledged.
+    /// Returns true if Nagle's algorithm applies to the connecting side.
     #[inline]
     pub(crate) fn holds_back(&self) -> bool {
         self.segments == Segments::OneAtATime
     }
 
-    /// When an end may send something that is written now.
+    /// Returns the earliest time at which data written in this pass can be sent.
     #[inline]
     pub(crate) fn may_send_at(&self, from: LinkId, pass: Pass) -> Time {
         match self.holds_back() && from.is_opener() {
@@ -213,7 +210,8 @@ impl TcpConnection {
         }
     }
 
-    /// Whether something waits at the opener for an acknowledgement that is there now.
+    /// Returns true if the connecting side has data that was waiting for an ACK and can now be
+    /// sent.
     #[inline]
     pub(crate) fn may_go_on(&self, pass: Pass) -> bool {
         self.holds_back()
@@ -222,7 +220,7 @@ impl TcpConnection {
             && self.nagle.may_send_at(pass) <= pass.at
     }
 
-    /// Whether nothing is left of it, so that its number can be used again.
+    /// Returns true if the connection is fully closed and unreferenced, so its ID can be reused.
     #[inline]
     pub(crate) fn is_over(&self) -> bool {
         self.references == 0

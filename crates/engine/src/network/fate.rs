@@ -1,4 +1,4 @@
-//! The one place where the fate of a message is decided.
+//! The single place that decides whether a message is delivered, buffered or dropped.
 
 use crate::network::NetworkConfig;
 use crate::network::graph::Path;
@@ -6,58 +6,55 @@ use crate::network::kernel::{RETRANSMIT_LONGEST, Resending};
 use sim_store::rng::{SmallStream, Wander};
 use sim_store::time::{Span, Time};
 
-/// What happens to a message.
+/// The delivery decision for a message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SendFate {
-    /// It arrives after this long.
+    /// The message arrives after the given delay.
     Deliver(Span),
-    /// It stays in the sender's kernel until the path carries data again.
+    /// The message is buffered in the sender's kernel until the path reopens.
     Hold,
-    /// It is lost for good: no process is there to get it.
+    /// The message is dropped because the receiving socket is closed.
     Drop,
-    /// It arrives where the connection is not known any more; the sender learns so after this long.
+    /// The receiver has no such connection, and the sender gets a reset after the given delay.
     Reject(Span),
 }
 
-/// What is at the other end of a connection.
+/// The state of the receiving end of a connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Receiver {
-    /// A socket.
+    /// The socket is open.
     There,
-    /// Nothing: it was closed, and the sender is being told already.
+    /// The socket is closed, and the close is already on its way to the sender.
     Gone,
-    /// A machine that had no power and is up again.
+    /// The machine lost power and has no record of the connection.
     Forgetful,
 }
 
-/// Everything that the fate of a message depends on.
+/// The inputs to a delivery decision.
 #[derive(Debug, Clone, Copy)]
 pub struct Rule {
-    /// When it is sent.
     pub now: Time,
-    /// What is wrong with the way.
     pub path: Path,
-    /// How long the way is.
     pub latency: Wander,
-    /// Since when the sender has had no acknowledgement, because the way back is cut.
+    /// If the return path is cut, the send time of the first unacknowledged message.
     pub unanswered_since: Option<Time>,
-    /// What is at the other end.
     pub receiver: Receiver,
-    /// Whether earlier messages of the same direction are being held: order is kept.
+    /// Whether earlier messages in this direction are still buffered, so this one must queue behind
+    /// them.
     pub behind_others: bool,
-    /// When the sender's kernel sends it again.
+    /// The sender's retransmission schedule.
     pub resending: Resending,
 }
 
 impl Rule {
-    /// Decides.
+    /// Decides whether and when the message is delivered.
     ///
-    /// A lost segment is not a lost message: the sender's kernel sends it again when its timer
-    /// fires, so loss shows as delay (and delays what comes after it, too).
+    /// TCP retransmits lost segments, so packet loss appears as extra delay for this message and
+    /// those after it.
     ///
-    /// Where only the way back is cut, data arrives but its acknowledgements do not: when the
-    /// sender's timer fires for the first time it stops sending anything new. (Seen on Linux 6.18:
-    /// what is sent in the first 200 ms arrives at once, the rest after the heal.)
+    /// If only the return path is cut, data arrives but is not acknowledged, and the sender stops
+    /// at its first retransmission timeout. On Linux 6.18, data sent in the first 200 ms arrives
+    /// immediately and the rest arrives after the path heals.
     #[inline]
     pub fn judge(self, network: &NetworkConfig) -> SendFate {
         if self.receiver == Receiver::Gone {
@@ -80,7 +77,7 @@ impl Rule {
         }
     }
 
-    /// How long the message is sent in vain.
+    /// Returns the extra delay caused by retransmitting lost segments.
     fn lost_for(self) -> Span {
         let mut draws = self.latency.draws(self.now);
         let mut lost_for = Span::ZERO;
@@ -92,7 +89,7 @@ impl Rule {
     }
 }
 
-/// How long a message takes that is not lost.
+/// Returns the one-way delay of a message, excluding retransmissions.
 #[inline]
 pub(crate) fn travel(path: Path, network: &NetworkConfig, latency: Wander, now: Time) -> Span {
     let (low, high) =
@@ -100,7 +97,7 @@ pub(crate) fn travel(path: Path, network: &NetworkConfig, latency: Wander, now: 
     latency.at(now, low, high)
 }
 
-/// How long a segment of a handshake takes that is not lost.
+/// Returns the one-way delay of a handshake segment, excluding retransmissions.
 #[inline(always)]
 pub(crate) fn shake(path: Path, network: &NetworkConfig, latency: Wander, now: Time) -> Span {
     match network.handshake {
@@ -109,7 +106,7 @@ pub(crate) fn shake(path: Path, network: &NetworkConfig, latency: Wander, now: T
     }
 }
 
-/// Whether a segment is lost on this path.
+/// Randomly decides whether a segment is lost on this path.
 pub(crate) fn lost(path: Path, draws: &mut SmallStream) -> bool {
     path.loss_per_mille != 0 && draws.below(1_000) < u32::from(path.loss_per_mille)
 }
@@ -188,8 +185,8 @@ mod tests {
         let losing = |loss_per_mille| judge(Path { loss_per_mille, ..Path::INTACT });
         let SendFate::Deliver(delay) = losing(999) else { panic!("not delivered") };
         assert!(delay > Span::secs(60), "{delay}");
-        assert!(delay < Span::secs(230), "ten pauses, each twice the last: {delay}");
-        assert_eq!(losing(1_000), SendFate::Hold, "a path that loses everything is closed");
+        assert!(delay < Span::secs(230), "expected at most ten doubling timeouts, got {delay}");
+        assert_eq!(losing(1_000), SendFate::Hold, "total loss should behave like a cut");
         let rarely = rule(Path { loss_per_mille: 100, ..Path::INTACT });
         let late = (0..10_000)
             .filter(|&at| {

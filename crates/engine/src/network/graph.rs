@@ -1,7 +1,7 @@
-//! Which sites can reach which: a directed graph of impaired paths.
+//! Reachability between sites, stored as a directed graph of impaired paths.
 //!
-//! A path between two sites is intact unless the graph has an edge for it, so an undisturbed network
-//! of any size costs nothing, and what is wrong with the network can be read off the edges.
+//! Only impaired paths have an edge, so a large healthy network costs almost nothing and the edges
+//! list the active faults.
 
 use std::fmt;
 use std::hash::{BuildHasherDefault, Hasher};
@@ -16,28 +16,25 @@ use petgraph::visit::EdgeRef as _;
 use crate::network::{NodeNo, Site};
 use sim_store::time::Span;
 
-/// What is wrong with the path from one site to another.
+/// The impairments on the path from one site to another.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Path {
-    /// Nothing gets through.
+    /// Whether the path drops all traffic.
     pub cut: bool,
-    /// How much longer than usual everything takes.
+    /// Extra latency on top of the base latency.
     pub delay: Delay,
-    /// How many of a thousand segments are lost and have to be sent again.
+    /// The segment loss rate in parts per thousand.
     pub loss_per_mille: u16,
 }
 
-/// An additional delay, between two bounds.
+/// A range of extra latency.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Delay {
-    /// The shortest.
     pub low: Span,
-    /// The longest.
     pub high: Span,
 }
 
 impl Delay {
-    /// None at all.
     pub const NONE: Delay = Delay { low: Span::ZERO, high: Span::ZERO };
 }
 
@@ -57,10 +54,9 @@ impl fmt::Display for Delay {
 }
 
 impl Path {
-    /// A path that nothing is wrong with.
     pub const INTACT: Path = Path { cut: false, delay: Delay::NONE, loss_per_mille: 0 };
 
-    /// Whether nothing ever gets through: because it is cut, or because all segments are lost.
+    /// Returns true if the path is cut or loses every segment.
     #[must_use]
     pub const fn is_closed(self) -> bool {
         self.cut || self.loss_per_mille >= 1_000
@@ -85,8 +81,8 @@ impl fmt::Display for Path {
     }
 }
 
-/// A hasher for pairs of sites, which are looked up for each message on an impaired path, and for
-/// ports, which are looked up for each connection. It has no keys, so that not even the cost of a lookup depends on the machine.
+/// A fast hasher for site pairs and ports. It is unkeyed, so even lookup cost is the same on every
+/// machine.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct SiteHasher(u64);
 
@@ -130,22 +126,22 @@ impl Hasher for SiteHasher {
     }
 }
 
-/// Up to so many sites all paths stand in rows, too.
+/// The largest number of sites for which paths are also cached in a dense matrix.
 const FEW_SITES: usize = 64;
 
-/// All sites and the impaired paths between them.
+/// The set of sites and the impaired paths between them.
 #[derive(Debug, Clone)]
 pub struct Paths {
     graph: GraphMap<Site, Path, Directed, BuildHasherDefault<SiteHasher>>,
-    /// Where there are few sites, the paths from the first one to all, from the second one to all, and
-    /// so on: on an impaired path each message asks.
+    /// A row-major matrix of all paths, which speeds up the per-message lookup. It is empty in
+    /// large networks.
     rows: Vec<Path>,
-    /// How many sites there are, which is how long a row is.
+    /// The number of sites, which is also the row length of the matrix.
     sites: usize,
 }
 
 impl Paths {
-    /// The undisturbed network of this many nodes.
+    /// Creates a healthy network with the given number of nodes.
     #[must_use]
     pub fn new(nodes: u32) -> Paths {
         let mut graph = GraphMap::default();
@@ -158,7 +154,6 @@ impl Paths {
         Paths { graph, rows, sites }
     }
 
-    /// The path from one site to another.
     #[must_use]
     #[inline]
     pub fn between(&self, from: Site, to: Site) -> Path {
@@ -168,7 +163,7 @@ impl Paths {
         }
     }
 
-    /// Where a path stands in the rows, if it does.
+    /// Returns the index of a path in the dense matrix, if it is stored there.
     #[inline]
     fn place(&self, from: Site, to: Site) -> Option<usize> {
         let number = |site| match site {
@@ -193,18 +188,18 @@ impl Paths {
         }
     }
 
-    /// Whether no path is impaired.
+    /// Returns true if no path is impaired.
     #[must_use]
     pub fn all_intact(&self) -> bool {
         self.graph.edge_count() == 0
     }
 
-    /// The impaired paths, in the order in which they were first impaired.
+    /// Returns the impaired paths in the order they were first impaired.
     pub fn impaired(&self) -> impl Iterator<Item = (Site, Site, Path)> {
         self.graph.all_edges().map(|(from, to, path)| (from, to, *path))
     }
 
-    /// Changes one path.
+    /// Modifies the path in one direction. A site's path to itself cannot be impaired.
     pub fn change(&mut self, from: Site, to: Site, change: impl FnOnce(&mut Path)) {
         if from == to {
             return;
@@ -214,8 +209,8 @@ impl Paths {
         self.set(from, to, path);
     }
 
-    /// Cuts every path between nodes of different groups, in both directions. Nodes that are in no group form one
-    /// more group. Clients reach all nodes still.
+    /// Cuts all paths between nodes in different groups. Unlisted nodes form one extra group, and
+    /// clients can still reach every node.
     pub fn partition(&mut self, groups: &[Vec<NodeNo>]) {
         let nodes: Vec<NodeNo> = self.nodes().collect();
         let mut group_of = vec![groups.len(); nodes.len()];
@@ -233,7 +228,7 @@ impl Paths {
         }
     }
 
-    /// Mends everything that is cut. Delays and losses stay.
+    /// Restores all cut paths, keeping any delay and packet loss.
     pub fn heal(&mut self) {
         let slow: Vec<(Site, Site, Path)> = self
             .impaired()
@@ -250,7 +245,7 @@ impl Paths {
         self.graph.nodes().filter_map(Site::node)
     }
 
-    /// The full graph: an edge for every ordered pair of sites, intact or not.
+    /// Returns the complete graph, with an edge for every ordered pair of sites.
     #[must_use]
     pub fn complete(&self) -> DiGraph<Site, Path> {
         let mut graph = DiGraph::new();
@@ -263,8 +258,8 @@ impl Paths {
         graph
     }
 
-    /// The graph in the DOT language. Paths that are intact both ways are one plain line; what is
-    /// wrong with the others is written beside an arrow.
+    /// Renders the graph in DOT format. A pair of intact paths is drawn as one plain line, and an
+    /// impaired path as a labelled arrow.
     #[must_use]
     pub fn dot(&self, name: impl Fn(Site) -> String) -> String {
         let mut graph = DiGraph::new();
@@ -297,8 +292,8 @@ impl Paths {
         format!("{dot:?}")
     }
 
-    /// The sides of the network: nodes that reach each other in both directions, directly or over
-    /// others, sorted. One side means that there is no partition.
+    /// Returns the strongly connected components of the nodes, sorted. A single component means
+    /// there is no partition.
     #[must_use]
     pub fn sides(&self) -> Vec<Vec<NodeNo>> {
         let reachable =
@@ -334,8 +329,8 @@ mod tests {
         paths.partition(&[group(&[0, 1]), group(&[2])]);
         assert!(paths.between(site(0), site(2)).cut && paths.between(site(2), site(0)).cut);
         assert!(!paths.between(site(0), site(1)).cut && !paths.between(site(3), site(4)).cut);
-        assert!(paths.between(site(1), site(3)).cut, "the nodes left over are a group");
-        assert!(!paths.between(Site::Clients, site(2)).cut, "clients reach everybody");
+        assert!(paths.between(site(1), site(3)).cut, "unlisted nodes should form their own group");
+        assert!(!paths.between(Site::Clients, site(2)).cut, "clients should reach every node");
         assert_eq!(paths.sides(), [group(&[0, 1]), group(&[2]), group(&[3, 4])]);
     }
 

@@ -1,13 +1,12 @@
-//! Messages that wait in a sender's kernel: linked lists in one slab, so that holding a message
-//! allocates nothing in the long run and an empty list costs four bytes.
+//! Kernel send buffers, stored as linked lists in a shared slab. Buffering a message does not
+//! allocate in the steady state, and an empty list takes four bytes.
 
 use crate::network::message::Message;
 use sim_store::time::{EventId, Time};
 
 const NONE: u32 = u32::MAX;
 
-/// The messages that one end of a connection holds, in order: the place of the last one. Behind it comes
-/// the first one again.
+/// The send buffer of one connection end, stored as the slab index of the tail of a circular list.
 #[derive(Debug, Clone)]
 pub(crate) struct HeldList(u32);
 
@@ -24,7 +23,7 @@ impl HeldList {
     }
 }
 
-/// All held messages of the network.
+/// The slab that backs every `HeldList`.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Held {
     places: Vec<HeldPlace>,
@@ -40,7 +39,7 @@ struct HeldPlace {
 }
 
 impl Held {
-    /// Returns the messages of all lists.
+    /// Returns the messages in all lists.
     pub(crate) fn messages(&self) -> impl Iterator<Item = &Message> {
         self.places.iter().filter_map(|place| place.message.as_ref())
     }
@@ -72,7 +71,7 @@ impl Held {
         list.0 = at;
     }
 
-    /// Takes the first message, with the event during which it was sent.
+    /// Removes the oldest message and returns it with the event that sent it.
     pub(crate) fn pop(&mut self, list: &mut HeldList) -> Option<(EventId, Message)> {
         if list.is_empty() {
             return None;
@@ -88,12 +87,12 @@ impl Held {
         Some((sent_by, message?))
     }
 
-    /// Whether all that is held was sent after this time.
+    /// Returns true if every buffered message was sent after `moment`.
     pub(crate) fn is_younger_than(&self, moment: Time) -> bool {
         self.places.iter().all(|place| place.message.is_none() || place.sent > moment)
     }
 
-    /// When the first message was sent.
+    /// Returns the send time of the oldest message in a list.
     pub(crate) fn oldest(&self, list: &HeldList) -> Option<Time> {
         let last = self.places.get(list.0 as usize)?;
         Some(self.places[last.next as usize].sent)
@@ -114,14 +113,14 @@ mod tests {
         match message {
             Message::Request(args) => {
                 let word = args.first().cloned()?;
-                assert_eq!(sent_by, sender(&word), "it knows who sent it");
+                assert_eq!(sent_by, sender(&word), "the sending event should be preserved");
                 Some(word)
             }
-            other => panic!("{other:?} was never put in"),
+            other => panic!("unexpected message {other:?}"),
         }
     }
 
-    /// The event that a word of a test comes from.
+    /// Derives a distinct event ID from a test payload.
     fn sender(word: &[u8]) -> EventId {
         EventId(u64::from(word[0]) << 8 | u64::from(word[1]))
     }
@@ -139,7 +138,7 @@ mod tests {
         assert_eq!((held.oldest(&a), held.oldest(&b)), (Some(Time(1)), Some(Time(2))));
         assert_eq!(word(held.pop(&mut a)), Some(b"a1".to_vec()));
         hold(&mut held, &mut b, 4, "b2");
-        assert_eq!(held.places.len(), 3, "the place of a1 is used again");
+        assert_eq!(held.places.len(), 3, "the slot of a1 should be reused");
         assert_eq!(word(held.pop(&mut a)), Some(b"a2".to_vec()));
         assert_eq!(word(held.pop(&mut a)), None);
         hold(&mut held, &mut a, 5, "a3");

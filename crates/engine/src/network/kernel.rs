@@ -1,23 +1,22 @@
-//! What the kernels of the machines do by the clock: when they send again what was not acknowledged,
-//! when they try again to connect, how long they put an acknowledgement off.
+//! TCP timers for retransmission, SYN retries and delayed ACKs.
 //!
-//! The times are those of Linux, measured on 6.18 with HZ = 250. Its timers are kept in a wheel that is
-//! the coarser the farther away they are, so each fires a little late.
+//! The values were measured on Linux 6.18 with HZ=250. Linux's timer wheel gets coarser for longer
+//! timeouts, so every timer fires slightly late.
 
 use sim_store::time::{Span, Time};
 
-/// Which Linux the machines run, as far as the network can tell.
+/// The Linux version, to the extent that it affects TCP timing.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Kernel {
-    /// 6.5 and later: the first SYNs go out each second.
+    /// Linux 6.5 and later, where the first few SYN retries are one second apart.
     #[default]
     Linux6_5,
-    /// From 3.10 on: each pause between two SYNs is twice as long as the one before.
+    /// Linux 3.10 to 6.4, where the SYN timeout doubles after every attempt.
     Linux3_10,
 }
 
 impl Kernel {
-    /// The behaviour of a version, if it is known.
+    /// Returns the model for a kernel version, or `None` if it is older than 3.10.
     #[must_use]
     pub fn of_version(major: u32, minor: u32) -> Option<Kernel> {
         match (major, minor) {
@@ -27,8 +26,8 @@ impl Kernel {
         }
     }
 
-    /// How many SYNs follow the first one at the pace of one a second before the pauses double
-    /// (`tcp_syn_linear_timeouts` and the one pause after them).
+    /// Returns the number of one-second SYN timeouts before backoff starts, which is
+    /// `tcp_syn_linear_timeouts` plus one.
     const fn steady_syns(self) -> u32 {
         match self {
             Kernel::Linux6_5 => 5,
@@ -36,56 +35,54 @@ impl Kernel {
         }
     }
 
-    /// How long a kernel waits for an answer to the `attempt`-th SYN (0 is the first) before it sends
-    /// another (§3.9.1).
+    /// Returns the timeout for the SYN with the given zero-based attempt number (§3.9.1).
     #[must_use]
     pub const fn connect_retry(self, attempt: u32) -> Span {
         Span::secs(1 << (attempt + 1).saturating_sub(self.steady_syns()))
     }
 
-    /// How many SYNs are sent before a connect fails.
+    /// Returns the number of SYNs sent before a connect fails.
     #[must_use]
     pub const fn connect_attempts(self) -> u32 {
         self.steady_syns() + 6
     }
 }
 
-/// How many SYNs are sent before a connect fails where one goes out each second.
+/// The number of SYNs sent before a connect fails when SYN backoff is disabled.
 pub(crate) const STEADY_ATTEMPTS: u32 = 127;
 
-/// How long a kernel waits for something to send an acknowledgement along with (§3.9.3).
+/// The delayed ACK timeout (§3.9.3).
 pub const DELAYED_ACK: Span = Span::millis(40);
 
-/// How long the kernel waits for an acknowledgement before it sends a segment again; then twice as
-/// long each time. It is 200 ms and what a round trip takes, in whole jiffies.
+/// The initial retransmission timeout: 200 ms plus one round trip, rounded up to whole jiffies.
 pub const RETRANSMIT_FIRST: Span = Span::millis(204);
 
-/// The longest such wait.
+/// The maximum retransmission timeout.
 pub const RETRANSMIT_LONGEST: Span = Span::secs(120);
 
-/// How soon the last segment of several is sent again, to find out whether the others have arrived.
+/// The delay before a tail loss probe for a message that spans several segments.
 const LOSS_PROBE: Span = Span::millis(4);
 
-/// Where `back-off` is off, what was not acknowledged is sent again this often.
+/// The retransmission interval when `back-off` is disabled.
 const STEADY_RETRANSMIT: Span = Span::millis(200);
 
-/// How long Linux keeps a socket that its process has closed and that has data to send: eight
-/// retransmissions and the wait after the last (§3.9.2).
+/// How long Linux keeps a closed socket that still has unsent data: eight retransmissions plus the
+/// final timeout (§3.9.2).
 pub const ORPHAN_LIFE: Span = Span::millis(107_400);
 
-/// The wheel in which a kernel keeps its timers.
+/// A model of the Linux timer wheel.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct TimerWheel {
-    /// How far its clock is ahead of the run's.
+    /// The offset of the kernel's clock from simulation time.
     pub(crate) phase: Span,
 }
 
-/// A timer interrupt: 250 a second.
+/// The timer tick at HZ=250.
 const JIFFY: Span = Span::millis(4);
 
 impl TimerWheel {
-    /// When a timer fires that is set at `now` for this long. Up to 64 jiffies ahead it is up to one
-    /// late, and for each factor of eight eight times as much.
+    /// Returns the time at which a timer set at `now` actually fires. The granularity is one jiffy
+    /// for timeouts under 64 jiffies, and grows eightfold at each level of the wheel.
     #[inline]
     #[must_use]
     pub fn fires(self, now: Time, after: Span) -> Time {
@@ -98,31 +95,29 @@ impl TimerWheel {
     }
 }
 
-/// How a message went out.
+/// How a message is split into TCP segments.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Segments {
-    /// It fits into one, and the next is not sent before it is acknowledged (Nagle's algorithm).
+    /// One segment, with Nagle's algorithm delaying the next message until it is acknowledged.
     OneAtATime,
-    /// It fits into one.
+    /// One segment, sent immediately.
     One,
-    /// It takes several.
+    /// Multiple segments.
     Several,
 }
 
-/// When a kernel sends again what is not acknowledged.
+/// A TCP retransmission schedule.
 #[derive(Debug, Clone, Copy)]
 pub struct Resending {
-    /// How its timers fire.
     pub wheel: TimerWheel,
-    /// Whether it waits twice as long each time. Else it sends again every 200 ms.
+    /// Whether the timeout doubles after each attempt. If false, it is fixed at 200 ms.
     pub back_off: bool,
-    /// How the message went out.
     pub segments: Segments,
 }
 
 impl Resending {
-    /// The times at which a message is sent again that was sent at `sent`. The first is a probe for the
-    /// loss of the last segment; the pauses double from the third on.
+    /// Returns the retransmission times for a message first sent at `sent`. The first is a tail
+    /// loss probe, and the interval doubles from the third onwards.
     pub fn times(self, sent: Time) -> impl Iterator<Item = Time> {
         let probe = match self.segments {
             Segments::OneAtATime | Segments::One => RETRANSMIT_FIRST,
@@ -141,8 +136,7 @@ impl Resending {
         })
     }
 
-    /// When a message that was sent at `sent` and never got through is sent again for the first time at
-    /// or after `now`.
+    /// Returns the first retransmission at or after `now` for a message first sent at `sent`.
     #[must_use]
     pub fn next(self, sent: Time, now: Time) -> Time {
         if !self.back_off {
@@ -152,8 +146,8 @@ impl Resending {
         self.times(sent).find(|&at| at >= now).unwrap_or(now)
     }
 
-    /// Until when a kernel that has had no acknowledgement for a message sends new ones: up to the first
-    /// retransmission that is no probe, if it does not wait for each acknowledgement anyway.
+    /// Returns the time at which a sender that gets no ACKs stops sending new data. This is the
+    /// first retransmission timeout, or immediately under Nagle's algorithm.
     #[must_use]
     pub fn gives_way(self, sent: Time) -> Time {
         match self.segments {
@@ -173,11 +167,11 @@ mod tests {
         Resending { wheel: TimerWheel::default(), back_off: true, segments }
     }
 
-    /// Within an eighth, and never early: as late as the wheel makes it.
+    /// Asserts that the times are within about 5% of those measured on Linux.
     fn assert_near(got: impl Iterator<Item = Time>, measured: &[u64]) {
         let got: Vec<u64> = got.take(measured.len()).map(|at| at.since(SENT).as_millis()).collect();
         for (&got, &measured) in got.iter().zip(measured) {
-            assert!(got.abs_diff(measured) * 20 <= measured + 60, "{got} for {measured}");
+            assert!(got.abs_diff(measured) * 20 <= measured + 60, "got {got} ms, measured {measured} ms");
         }
     }
 
@@ -193,7 +187,7 @@ mod tests {
                 })
                 .collect::<Vec<u64>>()
         };
-        let last = "the last is when the connect fails";
+        let last = "the last entry is the connect timeout";
         assert_eq!(connects(Kernel::Linux6_5), [1, 2, 3, 4, 5, 7, 11, 19, 35, 67, 131], "{last}");
         assert_eq!(connects(Kernel::Linux3_10), [1, 3, 7, 15, 31, 63, 127], "{last}");
     }

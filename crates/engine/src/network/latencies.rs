@@ -1,14 +1,15 @@
-//! The latency of each way between two places.
+//! The base latency between each pair of sites.
 
 use sim_store::rng::{Purpose, Seed, Wander, Wanders};
 
-/// So many ways are remembered: all of a small cluster.
+/// The size of the cache, which is enough for every site pair in a small cluster.
 const RECENT: usize = 256;
 
-/// No way has this number.
+/// The key of an empty cache entry.
 const NO_WAY: u64 = u64::MAX;
 
-/// The latency of a way follows from the seed. Working it out takes longer than looking it up, and it is needed for each segment.
+/// A direct-mapped cache of latencies. They are derived from the seed, which is too slow to repeat
+/// for every segment.
 #[derive(Debug, Clone)]
 pub(crate) struct Latencies {
     all: Wanders,
@@ -21,7 +22,7 @@ impl Latencies {
         Latencies { all, recent: Box::new([(NO_WAY, all.about(NO_WAY)); RECENT]) }
     }
 
-    /// The latency from the place with one number to that with another one.
+    /// Returns the latency from one site number to another.
     #[inline]
     pub(crate) fn between(&mut self, from: u64, to: u64) -> Wander {
         let way = from << 32 | to;

@@ -1,4 +1,4 @@
-//! What travels on a connection.
+//! The messages carried by simulated connections.
 
 use std::sync::Arc;
 
@@ -9,39 +9,34 @@ use sim_node::wire::replication::ReplMessage;
 use sim_store::resp::{Args, Reply};
 use sim_store::resp3::Frame;
 
-/// One message in one direction of a connection.
+/// A message sent over a connection.
 ///
-/// Everything large is behind a box, so that the event queue moves two words.
+/// Large payloads are boxed so that the event queue only moves two words.
 #[derive(Debug, Clone)]
 pub enum Message {
-    /// The acknowledgement that completes the three-way handshake: from here on the accepting
-    /// process knows of the connection.
+    /// The final ACK of the three-way handshake, which makes the connection visible to the
+    /// accepting process.
     Established,
-    /// A packet of the cluster bus.
     Packet(Box<Packet>),
-    /// A message between a replica and its master.
     Replication(Box<ReplMessage>),
-    /// A client's command.
     Request(Arc<Args>),
-    /// The answer to it.
     Reply(Box<Reply>),
     /// A RESP3 reply or an out-of-band message, for a client that distinguishes them from RESP2 replies.
     Frame(Box<Frame>),
-    /// The sender has closed its end.
+    /// An orderly close (FIN).
     Close,
-    /// The sender's end is gone, and with it something that was sent to it and never read.
+    /// A reset (RST), sent when a socket is closed with unread data.
     Reset,
 }
 
-/// What a connection is used for, and what its opener knows it by.
+/// The purpose of a connection, with the handle that the connecting side uses for it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Kind {
-    /// A bus link of one node to another (§3), which is this peer in the opener's table.
+    /// A cluster bus link (§3), with the peer's index in the connecting node's table.
     Bus(PeerIx),
     /// A replica's link to its master (Appendix A).
     Replication,
-    /// A client's connection.
     Client(ClientNo),
-    /// A connection that a node opened to another as its client (MIGRATE, §11.16).
+    /// A client connection from one node to another, as used by `MIGRATE` (§11.16).
     Call,
 }

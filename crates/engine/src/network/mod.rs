@@ -1,20 +1,18 @@
-//! The network: TCP-like connections between sites, and what can be wrong with the paths between
-//! them.
+//! The simulated network: TCP-like connections between sites, over paths that can be cut, slow or
+//! lossy.
 //!
-//! A connection has two ends and two directions. In each direction messages arrive in the order in
-//! which they were sent. What its closer sent before still arrives, then the other end sees the
-//! close; what was on its way to the closer is lost. A path that is cut loses nothing either: the
-//! sender's kernel holds what is sent, tries again with growing pauses, and delivers all of it at
-//! once some time after the path is mended (§3.9).
+//! Each direction of a connection delivers messages in order. When one end closes, the data it
+//! already sent is delivered before the close, and data in flight towards it is lost. A process
+//! that exits with unread data resets its connections instead. Cutting a path loses no data: the
+//! sender's kernel buffers it, retransmits with backoff, and delivers it in a burst some time after
+//! the path heals (§3.9).
 //!
-//! *Architecture invariant:* the network never looks into a message, and knows nothing of processes
-//! and of the event queue. It says when something arrives; the engine makes that happen. Messages
-//! that were under way when a path was cut arrive: their fate was decided when they were sent.
+//! *Architecture invariant:* the network never inspects payloads and has no access to processes or
+//! the event queue. It only computes arrival times. A message's fate is decided when it is sent, so
+//! messages already in flight survive a later cut.
 //!
-//! A process that ends before it has read everything resets its connections instead of closing them.
-//!
-//! Not modelled: bandwidth, congestion and receive windows, the RST that a kernel sends for data to
-//! a closed socket (the close that caused it is seen instead).
+//! Bandwidth, congestion control and receive windows are not modelled. Neither is the RST for data
+//! sent to a closed socket; the sender sees the earlier close instead.
 
 mod addresses;
 pub mod connection;
@@ -37,35 +35,34 @@ use crate::network::message::{Kind, Message};
 use sim_node::effect::LinkId;
 use sim_store::time::{Span, Time};
 
-/// A node of the run: its index among the nodes that the run was set up with.
+/// Identifies a node by its index in the simulation's setup.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct NodeNo(pub u32);
 
 impl NodeNo {
-    /// The node's number as an index.
+    /// Returns the node number as a `usize` index.
     #[must_use]
     pub const fn index(self) -> usize {
         self.0 as usize
     }
 }
 
-/// A client: one connection, from dialling to closing.
+/// Identifies one client connection for its whole lifetime.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ClientNo(pub u32);
 
-/// A place on the network. Each node is a place of its own, also where nodes share an address.
+/// A location on the network. Each node is its own site, even if nodes share an IP address.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Site {
-    /// Where a node runs.
     Node(NodeNo),
-    /// Where all clients are that are nowhere else.
+    /// The default location of clients.
     Clients,
-    /// Where clients are that sit beside a node: what cuts the node off cuts them off with it.
+    /// Clients colocated with a node, which are affected by the same partitions as the node.
     Beside(NodeNo),
 }
 
 impl Site {
-    /// The node that runs here.
+    /// Returns the node at this site, if any.
     #[must_use]
     pub const fn node(self) -> Option<NodeNo> {
         match self {
@@ -74,7 +71,7 @@ impl Site {
         }
     }
 
-    /// The site whose paths lead to this one.
+    /// Returns the site used for routing. Colocated clients use the paths of their node.
     #[must_use]
     pub const fn gate(self) -> Site {
         match self {
@@ -90,35 +87,31 @@ impl From<NodeNo> for Site {
     }
 }
 
-/// How the network behaves when nothing is wrong with it.
+/// The parameters of the network in the absence of faults.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NetworkConfig {
-    /// The shortest time that a message takes from process to process.
+    /// The minimum one-way latency between processes.
     pub latency_low: Span,
-    /// The longest.
+    /// The maximum one-way latency between processes.
     pub latency_high: Span,
-    /// How long the segments of a handshake take, between two bounds, if not as long as a message: they
-    /// are for kernels, so that within one host no process has to wake up for them.
+    /// The latency bounds for TCP handshake segments, or `None` to use the message latency. On a
+    /// single host these are faster, because no process has to wake up.
     pub handshake: Option<(Span, Span)>,
-    /// How long a kernel goes on trying to deliver what a process has sent and then closed the
-    /// connection (§3.9.2).
+    /// How long the kernel keeps retransmitting data after the process has closed the socket
+    /// (§3.9.2).
     pub orphan_life: Span,
-    /// Where clients come from.
+    /// The source address of client connections.
     pub client_ip: IpAddr,
-    /// Whether a bus link within one host holds a message back while an earlier one is not
-    /// acknowledged, and the other side waits with the acknowledgement for something to send along
-    /// (Nagle's algorithm and delayed acknowledgements, §3.9.3). Between hosts a message fills more
-    /// than one segment and is acknowledged at once.
+    /// Whether to model Nagle's algorithm and delayed ACKs on bus links within one host (§3.9.3).
+    /// Between hosts, a bus message spans several segments and is acknowledged immediately.
     pub nagle: bool,
-    /// Whether what a process has closed with unsent data goes on being sent (§3.9.2).
+    /// Whether unsent data is still delivered after the socket is closed (§3.9.2).
     pub orphans: bool,
-    /// Whose timers the machines have.
+    /// The Linux version whose TCP timers are modelled.
     pub kernel: Kernel,
-    /// Whether a kernel waits longer and longer for the next answer to a SYN (§3.9.1). Else it sends
-    /// one after each second.
+    /// Whether SYN retries back off exponentially (§3.9.1). If false, a SYN is sent every second.
     pub syn_back_off: bool,
-    /// Whether a kernel waits twice as long each time before it sends a segment again. Else it sends
-    /// it again every 200 ms.
+    /// Whether retransmissions back off exponentially. If false, they occur every 200 ms.
     pub back_off: bool,
 }
 
@@ -139,57 +132,52 @@ impl Default for NetworkConfig {
     }
 }
 
-/// What became of a message that was sent.
+/// The outcome of sending a message.
 #[derive(Debug)]
 pub enum Sent {
-    /// It arrives at the other end at this time.
+    /// The message arrives at the given time.
     Arrives(Time, Message),
-    /// The sender's kernel holds it.
+    /// The message is buffered in the sender's kernel.
     Held,
-    /// The sender's kernel holds it until an acknowledgement comes, which is at this time at the
-    /// latest.
+    /// The message is buffered until an ACK arrives, which happens by the given time.
     HeldUntil(Time),
-    /// It will never be read.
+    /// The message is dropped.
     Lost(Message),
-    /// It will never be read, and the sender learns at this time that its connection is lost.
+    /// The message is dropped, and the sender gets a reset at the given time.
     Rejected(Time, Message),
 }
 
-/// What comes of a segment that asks whether the other side is still there.
+/// The outcome of a TCP keepalive probe.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Probe {
-    /// The machine at the other end has the connection.
+    /// The peer acknowledged the probe.
     Answered,
-    /// There is no machine, or nothing gets there, or nothing comes back.
+    /// The peer is powered off, or the path is blocked in at least one direction.
     Unanswered,
-    /// The machine at the other end knows nothing of the connection.
+    /// The peer has no such connection and replied with RST.
     Reset,
 }
 
-/// What became of an attempt to connect.
+/// The outcome of sending a SYN.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Attempt {
-    /// The other host sees it at this time, and a process listens there now.
+    /// The SYN arrives at the given time, and a process is currently listening.
     Arrives(Time),
-    /// No process listens on the other host now, and its answer comes at this time.
+    /// No process is currently listening, and the refusal arrives at the given time.
     Unheard(Time),
-    /// It was lost; the next attempt is made at this time.
+    /// The SYN was lost and is retried at the given time.
     RetryAt(Time),
-    /// It was lost and was the last one; the connect fails at this time.
+    /// The final SYN was lost, and the connect fails at the given time.
     FailsAt(Time),
 }
 
-/// What to dial.
+/// The parameters of an outgoing connection.
 #[derive(Debug, Clone, Copy)]
 pub struct Dial {
-    /// The end that the opener holds.
+    /// The connecting side's end of the link.
     pub link: LinkId,
-    /// What the connection is for.
     pub kind: Kind,
-    /// Where the opener is.
     pub from: Site,
-    /// The address that is dialled.
     pub to_ip: IpAddr,
-    /// The port that is dialled.
     pub to_port: u16,
 }

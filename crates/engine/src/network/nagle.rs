@@ -1,38 +1,39 @@
-//! Nagle's algorithm on the opener's side of a connection, and the delayed acknowledgements of the
-//! other side that make it felt (§3.9.3).
+//! Nagle's algorithm on the connecting side, and its interaction with delayed ACKs on the accepting
+//! side (§3.9.3).
 
 use crate::network::kernel::{DELAYED_ACK, TimerWheel};
 use sim_store::time::{Span, Time};
 
-/// A pass of a process's event loop. What it writes to one socket in one pass is one piece of data.
+/// One iteration of a process's event loop. Writes to a socket within one iteration are sent
+/// together.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Pass {
-    /// When.
     pub at: Time,
-    /// Which of the passes at that time.
+    /// Distinguishes iterations that occur at the same instant.
     pub number: u8,
 }
 
-/// What the kernels at both ends remember. The opener's sends no small piece of data while another is not
-/// acknowledged. The acceptor's acknowledges at once, unless its process has lately had an answer for
-/// what came: then it waits for the next answer, and stops doing so when none comes in time.
+/// The Nagle and delayed ACK state of a connection.
+///
+/// The connecting side does not send a small segment while another is unacknowledged. The accepting
+/// side normally ACKs immediately, but after its process replies promptly it delays ACKs to
+/// piggyback them on the next reply. It reverts when a delayed ACK times out.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct Nagle {
-    /// When the opener's process wrote last.
+    /// The time of the connecting side's last write.
     written: Time,
-    /// How many microseconds later the acknowledgement of that comes back, if nothing is sent back
-    /// before.
+    /// The time in microseconds from that write to its ACK, unless a reply arrives first.
     round_trip: u32,
-    /// Which of the passes at that time wrote.
+    /// The event loop iteration of the last write.
     pass: u8,
-    /// Whether the acceptor's kernel expects an answer.
+    /// Whether the accepting side is delaying ACKs (pingpong mode in Linux).
     expects_answer: bool,
-    /// Whether it waits for one.
+    /// Whether a delayed ACK is pending.
     waits: bool,
 }
 
 impl Nagle {
-    /// When something may be sent that is written now.
+    /// Returns the earliest time at which data written in this pass can be sent.
     #[inline]
     pub(crate) fn may_send_at(&self, pass: Pass) -> Time {
         let is_same = (pass.at, pass.number) == (self.written, self.pass);
@@ -47,7 +48,7 @@ impl Nagle {
         self.round_trip = u32::try_from(time.since(self.written).0).unwrap_or(u32::MAX);
     }
 
-    /// The opener sends something that arrives at this time; what comes back takes so long.
+    /// Records a send from the connecting side. `back` is the latency of the return path.
     #[inline]
     pub(crate) fn sent(&mut self, pass: Pass, arrival: Time, back: Span, wheel: TimerWheel) {
         self.look_at_the_clock(pass.at);
@@ -57,8 +58,8 @@ impl Nagle {
         self.acknowledged_at(at + back);
     }
 
-    /// The acceptor sends something, to which the last message of the opener has come at `received`.
-    /// That takes an acknowledgement along, which arrives at `arrival`.
+    /// Records a send from the accepting side, which carries an ACK if the last message had already
+    /// been received.
     #[inline]
     pub(crate) fn answered(&mut self, now: Time, received: Time, arrival: Time) {
         if now < received {
@@ -70,7 +71,7 @@ impl Nagle {
         self.acknowledged_at(self.acknowledged().min(arrival));
     }
 
-    /// All that was sent counts as acknowledged.
+    /// Marks all sent data as acknowledged.
     pub(crate) fn acknowledge(&mut self, now: Time) {
         self.acknowledged_at(self.acknowledged().min(now));
     }
@@ -97,16 +98,16 @@ mod tests {
         Pass { at: at(ms), number: 0 }
     }
 
-    /// Sends at this time and says how long the acknowledgement takes.
+    /// Sends a message at `ms` and returns the milliseconds until the next one can be sent.
     fn acknowledged_after(nagle: &mut Nagle, ms: u64) -> u64 {
         nagle.sent(pass(ms), at(ms), BACK, TimerWheel::default());
         nagle.may_send_at(pass(ms + 1)).since(at(ms)).as_millis()
     }
 
-    /// A connection over which an answer has come at 10 ms.
+    /// Returns a connection on which a prompt reply was sent at 10 ms.
     fn answered() -> Nagle {
         let mut nagle = Nagle::default();
-        assert_eq!(acknowledged_after(&mut nagle, 10), 1, "at once, so at the next pass");
+        assert_eq!(acknowledged_after(&mut nagle, 10), 1, "the first ACK should be immediate");
         nagle.answered(at(10), at(10), at(11));
         nagle
     }
@@ -132,7 +133,7 @@ mod tests {
         acknowledged_after(&mut nagle, 100);
         nagle.answered(at(105), at(100), at(106));
         assert_eq!(nagle.may_send_at(pass(101)), at(106));
-        assert!(acknowledged_after(&mut nagle, 200) >= 40, "it still expects answers");
+        assert!(acknowledged_after(&mut nagle, 200) >= 40, "ACKs should still be delayed");
     }
 
     #[test]

@@ -1,5 +1,5 @@
-//! The ports that are dialled, each of one address, as small numbers: the nodes that they belong to, and the
-//! processes that listen there.
+//! A table of interned `(address, port)` pairs, with the node that owns each one and the process
+//! listening on it.
 
 use std::hash::BuildHasherDefault;
 use std::net::IpAddr;
@@ -12,21 +12,19 @@ use crate::network::graph::SiteHasher;
 use crate::network::message::Kind;
 use sim_store::time::Time;
 
-/// The number of a port of an address.
+/// An index into `Ports`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(crate) struct PortIx(pub(crate) u32);
 
-/// What is spoken on a port.
+/// The protocol served on a port.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum PortService {
-    /// Clients' commands.
     Clients,
-    /// The cluster bus.
     Bus,
 }
 
 impl PortService {
-    /// What is spoken on the port that such a connection is meant for.
+    /// Returns the service that a connection of this kind expects.
     pub(crate) const fn of(kind: Kind) -> PortService {
         match kind {
             Kind::Bus(_) => PortService::Bus,
@@ -35,17 +33,16 @@ impl PortService {
     }
 }
 
-/// A port of an address.
 #[derive(Debug, Clone)]
 pub(crate) struct Port {
     pub(crate) ip: IpAddr,
     pub(crate) number: u16,
-    /// The node that gets what is sent there, whether a process listens there or not.
+    /// The node that this port routes to, whether or not a process is listening.
     pub(crate) owner: Option<NodeNo>,
     listener: Option<PortOwner>,
 }
 
-/// The process that listens on a port.
+/// The process listening on a port.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct PortOwner {
     pub(crate) node: NodeNo,
@@ -54,25 +51,26 @@ pub(crate) struct PortOwner {
 }
 
 impl Port {
-    /// The process that accepts such a connection here.
+    /// Returns the listener on this port if it serves this kind of connection.
     #[inline]
     pub(crate) fn listener(&self, kind: Kind) -> Option<PortOwner> {
         self.listener.filter(|listener| listener.service == PortService::of(kind))
     }
 }
 
-/// All ports that belong to a node or were ever dialled.
+/// Every port that belongs to a node or has been connected to.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Ports {
     all: Vec<Port>,
-    /// In the same order, by the bits of an address, which are faster to compare.
+    /// The lookup index for `all`, keyed by address bits because they compare faster.
     numbers: IndexSet<(u128, u16), BuildHasherDefault<SiteHasher>>,
-    /// The one that was asked for last: where no process listens, the same one is dialled again and again.
+    /// The most recent lookup. This is worth caching because nodes retry a dead peer's port
+    /// repeatedly.
     last: PortIx,
 }
 
 impl Ports {
-    /// The number of a port of an address.
+    /// Interns an address and port and returns the index.
     #[inline]
     pub(crate) fn index(&mut self, ip: IpAddr, port: u16) -> PortIx {
         match self.all.get(self.last.0 as usize) {
@@ -82,7 +80,7 @@ impl Ports {
         self.last
     }
 
-    /// The number of a port that was not asked for last.
+    /// The slow path of `index`.
     #[cold]
     fn find(&mut self, ip: IpAddr, port: u16) -> PortIx {
         let (index, is_new) = self.numbers.insert_full((bits(ip), port));
@@ -92,7 +90,6 @@ impl Ports {
         PortIx(index as u32)
     }
 
-    /// The port with a number.
     #[inline]
     pub(crate) fn get(&self, index: PortIx) -> &Port {
         &self.all[index.0 as usize]
@@ -103,23 +100,22 @@ impl Ports {
         &mut self.all[number.0 as usize]
     }
 
-    /// Gives a port to a node, unless it belongs to one already.
+    /// Assigns a port to a node unless it already has an owner.
     pub(crate) fn claim(&mut self, ip: IpAddr, port: u16, node: NodeNo) {
         self.port_mut(ip, port).owner.get_or_insert(node);
     }
 
-    /// The node that gets what is sent there.
+    /// Returns the node that a port routes to.
     pub(crate) fn owner(&self, ip: IpAddr, port: u16) -> Option<NodeNo> {
         self.all[self.numbers.get_index_of(&(bits(ip), port))?].owner
     }
 
-    /// Whether what is sent there comes to this node.
+    /// Returns true if the port routes to `node`.
     pub(crate) fn belongs_to(&mut self, ip: IpAddr, port: u16, node: NodeNo) -> bool {
         self.port_mut(ip, port).owner == Some(node)
     }
 
-    /// What is sent to these ports of an address comes to this node from now on, and nothing that is
-    /// sent anywhere else.
+    /// Routes the given ports to `node` and releases all of its other ports.
     pub(crate) fn move_to(&mut self, ip: IpAddr, ports: [u16; 2], node: NodeNo) {
         self.all.iter_mut().for_each(|port| {
             port.owner.take_if(|owner| *owner == node);
@@ -129,7 +125,7 @@ impl Ports {
         }
     }
 
-    /// A node listens from now on.
+    /// Registers a node as the listener on a port.
     pub(crate) fn listen(
         &mut self,
         now: Time,
@@ -141,7 +137,7 @@ impl Ports {
         self.port_mut(ip, port).listener = Some(PortOwner { node, since: now, service });
     }
 
-    /// A node does not listen any more.
+    /// Removes all of a node's listeners.
     pub(crate) fn stop_listening(&mut self, node: NodeNo) {
         for port in &mut self.all {
             port.listener.take_if(|listener| listener.node == node);

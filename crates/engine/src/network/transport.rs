@@ -1,4 +1,4 @@
-//! What the kernels at both ends of connections do: open, send, hold, send again, give up.
+//! The TCP state machine: connecting, sending, buffering, retransmitting and timing out.
 
 mod dial;
 mod probe;
@@ -24,38 +24,36 @@ use sim_node::effect::{LinkEnd, LinkId};
 use sim_store::rng::{Purpose, Seed};
 use sim_store::time::{EventId, Span, Time};
 
-/// When something met with what is wrong with a path, for the first time on some connection since the
-/// paths last changed.
+/// For each impaired path, the latest time that a connection first sent over it after a path
+/// change.
 type FirstHits = IndexMap<(Site, Site), Time, BuildHasherDefault<SiteHasher>>;
 
-/// All connections, and the paths they run over.
+/// All connections and the paths they run over.
 #[derive(Debug, Clone)]
 pub struct Network {
     config: NetworkConfig,
-    /// How long the ways are between all places.
     latencies: Latencies,
     wheel: TimerWheel,
     paths: Paths,
     connections: Vec<TcpConnection>,
     addresses: AddressBook,
-    /// The address of each node.
+    /// The address of each node, indexed by node number.
     node_addresses: Vec<AddressIx>,
-    /// The address of the clients that sit beside no node.
+    /// The address of clients that are not colocated with a node.
     clients_address: AddressIx,
     ports: Ports,
     held: Held,
-    /// When the first message was sent of those whose acknowledgements cannot come back, by the
-    /// sender's end.
+    /// For each sender whose return path is cut, the send time of its first unacknowledged message.
     unanswered: BTreeMap<LinkId, Time>,
-    /// Nodes whose machines have no power.
+    /// The nodes whose machines are powered off.
     without_power: BTreeSet<NodeNo>,
     hits: FirstHits,
-    /// Ends that send nothing of what they hold until they are told to go on.
+    /// The ends whose buffered messages are withheld until `go_on` is called.
     stopped: BTreeSet<LinkId>,
 }
 
 impl Network {
-    /// An undisturbed network between nodes with these addresses and the clients.
+    /// Creates a healthy network for nodes with the given addresses.
     #[must_use]
     pub fn new(
         config: NetworkConfig,
@@ -66,7 +64,7 @@ impl Network {
         let clients_address = addresses.number(config.client_ip);
         let node_addresses: Vec<AddressIx> =
             nodes.into_iter().map(|ip| addresses.number(ip)).collect();
-        // The kernels have been up for some time.
+        // Randomise the timer wheel's phase, as if the machines had been up for a while.
         let phase = seed.stream(Purpose::Timers, 0, 0).span(Span::ZERO, Span::secs(60));
         Network {
             config,
@@ -86,19 +84,18 @@ impl Network {
         }
     }
 
-    /// How it behaves when nothing is wrong.
     #[must_use]
     pub fn config(&self) -> &NetworkConfig {
         &self.config
     }
 
-    /// What is wrong with its paths.
     #[must_use]
     pub fn paths(&self) -> &Paths {
         &self.paths
     }
 
-    /// Whether every path is intact, and kernels hold nothing but what waits for the next acknowledgement.
+    /// Returns true if every path is intact and no message has been buffered for longer than an ACK
+    /// delay could explain.
     pub(crate) fn is_undisturbed(&self, now: Time) -> bool {
         let acknowledged_by = Time(now.0.saturating_sub(Span::millis(100).0));
         self.paths.all_intact()
@@ -106,7 +103,6 @@ impl Network {
             && self.held.is_younger_than(acknowledged_by)
     }
 
-    /// A connection.
     #[inline]
     pub(crate) fn connection(&self, link: LinkId) -> &TcpConnection {
         &self.connections[link.connection()]
@@ -117,7 +113,7 @@ impl Network {
         &mut self.connections[link.connection()]
     }
 
-    /// The ends that are open at a site or on their way to be, lowest number first.
+    /// Returns the open and connecting ends at a site, in ascending order.
     pub(crate) fn ends_at(&self, site: Site) -> Vec<LinkId> {
         (0..self.connections.len() as u32 * 2)
             .map(LinkId)
@@ -128,7 +124,7 @@ impl Network {
             .collect()
     }
 
-    /// A connection's end as the process that holds it sees it.
+    /// Returns the local and remote addresses of a connection end.
     #[inline]
     pub(crate) fn link_end(&self, link: LinkId) -> LinkEnd {
         let connection = self.connection(link);
@@ -156,35 +152,33 @@ impl Network {
         }
     }
 
-    /// Makes room for the records of so many more connections.
+    /// Reserves capacity for `count` more connections.
     pub(crate) fn expect_connections(&mut self, count: usize) {
         self.connections.reserve_exact(count);
     }
 
-    /// Returns the messages that wait in the kernels of their senders.
+    /// Returns all messages buffered in sender kernels.
     pub(crate) fn held_messages(&self) -> impl Iterator<Item = &Message> {
         self.held.messages()
     }
 
-    /// The process that listens now where a connection is to be opened to.
+    /// Returns the process that is currently listening on a connection's destination port.
     #[inline]
     pub(crate) fn listener(&self, link: LinkId) -> Option<PortOwner> {
         let connection = self.connection(link);
         self.ports.get(connection.dialled).listener(connection.kind)
     }
 
-    /// All ports, to look at.
     pub(crate) fn ports(&self) -> &Ports {
         &self.ports
     }
 
-    /// All ports.
     pub(crate) fn ports_mut(&mut self) -> &mut Ports {
         &mut self.ports
     }
 
-    /// Sends a message from an open end, which its process writes in this pass, or has written during
-    /// the event `by`.
+    /// Sends a message from one end of a connection. `by` is the event during which the process
+    /// wrote it.
     #[inline]
     pub(crate) fn send(&mut self, pass: Pass, by: EventId, from: LinkId, message: Message) -> Sent {
         let now = pass.at;
@@ -197,7 +191,7 @@ impl Network {
         if connection.end(from).impaired {
             path = path_of(&self.paths, connection, from);
             if connection.end(from).deaf {
-                // There is one at most as long as the way back is closed.
+                // This entry is removed when the return path reopens.
                 unanswered_since = Some(*self.unanswered.entry(from).or_insert(now));
             }
             if path != Path::INTACT && !connection.end(from).hit {
@@ -211,7 +205,7 @@ impl Network {
             EndState::Vanished => Receiver::Forgetful,
             _ => Receiver::Gone,
         };
-        // A machine without power acknowledges nothing: it is asked again and again until it does.
+        // A powered-off machine sends no ACKs, so it behaves like a cut path.
         path.cut |=
             receiver == Receiver::Forgetful && lacks_power(&self.without_power, other.site());
         let may_send_at = connection.may_send_at(from, pass);
@@ -236,7 +230,7 @@ impl Network {
                 if connection.holds_back() {
                     let received = connection.last_arrival(from.other());
                     match from.is_opener() {
-                        // An acknowledgement takes as long as the message.
+                        // Assume that the ACK has the same latency as the message.
                         true => connection.nagle.sent(pass, arrival, delay, self.wheel),
                         false => connection.nagle.answered(now, received, arrival),
                     }
@@ -252,7 +246,7 @@ impl Network {
         }
     }
 
-    /// A host accepts a connection. The opener learns it a hop later.
+    /// Opens the accepting end of a connection. The connecting end opens when the SYN-ACK arrives.
     pub(crate) fn accept(&mut self, opener: LinkId, at: Site) {
         let acceptor = opener.other();
         let end = self.connection_mut(acceptor).end_mut(acceptor);
@@ -261,7 +255,7 @@ impl Network {
         self.look_at_paths(opener);
     }
 
-    /// The opener learns that its connection was accepted. Says whether it still wants it.
+    /// Opens the connecting end. Returns false if it was closed during the handshake.
     pub(crate) fn establish(&mut self, opener: LinkId) -> bool {
         let end = self.connection_mut(opener).end_mut(opener);
         let waits = end.state == EndState::Connecting;
@@ -271,41 +265,40 @@ impl Network {
         waits
     }
 
-    /// Whether messages can be sent and received at an end.
     #[inline]
     pub(crate) fn is_open(&self, link: LinkId) -> bool {
         self.connection(link).end(link).state == EndState::Open
     }
 
-    /// Keeps a message until the path or the connection is open.
+    /// Buffers a message until the path or the connection opens.
     pub(crate) fn hold(&mut self, now: Time, by: EventId, from: LinkId, message: Message) {
         let list = self.connections[from.connection()].held_mut(from);
         self.held.push(list, now, by, message);
     }
 
-    /// From now on an end sends nothing of what it holds.
+    /// Withholds the messages buffered at an end.
     pub(crate) fn stop(&mut self, from: LinkId) {
         self.stopped.insert(from);
     }
 
-    /// An end may send what it holds.
+    /// Allows a stopped end to send again.
     pub(crate) fn go_on(&mut self, from: LinkId) {
         self.stopped.remove(&from);
     }
 
-    /// Whether an end may hold anything, or be stopped.
+    /// A fast check that returns false if an end is certainly neither buffering nor stopped.
     #[inline]
     pub(crate) fn may_hold(&self, from: LinkId) -> bool {
         !self.stopped.is_empty() || !self.connection(from).held(from).is_empty()
     }
 
-    /// Whether an end sends nothing of what it holds.
+    /// Returns true if an end's buffered messages are being withheld.
     #[inline]
     pub(crate) fn is_stopped(&self, from: LinkId) -> bool {
         !self.stopped.is_empty() && self.stopped.contains(&from)
     }
 
-    /// The ends between two sites that send nothing of what they hold.
+    /// Returns the stopped ends that send from one site to another.
     pub(crate) fn stopped_between(&self, from: Site, to: Site) -> Vec<LinkId> {
         let is_there = |link: &&LinkId| {
             let connection = self.connection(**link);
@@ -315,8 +308,8 @@ impl Network {
         self.stopped.iter().filter(is_there).copied().collect()
     }
 
-    /// Whether what an end sends now would be held because of what is wrong with the path, with the
-    /// connection or with what is in front of it.
+    /// Returns true if a message sent now would be buffered because the end is connecting, stopped
+    /// or cut off.
     pub(crate) fn is_held_back(&self, from: LinkId) -> bool {
         let waits = self.connection(from).end(from).state == EndState::Connecting;
         waits || self.is_stopped(from) || self.is_closed_either_way(from)
@@ -326,25 +319,25 @@ impl Network {
         self.path(from).is_closed() || self.path(from.other()).is_closed()
     }
 
-    /// Takes everything that the kernel at an end holds.
+    /// Takes the send buffer of an end, leaving it empty.
     pub(crate) fn take_held(&mut self, from: LinkId) -> HeldList {
         std::mem::take(self.connection_mut(from).held_mut(from))
     }
 
-    /// The next message of what was taken, with the event during which it was sent.
+    /// Pops the next message from a taken buffer, along with the event that sent it.
     pub(crate) fn next_held(&mut self, list: &mut HeldList) -> Option<(EventId, Message)> {
         self.held.pop(list)
     }
 
-    /// When the kernel gives up what a closed end holds, if it holds anything.
+    /// Returns the time at which the kernel discards a closed end's unsent data, if there is any.
     pub(crate) fn gives_up_at(&self, closed: LinkId) -> Option<Time> {
         let since = self.held.oldest(self.connection(closed).held(closed))?;
         let life = if self.config.orphans { self.config.orphan_life } else { Span::ZERO };
         Some(since + life)
     }
 
-    /// When the kernel at an end sends again what it holds, if it holds anything and the path is
-    /// open; and since when it has held it.
+    /// Returns the next retransmission time for an end and the send time of its oldest buffered
+    /// message. Returns `None` if there is nothing to send or it cannot get through.
     pub(crate) fn resends_at(&self, now: Time, from: LinkId) -> Option<(Time, Time)> {
         let connection = self.connection(from);
         let since = self.held.oldest(connection.held(from))?;
@@ -356,8 +349,8 @@ impl Network {
         Some((resending(&self.config, self.wheel, connection, from).next(since, now), since))
     }
 
-    /// Changes what is wrong with the paths. Says which ends now wait for a retransmission, with
-    /// its time and the time since when they hold.
+    /// Modifies the paths and returns the ends that can now retransmit, each with the times from
+    /// `resends_at`.
     pub(crate) fn change_paths(
         &mut self,
         now: Time,
@@ -374,13 +367,12 @@ impl Network {
         resends
     }
 
-    /// A machine loses its power.
     pub(crate) fn power_off(&mut self, node: NodeNo) {
         self.without_power.insert(node);
     }
 
-    /// A machine has power, maybe again. Says which ends have something for it, when their kernels send that
-    /// again, and since when they hold it.
+    /// Powers a machine on and returns the ends that will retransmit to it, each with the times
+    /// from `resends_at`.
     pub(crate) fn power_on(&mut self, now: Time, node: NodeNo) -> Vec<(LinkId, Time, Time)> {
         if !self.without_power.remove(&node) {
             return Vec::new();
@@ -397,7 +389,6 @@ impl Network {
         resends.collect()
     }
 
-    /// Whether a machine has power.
     pub(crate) fn has_power(&self, node: NodeNo) -> bool {
         !self.without_power.contains(&node)
     }
@@ -412,13 +403,12 @@ impl Network {
         }
     }
 
-    /// All paths that something has met with trouble on, and when it did so on some connection for the
-    /// first time since the paths last changed.
+    /// Returns the impaired paths that have carried traffic, with the time recorded for each.
     pub(crate) fn hits(&self) -> impl Iterator<Item = (Site, Site, Time)> {
         self.hits.iter().map(|(&(from, to), &at)| (from, to, at))
     }
 
-    /// The ends of a new connection learn how their paths are, if there is anything to learn.
+    /// Initialises the cached path state for both ends of a new connection.
     fn look_at_paths(&mut self, link: LinkId) {
         if !self.paths.all_intact() || !self.unanswered.is_empty() {
             self.look_at_path(link);
@@ -442,7 +432,7 @@ impl Network {
     }
 }
 
-/// When the kernel at an end sends again what is not acknowledged.
+/// Returns the retransmission schedule for an end.
 #[inline]
 fn resending(
     config: &NetworkConfig,
@@ -451,14 +441,13 @@ fn resending(
     from: LinkId,
 ) -> Resending {
     let segments = match connection.end(from).state {
-        // The close of the connection is a segment of its own.
+        // The FIN is an extra segment.
         EndState::Closed => Segments::Several,
         _ => connection.segments,
     };
     Resending { wheel, back_off: config.back_off, segments }
 }
 
-/// The path that an end's messages take.
 #[inline]
 fn path_of(paths: &Paths, connection: &TcpConnection, from: LinkId) -> Path {
     match paths.all_intact() {
@@ -467,10 +456,10 @@ fn path_of(paths: &Paths, connection: &TcpConnection, from: LinkId) -> Path {
     }
 }
 
-/// The path that an end's messages take, where not all paths are intact.
+/// The slow path of `path_of`, used when some path is impaired.
 fn path_between(paths: &Paths, connection: &TcpConnection, from: LinkId) -> Path {
     match (connection.end(from).site(), connection.end(from.other()).site()) {
-        // A client and the node that it sits beside are never apart.
+        // A colocated client can always reach its own node.
         (Some(from), Some(to)) => match (from.gate(), to.gate()) {
             (from, to) if from == to => Path::INTACT,
             (from, to) => paths.between(from, to),
@@ -479,7 +468,7 @@ fn path_between(paths: &Paths, connection: &TcpConnection, from: LinkId) -> Path
     }
 }
 
-/// Something meets with what is wrong with its path.
+/// Records that a connection sent traffic over an impaired path.
 fn note_hit(hits: &mut FirstHits, connection: &TcpConnection, from: LinkId, now: Time) {
     let ends = (connection.end(from).site(), connection.end(from.other()).site());
     if let (Some(from), Some(to)) = ends {

@@ -1,7 +1,7 @@
-//! Clients and servers from outside: real ones that a program lets in, or those of a recorded session.
+//! External clients and servers, either live or replayed from a recording.
 //!
-//! What they do is the last thing that happens in its microsecond. So a session goes the same when it is done again
-//! from its recording.
+//! An external action always runs last within its microsecond, which makes a replay identical to
+//! the original session.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;
@@ -13,28 +13,26 @@ use crate::world::{ClientEvent, ClientOwner, World};
 use sim_store::resp::Args;
 use sim_store::time::Time;
 
-/// Something that a client does.
+/// An action by an external client.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ClientAct {
-    /// It opens its connection to this address, from this port if that is known.
+    /// Connects to the given address, optionally from a specific source port.
     Connect(SocketAddr, Option<u16>),
-    /// It sends a command.
     Send(Arc<Args>),
-    /// It closes its connection.
     Close,
 }
 
-/// Something that a client or a server does.
+/// An action by an external client or server.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ExternalAct {
-    /// The client with this number does something. Each connection has its own.
+    /// An action by the client with this ID. Each connection has its own ID.
     Client(u32, ClientAct),
-    /// A real server does something on this connection.
+    /// An action by a real server on the given link.
     Server(RemoteLink, RemoteAct),
 }
 
 impl ExternalAct {
-    /// How many bytes are said.
+    /// Returns the size of the payload in bytes.
     #[must_use]
     pub fn bytes(&self) -> usize {
         match self {
@@ -45,64 +43,60 @@ impl ExternalAct {
     }
 }
 
-/// Something that was done in a recorded session.
+/// A timestamped action from a recorded session.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RecordedAct {
-    /// When.
     pub at: Time,
-    /// What.
     pub act: ExternalAct,
 }
 
-/// The clients from outside.
+/// The external clients of a simulation.
 #[derive(Debug, Default)]
 pub struct ExternalClients {
-    /// What those of a recording are still to do, in order of time.
+    /// The recorded actions that have not been replayed yet, in time order.
     to_come: VecDeque<RecordedAct>,
-    /// The connections that are open.
     open: BTreeMap<u32, ClientNo>,
-    /// What they have experienced that was not taken yet.
+    /// Client events waiting to be consumed.
     heard: VecDeque<(u32, ClientEvent)>,
-    /// Whether anything takes it.
+    /// Whether client events are queued. If false, they are discarded.
     is_heard: bool,
 }
 
 impl ExternalClients {
-    /// The clients of a recording. What they experience is of no interest.
+    /// Creates clients that replay a recording and discard their replies.
     #[must_use]
     pub fn recorded(acts: Vec<RecordedAct>) -> ExternalClients {
         ExternalClients { to_come: acts.into(), ..ExternalClients::default() }
     }
 
-    /// From now on a program takes what they experience.
+    /// Starts queueing client events for [`Self::take`].
     pub fn listen(&mut self) {
         self.is_heard = true;
     }
 
-    /// The next thing that a client has experienced.
+    /// Removes and returns the oldest queued client event.
     pub fn take(&mut self) -> Option<(u32, ClientEvent)> {
         self.heard.pop_front()
     }
 
-    /// Whether a client has experienced something that was not taken yet.
     #[must_use]
     pub fn has_heard(&self) -> bool {
         !self.heard.is_empty()
     }
 
-    /// How many such things there are.
     #[must_use]
     pub fn heard(&self) -> usize {
         self.heard.len()
     }
 
-    /// Whether there are none, and none will come.
+    /// Returns true if there are no open connections and no pending actions.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.open.is_empty() && self.to_come.is_empty()
     }
 
-    /// Queues an action as if it had been recorded. It must be later than the present, and not before any queued one.
+    /// Queues an action for replay. Its time must be in the future and no earlier than any queued
+    /// action.
     pub fn enqueue(&mut self, act: RecordedAct) {
         self.to_come.push_back(act);
     }
@@ -117,7 +111,7 @@ impl ExternalClients {
         self.to_come.front().map(|next| next.at)
     }
 
-    /// Does the next thing that was recorded.
+    /// Replays the next recorded action.
     pub(super) fn do_next(&mut self, world: &mut World) {
         if let Some(RecordedAct { act, .. }) = self.to_come.pop_front() {
             self.act(world, act);

@@ -1,8 +1,8 @@
-//! The world, and everything that acts on it from outside.
+//! The top-level simulation loop.
 //!
-//! A [`Stage`] holds the world and its actors: runs of redis-cli, workloads, clients from outside and a schedule of
-//! faults. It is the one place that
-//! lets time pass for all of them: an event of the world, then whatever they do because of it.
+//! A [`Stage`] owns the world and the actors that operate on it: redis-cli processes, workloads,
+//! external clients and the fault schedule. It advances virtual time for all of them, running each
+//! world event and then the actors' reactions to it.
 
 pub mod external;
 mod rest;
@@ -19,56 +19,50 @@ use crate::world::{BudgetSpent, ClientOwner, Fault, FaultError, ProcessStatus, S
 use sim_store::rng::Seed;
 use sim_store::time::{Span, Time};
 
-/// A time that never comes.
+/// A time later than any event.
 pub const NEVER: Time = Time(u64::MAX);
 
-/// How long a machine goes on when it is shut down and its servers have ended: until then its kernel refuses
-/// connections.
+/// How long a machine stays up after its server exits during a clean shutdown. It refuses
+/// connections in that window.
 const SHUTTING_DOWN: Span = Span::secs(1);
 
-/// A world and its actors.
+/// A simulated world together with the actors that operate on it.
 #[derive(Debug)]
 pub struct Stage {
-    /// The nodes, the network between them, and time.
+    /// The nodes, the network and the virtual clock.
     pub world: World,
-    /// The runs of redis-cli.
     pub tools: Tools,
-    /// The clients that keep books.
     pub crew: ClientGroups,
-    /// The clients from outside.
     pub external: ExternalClients,
     schedule: Schedule,
-    /// Patterns of faults, in the order in which they began.
+    /// The active fault patterns, in start order.
     patterns: Vec<Turns>,
-    /// The nodes to be started as soon as their process has ended.
+    /// The nodes to start as soon as their current process exits.
     launches: Vec<NodeNo>,
-    /// What is done when a node's process has ended, and how long after that.
+    /// The faults to schedule when a node's process exits, each with its delay.
     endings: Vec<(NodeNo, Vec<(Span, Fault)>)>,
-    /// Nodes whose machines are shut down in order: what they have written is on their disks when the power goes.
+    /// The nodes being shut down cleanly, whose writes are flushed to disk before power-off.
     shutting_down: Vec<NodeNo>,
     refused: Vec<Refused>,
 }
 
-/// A scheduled fault that was not possible when its time came.
+/// A scheduled fault that could not be applied when it became due.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Refused {
-    /// When that was.
     pub at: Time,
-    /// The fault.
     pub fault: Fault,
-    /// Why it was not possible.
     pub error: FaultError,
 }
 
 impl Stage {
-    /// A world as it begins, without any actors.
+    /// Creates a new world with no actors.
     #[must_use]
     pub fn new(setup: Setup) -> Stage {
         let seed = setup.seed;
         Stage::alone(World::new(setup), seed)
     }
 
-    /// A world without any actors. The seed decides what redis-cli leaves to chance.
+    /// Wraps an existing world, with no actors. The seed drives redis-cli's random choices.
     #[must_use]
     pub fn alone(world: World, seed: Seed) -> Stage {
         Stage {
@@ -85,25 +79,24 @@ impl Stage {
         }
     }
 
-    /// The virtual time.
     #[must_use]
     pub fn now(&self) -> Time {
         self.world.now()
     }
 
-    /// Whether no actor has to be asked after each event.
+    /// Returns true if no actor needs to be polled after each event.
     #[must_use]
     pub fn only_the_world_moves(&self) -> bool {
         self.crew.is_empty() && self.only_workloads_act()
     }
 
-    /// Whether no redis-cli is at work, no client from outside is there, and nothing is to be done as soon as some process
-    /// has ended.
+    /// Returns true if there are no running tools, external clients or actions waiting for a
+    /// process to exit.
     fn only_workloads_act(&self) -> bool {
         !self.tools.are_at_work() && self.external.is_empty() && self.nothing_waits_for_an_end()
     }
 
-    /// When something happens next, whatever it is.
+    /// Returns the time of the next event of any kind.
     #[must_use]
     pub fn next_event(&self) -> Option<Time> {
         let nexts = [
@@ -115,19 +108,19 @@ impl Stage {
         nexts.into_iter().flatten().min()
     }
 
-    /// Brings faults about when their time comes; what is due already, at once.
+    /// Adds faults to the schedule and immediately applies any that are already due.
     pub fn schedule(&mut self, faults: Schedule) {
         self.schedule.extend(faults);
         self.apply_due();
     }
 
-    /// Brings the faults of a pattern about when their time comes.
+    /// Adds a fault pattern and immediately applies any of its faults that are already due.
     pub fn follow(&mut self, pattern: Turns) {
         self.patterns.push(pattern);
         self.apply_due();
     }
 
-    /// Starts a node's process as soon as the one that runs now has ended, or at once if none does.
+    /// Starts a node as soon as its current process exits, or immediately if it is already down.
     pub fn start_when_down(&mut self, node: NodeNo) {
         self.launches.push(node);
         self.launch();
@@ -135,7 +128,7 @@ impl Stage {
 
     fn launch(&mut self) {
         let Stage { world, launches, .. } = self;
-        // One that cannot start because another node has its address ends at once.
+        // The start fails if another node has taken the address, in which case the node stays down.
         launches.retain(|&node| {
             let is_down = world.status(node) == ProcessStatus::Down;
             let _ = is_down.then(|| world.start(node));
@@ -143,11 +136,10 @@ impl Stage {
         });
     }
 
-    /// Shuts a node's machine down in order, as an init system does: when its process has ended, it is switched
-    /// off.
+    /// Shuts a machine down cleanly, like an init system: stops the process and then powers off.
     ///
     /// # Errors
-    /// If the machine has no power.
+    /// Returns an error if the machine is already powered off.
     pub fn shut_down(&mut self, node: NodeNo) -> Result<(), FaultError> {
         let is_down = self.world.status(node) == ProcessStatus::Down;
         if is_down && !self.world.has_power(node) {
@@ -157,11 +149,11 @@ impl Stage {
         self.end(node, vec![(SHUTTING_DOWN, Fault::PowerOff(node))])
     }
 
-    /// Ends a node's process in order, if there is one: with SIGTERM, and SIGCONT if it is paused. As soon as it
-    /// has ended, `then` is scheduled, each fault so long after that.
+    /// Stops a node's process with SIGTERM, followed by SIGCONT if it is paused. The faults in
+    /// `then` are scheduled relative to the time it exits.
     ///
     /// # Errors
-    /// If there is no such node.
+    /// Returns an error if the node does not exist.
     pub fn end(&mut self, node: NodeNo, then: Vec<(Span, Fault)>) -> Result<(), FaultError> {
         match self.world.status(node) {
             ProcessStatus::Down | ProcessStatus::Crashing => {}
@@ -177,7 +169,8 @@ impl Stage {
         Ok(())
     }
 
-    /// Whether a node's process is being [ended](Stage::end), or not all is done that follows.
+    /// Returns true if a node is being [stopped](Stage::end) or its follow-up faults are still
+    /// pending.
     #[must_use]
     pub fn is_ending(&self, node: NodeNo) -> bool {
         let follows = |fault: &Fault| match *fault {
@@ -200,29 +193,27 @@ impl Stage {
         });
     }
 
-    /// Whether nothing is to be done as soon as some process has ended.
     fn nothing_waits_for_an_end(&self) -> bool {
         self.launches.is_empty() && self.endings.is_empty()
     }
 
-    /// The scheduled faults that are still to come, without those of patterns that [`Stage::follow`] was given.
+    /// Returns the pending faults, excluding those generated by patterns.
     #[must_use]
     pub fn to_come(&self) -> &Schedule {
         &self.schedule
     }
 
-    /// The scheduled faults that were not possible when their time came.
+    /// Returns the scheduled faults that could not be applied.
     #[must_use]
     pub fn refused(&self) -> &[Refused] {
         &self.refused
     }
 
-    /// When the next fault comes.
     fn next_fault(&self) -> Option<Time> {
         self.patterns.iter().filter_map(Turns::due).chain(self.schedule.next()).min()
     }
 
-    /// Takes the next fault out if it is due. Of those of one moment, the pattern that began first is first.
+    /// Removes and returns the next due fault. Ties go to the schedule, then to the oldest pattern.
     fn take_due(&mut self) -> Option<(Time, Fault)> {
         let due = self.next_fault().filter(|at| *at <= self.world.now())?;
         if let Some(fault) = self.schedule.take_due(due) {
@@ -249,11 +240,11 @@ impl Stage {
         }
     }
 
-    /// Lets the next thing happen, and whatever actors do because of it. Says whether there was anything
-    /// until `limit`; if not, it is `limit` now.
+    /// Runs the next event and the actors' reactions to it. If nothing is due by `limit`, advances
+    /// the clock to `limit` and returns false.
     ///
     /// # Errors
-    /// When the world's budget of events is used up.
+    /// Returns an error if the event budget is exhausted.
     pub fn step(&mut self, limit: Time) -> Result<bool, BudgetSpent> {
         match self.external.next() {
             Some(due) if due <= limit => {
@@ -288,13 +279,13 @@ impl Stage {
         Ok(happened || wakes.is_some())
     }
 
-    /// When the first of redis-cli and the clients goes on, whatever else happens.
+    /// Returns the earliest timer of any tool or workload client.
     #[inline]
     fn actors_wake_at(&self) -> Option<Time> {
         self.tools.next_wake().into_iter().chain(self.crew.wakes_at()).min()
     }
 
-    /// Tells all actors what has happened, and lets them act on it.
+    /// Delivers pending client events to the actors and lets them react.
     fn let_actors_go_on(&mut self) {
         while let Some((owner, news)) = self.world.client_news() {
             match owner {
@@ -311,10 +302,10 @@ impl Stage {
         }
     }
 
-    /// Lets everything happen until `time`, which it is afterwards.
+    /// Runs every event up to `time` and advances the clock to it.
     ///
     /// # Errors
-    /// When the world's budget of events is used up.
+    /// Returns an error if the event budget is exhausted.
     pub fn run_until(&mut self, time: Time) -> Result<(), BudgetSpent> {
         while let Some(due) = self.external.next().filter(|due| *due <= time) {
             self.run_before_external(due)?;
@@ -323,10 +314,11 @@ impl Stage {
         self.run_before_external(time)
     }
 
-    /// A client or server from outside does something, after everything else that happens now.
+    /// Applies an action from an external client or server, after all other events at the current
+    /// instant.
     ///
     /// # Errors
-    /// When the world's budget of events is used up.
+    /// Returns an error if the event budget is exhausted.
     pub fn act_from_outside(&mut self, act: ExternalAct) -> Result<(), BudgetSpent> {
         self.run_until(self.now())?;
         self.external.act(&mut self.world, act);
@@ -341,11 +333,11 @@ impl Stage {
         self.run_actors(time)
     }
 
-    /// Lets everything happen until `time`, which it is afterwards, or until the runs of redis-cli have got somewhere.
-    /// Says whether they have.
+    /// Runs until the predicate on the tools holds or the clock reaches `time`. Returns true in the
+    /// first case.
     ///
     /// # Errors
-    /// When the world's budget of events is used up.
+    /// Returns an error if the event budget is exhausted.
     pub fn run_until_tools(
         &mut self,
         time: Time,
@@ -359,7 +351,7 @@ impl Stage {
         Ok(false)
     }
 
-    /// The same as many a [`Stage::step`]: events that concern no actor are passed over at once.
+    /// Like [`Stage::step`], but first runs any events that no actor needs to see.
     fn step_far(&mut self, limit: Time) -> Result<bool, BudgetSpent> {
         let next = [self.actors_wake_at(), self.next_fault(), self.external.next()];
         let next = next.into_iter().flatten().min();
@@ -371,11 +363,10 @@ impl Stage {
         self.step(limit)
     }
 
-    /// Lets time pass until clients from outside have experienced so many things that were not taken yet, but not beyond
-    /// `limit`.
+    /// Runs until at least `times` events are queued for external clients, or until `limit`.
     ///
     /// # Errors
-    /// When the world's budget of events is used up.
+    /// Returns an error if the event budget is exhausted.
     pub fn run_until_heard(&mut self, times: usize, limit: Time) -> Result<(), BudgetSpent> {
         while self.external.heard() < times && self.step_far(limit)? {}
         Ok(())
@@ -385,7 +376,7 @@ impl Stage {
         if self.only_the_world_moves() {
             return self.world.run_until(time);
         }
-        // Where only clients act, most events concern none of them: these are passed over at once.
+        // Fast path: most events do not involve a client, so run them without polling the actors.
         let mut goes_on = !self.tools.are_at_work() && self.nothing_waits_for_an_end();
         while goes_on {
             let wakes = self.crew.wakes_at().map_or(time, |wakes| wakes.min(time));
@@ -397,10 +388,11 @@ impl Stage {
         Ok(())
     }
 
-    /// Lets time pass until something is so, but not beyond `limit`. Says whether it is.
+    /// Runs until a condition holds or the clock reaches `limit`. Returns whether the condition
+    /// holds.
     ///
     /// # Errors
-    /// When the world's budget of events is used up.
+    /// Returns an error if the event budget is exhausted.
     pub fn run_until_so(
         &mut self,
         limit: Time,

@@ -1,4 +1,4 @@
-//! When a cluster is at rest: nothing was done to it that is still to show.
+//! Detection of quiescence, where earlier faults have no further effects pending.
 
 use std::collections::BTreeSet;
 
@@ -11,22 +11,26 @@ use sim_node::wire::flags::Flags;
 use sim_store::id::NodeIx;
 use sim_store::time::{Millis, Span, Time};
 
-/// How often it is looked at whether a cluster is at rest.
+/// The polling interval for quiescence checks.
 const LOOKS: Span = Span::millis(250);
 
 impl Stage {
-    /// Whether all nodes that run serve, know each other and agree, all that do not run have failed for them and own
-    /// nothing, no fault is in force, and nothing acts on the cluster. What has been so for the [settling
-    /// time](Stage::settling_time) stays so.
+    /// Returns true if the cluster is quiescent.
+    ///
+    /// This requires that no faults or actors are active, that the running nodes are healthy and
+    /// agree on the slot map, and that every stopped node is marked FAIL and owns no slots. A
+    /// cluster that stays quiescent for the [settling time](Stage::settling_time) remains so.
     #[must_use]
     pub fn is_at_rest(&self) -> bool {
         self.is_left_alone() && self.world.is_at_rest()
     }
 
-    /// Whether nothing is under way in the cluster that takes longer than its [longest pause](Stage::longest_pause):
-    /// nothing acts on it, no fault is in force, and no node that others know is kept out for a while. If such a
-    /// cluster tells nothing new for that time, it stays as it is, whether it is well or not. A redis-cli that waits
-    /// until nodes have found each other only asks them, and then waits for ever.
+    /// Returns true if nothing is pending that could take longer than [`Stage::longest_pause`].
+    ///
+    /// This requires that no faults or actors are active and that no blacklisted node can rejoin.
+    /// If such a cluster then shows no change for that long, it will never change, whether or not
+    /// it is healthy. A redis-cli that is waiting for a join only polls, so it does not count as
+    /// active.
     pub fn may_stay_as_it_is(&self) -> bool {
         self.only_tools_act()
             && self.tools.only_await_joins()
@@ -34,8 +38,8 @@ impl Stage {
             && !self.world.keeps_members_out()
     }
 
-    /// The longest time between two things that a cluster does by itself: until a replica that was not elected tries again
-    /// (§8.2.4), or until one goes to another master (§8.7).
+    /// Returns the longest gap between two spontaneous cluster actions, which is either an election
+    /// retry (§8.2.4) or a replica migration (§8.7).
     pub fn longest_pause(&self) -> Span {
         self.longest(|config| {
             let timing = config.timing();
@@ -45,13 +49,13 @@ impl Stage {
         })
     }
 
-    /// Whether nothing acts on the cluster any more: no client, no tool, and no fault that is still to come.
+    /// Returns true if there are no active clients, running tools or pending faults.
     #[must_use]
     pub fn is_left_alone(&self) -> bool {
         self.only_tools_act() && !self.tools.are_at_work()
     }
 
-    /// Whether nothing acts on the cluster any more but runs of redis-cli.
+    /// Returns true if no actors other than redis-cli are active and no faults are pending.
     fn only_tools_act(&self) -> bool {
         self.crew.is_idle()
             && self.external.is_empty()
@@ -59,17 +63,17 @@ impl Stage {
             && self.next_fault().is_none()
     }
 
-    /// The same of a cluster whose clients go on.
+    /// Like [`Stage::is_at_rest`], but ignores running workloads.
     #[must_use]
     pub fn rests_but_for_clients(&self) -> bool {
         self.only_workloads_act() && self.next_fault().is_none() && self.world.is_at_rest()
     }
 
-    /// Lets time pass until the cluster has been at rest for the settling time, but not beyond `limit`. Says
-    /// whether it is at rest.
+    /// Runs until the cluster has been quiescent for the settling time, or until `limit`. Returns
+    /// whether it is quiescent.
     ///
     /// # Errors
-    /// When the world's budget of events is used up.
+    /// Returns an error if the event budget is exhausted.
     pub fn run_until_rest(&mut self, limit: Time) -> Result<bool, BudgetSpent> {
         let mut since = None;
         loop {
@@ -78,24 +82,24 @@ impl Stage {
             if now >= limit || since.is_some_and(|since| now.since(since) >= self.settling_time()) {
                 return Ok(since.is_some());
             }
-            // A fault that has yet to come, or a cluster that has yet to settle, is looked at now and then.
+            // Poll, because the check is too expensive to run after every event.
             self.run_until(limit.min(now + LOOKS))?;
         }
     }
 
-    /// Two node timeouts, in which every report of a failure expires (§6.4).
+    /// Returns twice the node timeout, after which every failure report has expired (§6.4).
     #[must_use]
     pub fn settling_time(&self) -> Span {
         self.longest(|config| config.timing().report_validity())
     }
 
-    /// The longest `cluster-node-timeout` of all nodes that run.
+    /// Returns the largest `cluster-node-timeout` among the running nodes.
     #[must_use]
     pub fn node_timeout(&self) -> Span {
         self.longest(|config| config.node_timeout)
     }
 
-    /// The longest of a time that each node that runs has.
+    /// Returns the maximum of a configured duration across the running nodes.
     fn longest(&self, time: impl Fn(&Config) -> Millis) -> Span {
         let nodes =
             (0..self.world.node_count() as u32).filter_map(|no| self.world.node(NodeNo(no)));
@@ -104,7 +108,7 @@ impl Stage {
 }
 
 impl World {
-    /// Whether no fault is in force, and every process runs or is down.
+    /// Returns true if no fault is active and every process is either running or down.
     fn is_steady(&self) -> bool {
         let mut nodes = (0..self.node_count() as u32).map(NodeNo);
         let is_steady =
@@ -112,8 +116,8 @@ impl World {
         self.is_undisturbed() && nodes.all(is_steady)
     }
 
-    /// Whether a node that was forgotten may come back later, because another one still knows it (§2.9). It cannot
-    /// introduce itself: what it says is ignored.
+    /// Returns true if a blacklisted node is still known to another node, so gossip can bring it
+    /// back when the ban expires (§2.9). Its own pings are ignored, so it cannot rejoin otherwise.
     pub(super) fn keeps_members_out(&self) -> bool {
         let nodes = || (0..self.node_count() as u32).filter_map(|no| self.node(NodeNo(no)));
         let members = || nodes().filter_map(|node| node.cluster());
@@ -147,7 +151,7 @@ impl World {
     }
 }
 
-/// Whether a node serves, and believes of each other one what is so.
+/// Returns true if a node's state is OK and its view of every peer matches reality.
 fn is_content(bus: &Bus, alive: &BTreeSet<NodeIx>) -> bool {
     let knows = |&peer: &_| {
         let flags = bus.table.flags(peer);

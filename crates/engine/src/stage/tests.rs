@@ -1,4 +1,4 @@
-//! Actors side by side.
+//! Tests for multiple actors sharing a stage.
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
@@ -10,7 +10,7 @@ use sim_node::config::Config;
 
 const MINUTE: Span = Span::secs(60);
 
-/// A cluster at rest, and a workload that has begun.
+/// Returns a converged cluster with a running workload.
 fn at_work() -> Stage {
     let config = Config { port: 7000, ..Config::default() };
     let mut stage = Stage::new(Setup::cluster(Seed(1), 3, 0, &config));
@@ -40,7 +40,7 @@ fn redis_cli_and_workloads_hear_of_their_own_clients_only() {
     assert_eq!(ended, Status::Ended(ExitCode(0)));
     let summary = stage.crew.named("w").unwrap().summary(&stage.world);
     assert!(summary.acknowledged > 0);
-    assert!(summary.writes - summary.acknowledged <= 1, "one may be under way");
+    assert!(summary.writes - summary.acknowledged <= 1, "at most one write should be in flight");
 }
 
 #[test]
@@ -55,10 +55,10 @@ fn in_a_copy_of_a_world_no_owner_hears_of_the_clients_of_the_original() {
 #[test]
 fn a_forgotten_node_comes_back_only_if_another_one_knows_it_2_9() {
     let mut stage = at_work();
-    let id = stage.world.first_id(NodeNo(2)).expect("it was formed");
+    let id = stage.world.first_id(NodeNo(2)).expect("preformed nodes have an ID");
     let may_come_back = |stage: &Stage| stage.world.keeps_members_out();
     redis_cli(&mut stage, &format!("-p 7000 cluster forget {id}"));
-    assert!(may_come_back(&stage), "7001 tells 7000 of it");
+    assert!(may_come_back(&stage), "7001 should still gossip about the node");
     redis_cli(&mut stage, &format!("-p 7001 cluster forget {id}"));
-    assert!(!may_come_back(&stage), "no other node believes what it says");
+    assert!(!may_come_back(&stage), "no node should know the forgotten node");
 }

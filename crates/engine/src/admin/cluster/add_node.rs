@@ -1,4 +1,4 @@
-//! `add-node`: a new master, or with `--cluster-slave` a new replica (cli §6).
+//! The `add-node` subcommand, which adds a master or, with `--cluster-slave`, a replica (cli §6).
 
 use super::join::JOIN_START;
 use super::{ClusterMember, Host, Manager, MemberIx, REFERENCE, Stop};
@@ -8,7 +8,7 @@ use sim_store::rules::Since;
 const COPIES_FUNCTIONS: Since = Since::redis(7, 0);
 
 impl<H: Host> Manager<'_, H> {
-    /// `add-node new_host:new_port existing_host:existing_port`
+    /// Runs `add-node new_host:new_port existing_host:existing_port`.
     pub(super) async fn add_node(&mut self, arguments: &[String]) -> Result<(), Stop> {
         let existing = self.address_argument(&arguments[1..])?;
         let new = self.address_argument(&arguments[..1])?;
@@ -39,7 +39,8 @@ impl<H: Host> Manager<'_, H> {
         Ok(())
     }
 
-    /// The node with the id that was given, master or not, or the master with the fewest replicas.
+    /// Returns the node named by `--cluster-master-id`, even if it is not a master. Defaults to the
+    /// master with the fewest replicas.
     fn master_of_new_replica(&mut self) -> Result<MemberIx, Stop> {
         if let Some(id) = &self.options.master_id {
             return self.by_name(id).ok_or_else(|| {
@@ -53,7 +54,7 @@ impl<H: Host> Manager<'_, H> {
         Ok(master)
     }
 
-    /// A new master gets the functions of the cluster. A replica gets them from its master.
+    /// Copies the cluster's functions to a new master. Replicas receive them through replication.
     async fn copy_functions(&mut self, node: MemberIx) -> Result<(), Stop> {
         self.info(">>> Getting functions from cluster\n");
         let functions = match self.ask(REFERENCE, args(["FUNCTION", "DUMP"])).await {
@@ -110,7 +111,6 @@ impl<H: Host> Manager<'_, H> {
     }
 }
 
-/// What a node has said against a command.
 fn error_of(reply: Option<&Reply>) -> &str {
     reply.and_then(Reply::error).unwrap_or("NULL reply")
 }

@@ -1,8 +1,9 @@
-//! Keeping replicas away from their masters and from each other (cli §5.5).
+//! Anti-affinity optimisation, which places replicas on different hosts from their master and from
+//! each other (cli §5.5).
 //!
-//! The search swaps replicas at random and keeps every swap that makes nothing worse. If all nodes
-//! share one host nothing can get better, and the result is a shuffle. It tries up to 500 swaps for
-//! each node, so a swap must not look at all nodes: [`Layout`] knows what each costs.
+//! The search swaps replicas at random and keeps any swap that does not raise the cost. If all
+//! nodes share one host, this only shuffles them. It tries up to 500 swaps per node, so [`Layout`]
+//! updates the cost incrementally.
 
 mod layout;
 
@@ -10,7 +11,7 @@ use super::{Host, Manager, MemberIx, Words};
 use layout::{Layout, SAME_AS_MASTER};
 
 impl<H: Host> Manager<'_, H> {
-    /// Improves the allotment of replicas, if it is not perfect already.
+    /// Reassigns replicas to reduce the anti-affinity cost, unless the cost is already zero.
     pub(super) fn optimize_anti_affinity(&mut self) {
         let mut layout = self.layout();
         if layout.cost() == 0 {
@@ -47,8 +48,8 @@ impl<H: Host> Manager<'_, H> {
         Layout::new(hosts.collect(), self.nodes.iter().map(|its| (&its.name, its.master.as_ref())))
     }
 
-    /// Swaps the masters of an offender and of another replica, unless that makes things worse. Gives up if there is
-    /// no other replica.
+    /// Swaps the masters of an offending replica and a random other replica, unless that raises the
+    /// cost. Returns false if there is no pair to swap.
     fn try_swap(&mut self, layout: &mut Layout) -> bool {
         let Some(first) = self.pick(layout.count_offenders()) else { return false };
         let first = layout.offender(first);
@@ -58,7 +59,7 @@ impl<H: Host> Manager<'_, H> {
         true
     }
 
-    /// Draws one of so many.
+    /// Returns a random index below `count`, or `None` if `count` is zero.
     fn pick(&mut self, count: usize) -> Option<usize> {
         let count = u32::try_from(count).ok().filter(|&count| count > 0)?;
         Some(self.host.draw(count) as usize)

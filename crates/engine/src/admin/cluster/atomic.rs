@@ -1,5 +1,5 @@
-//! Moving slots with all their keys at once. The tool that comes with Redis 8.10 does so by itself if all nodes can, with
-//! one task for each source.
+//! Atomic slot migration. From Redis 8.10, redis-cli uses it automatically if every node supports
+//! it, with one task per source node.
 
 use super::load::text_of;
 use super::{Host, Manager, MemberIx, Stop};
@@ -10,13 +10,12 @@ use sim_store::time::Span;
 
 const IMPORTS_ATOMICALLY: Since = Since::redis(8, 10);
 
-/// The first release whose servers can.
+/// The first server version that supports atomic slot migration.
 const SERVER: (u32, u32) = (8, 4);
 
-/// How often the tool asks how far a task is.
 const BETWEEN_LOOKS: Span = Span::secs(1);
 
-/// The first two parts of the release that INFO tells.
+/// Parses the major and minor version from an `INFO` reply.
 fn release(info: &str) -> Option<(u32, u32)> {
     let text = info.lines().find_map(|line| line.strip_prefix("redis_version:"))?;
     let mut parts = text.split('.').map(|part| part.parse().ok());
@@ -24,7 +23,7 @@ fn release(info: &str) -> Option<(u32, u32)> {
 }
 
 impl<H: Host> Manager<'_, H> {
-    /// Whether slots are moved at once: the tool can, and so can all nodes.
+    /// Returns true if redis-cli and every node support atomic slot migration.
     pub(super) async fn moves_at_once(&mut self) -> bool {
         if !self.release.has(IMPORTS_ATOMICALLY) {
             return false;
@@ -39,7 +38,7 @@ impl<H: Host> Manager<'_, H> {
         true
     }
 
-    /// Moves slots of one node to another, and waits until that is done.
+    /// Migrates slots atomically from `source` to `target` and waits for the task to complete.
     pub(super) async fn move_at_once(
         &mut self,
         (source, target): (MemberIx, MemberIx),
@@ -82,7 +81,8 @@ impl<H: Host> Manager<'_, H> {
         Ok(())
     }
 
-    /// How far a node says that a task is; empty if it does not know it.
+    /// Returns the state of a migration task on a node, or an empty string if the task is unknown
+    /// there.
     async fn task_state(&mut self, node: MemberIx, task: &str) -> Option<String> {
         let reply = self.ask(node, args(["CLUSTER", "MIGRATION", "STATUS", "ID", task])).await?;
         let Reply::Array(tasks) = reply else { return None };

@@ -1,20 +1,20 @@
-//! `backup`: a snapshot of each master and a description of the cluster (cli §16).
+//! The `backup` subcommand, which saves an RDB file per master and the cluster topology (cli §16).
 
 use super::model::{ClusterMember, HalfMovedSlot};
 use super::{Host, Manager, MemberIx, Stop};
 use crate::admin::host::Address;
 use sim_store::resp::{Reply, args};
 
-/// The exit code of a process that was ended by SIGSEGV.
+/// The exit code of a process killed by SIGSEGV.
 const CRASHED: u8 = 139;
 
 impl<H: Host> Manager<'_, H> {
-    /// `backup host:port backup_directory`
+    /// Runs `backup host:port backup_directory`.
     pub(super) async fn backup(&mut self, arguments: &[String]) -> Result<(), Stop> {
         self.load_argument(&arguments[..1]).await?;
         let healthy = match self.check_cluster(true).await {
             Ok(()) => true,
-            // The real tool counts errors in a list that does not exist if there were none.
+            // redis-cli dereferences its error list here, which is NULL if no errors were recorded.
             Err(Stop::Failed) if self.errors == 0 => return Err(Stop::exit(CRASHED)),
             Err(Stop::Failed) => false,
             Err(stop) => return Err(stop),
@@ -66,7 +66,7 @@ impl<H: Host> Manager<'_, H> {
                 return Err(Stop::exit(1));
             }
         };
-        // The server would go on with the stream of its writes.
+        // Close the connection, or the server would start streaming writes after the snapshot.
         if let Some(connection) = self[node].connection.take() {
             self.host.close(connection);
         }
@@ -81,7 +81,7 @@ impl<H: Host> Manager<'_, H> {
     }
 }
 
-/// A node as an object of `nodes.json`. Its layout is the tool's own, not a serializer's.
+/// Formats a node's entry in `nodes.json`. This is written by hand to match redis-cli's layout.
 fn describe(member: &ClusterMember, errors: u32) -> String {
     let master = member.master.as_ref().map_or("null".to_owned(), |name| format!("\"{name}\""));
     let mut text = format!(

@@ -1,11 +1,11 @@
-//! `call`: the same command to every node (cli §13).
+//! The `call` subcommand, which sends the same command to every node (cli §13).
 
 use super::{Host, Manager, Stop};
 use crate::admin::format;
 use sim_store::resp::args;
 
 impl<H: Host> Manager<'_, H> {
-    /// `call host:port command arg arg .. arg`
+    /// Runs `call host:port command arg arg .. arg`.
     pub(super) async fn call_command(&mut self, arguments: &[String]) -> Result<(), Stop> {
         self.load_argument(&arguments[..1]).await?;
         let words = &arguments[1..];

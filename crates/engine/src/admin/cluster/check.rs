@@ -1,6 +1,8 @@
-//! The cluster check: do the nodes agree, are slots open, are all slots covered (cli §4)?
+//! The cluster check, which verifies that the nodes agree on slot ownership, that no slots are open
+//! and that all slots are covered (cli §4).
 //!
-//! `fix` is the same check with repairs in between; the result of the last repair is its result.
+//! `fix` runs the same check and repairs problems along the way. Its result is that of the last
+//! repair.
 
 use super::hash_order::HashOrdered;
 use super::load::text_of;
@@ -11,7 +13,7 @@ use sim_store::resp::{Reply, args};
 use sim_store::slot::{SLOTS, Slot, SlotSet};
 
 impl<H: Host> Manager<'_, H> {
-    /// Checks the loaded cluster; fails if anything is wrong and was not repaired.
+    /// Checks the loaded cluster, and fails if a problem remains unrepaired.
     pub(super) async fn check_cluster(&mut self, list_nodes: bool) -> Result<(), Stop> {
         let address = self[REFERENCE].address.clone();
         self.info(format_args!(">>> Performing Cluster Check (using node {address})\n"));
@@ -49,7 +51,7 @@ impl<H: Host> Manager<'_, H> {
         false
     }
 
-    /// Whether all nodes have the same picture of the owner of each slot (cli §3.6).
+    /// Returns true if all nodes agree on the owner of every slot (cli §3.6).
     pub(super) async fn nodes_agree(&mut self) -> bool {
         if self.nodes.len() <= 1 {
             return true;
@@ -64,7 +66,8 @@ impl<H: Host> Manager<'_, H> {
         true
     }
 
-    /// A node's picture of the slots as one text; none if it has no picture.
+    /// Returns a canonical string for a node's view of slot ownership, or `None` if the query fails
+    /// or no slots are assigned.
     async fn signature(&mut self, node: MemberIx) -> Option<String> {
         let reply = self.ask(node, args(["CLUSTER", "NODES"])).await?;
         if reply.error().is_some() {
@@ -76,7 +79,7 @@ impl<H: Host> Manager<'_, H> {
         (!owners.is_empty()).then(|| owners.join("|"))
     }
 
-    /// Prints which slots are open and repairs them if that is wanted. No verdict if none is open.
+    /// Reports open slots and, when fixing, repairs them. Returns `None` if no slot is open.
     async fn check_open_slots(&mut self) -> Result<Option<bool>, Stop> {
         self.info(">>> Check for open slots...\n");
         let mut open = HashOrdered::new();
@@ -113,8 +116,8 @@ impl<H: Host> Manager<'_, H> {
         Ok(Some(verdict))
     }
 
-    /// Prints whether all slots are covered and repairs that if it is wanted. No verdict if they
-    /// are.
+    /// Reports uncovered slots and, when fixing, repairs them. Returns `None` if all slots are
+    /// covered.
     async fn check_coverage(&mut self) -> Result<Option<bool>, Stop> {
         self.info(">>> Check slots coverage...\n");
         let mut covered = SlotSet::default();
@@ -127,7 +130,8 @@ impl<H: Host> Manager<'_, H> {
         Ok(Some(self.fixing && self.fix_coverage(&covered).await?))
     }
 
-    /// Looks for slots with several owners; a node that holds keys of a slot counts as an owner.
+    /// Checks for slots with multiple owners. Any master that holds keys in a slot counts as an
+    /// owner.
     async fn check_owners(&mut self) -> Result<Option<bool>, Stop> {
         self.info(">>> Check for multiple slot owners...\n");
         let mut verdict = None;
@@ -175,7 +179,7 @@ impl<H: Host> Manager<'_, H> {
         }
     }
 
-    /// How many keys of a slot a node has.
+    /// Returns the number of keys that a node holds in a slot.
     pub(super) async fn count_keys(&mut self, node: MemberIx, slot: Slot) -> Result<i64, Stop> {
         let command = args(["CLUSTER", "COUNTKEYSINSLOT", &slot.to_string()]);
         match self.demand(node, command).await? {
@@ -185,7 +189,8 @@ impl<H: Host> Manager<'_, H> {
     }
 }
 
-/// Returns whether a check or a repair succeeded. A plain failure does not end the command, but any other stop does.
+/// Converts `Stop::Failed` into `Ok(false)` so that the command can continue. Other errors are
+/// propagated.
 pub(super) fn succeeded(outcome: Result<(), Stop>) -> Result<bool, Stop> {
     match outcome {
         Ok(()) => Ok(true),
@@ -194,7 +199,8 @@ pub(super) fn succeeded(outcome: Result<(), Stop>) -> Result<bool, Stop> {
     }
 }
 
-/// `<id>:<columns>` of a line with slots, without the open ones.
+/// Formats a node's slots as `<id>:<ranges>`, omitting open slots. Returns `None` if it owns no
+/// slots.
 fn slots_owned(line: NodesLine<'_>) -> Option<String> {
     let mut columns: Vec<&str> = line
         .slots

@@ -1,4 +1,5 @@
-//! `create`: masters, slots, replicas, and then telling the nodes (cli §5).
+//! The `create` subcommand, which plans masters, slots and replicas and then configures the nodes
+//! (cli §5).
 
 use super::join::JOIN_START;
 use super::model::slot_number;
@@ -13,7 +14,7 @@ use sim_store::slot::deal;
 const ALLOWS_FEW_MASTERS: Since = Since::VALKEY;
 
 impl<H: Host> Manager<'_, H> {
-    /// `create host1:port1 ... hostN:portN`
+    /// Runs `create host1:port1 ... hostN:portN`.
     pub(super) async fn create(&mut self, arguments: &[String]) -> Result<(), Stop> {
         for argument in arguments {
             self.take_in(argument).await?;
@@ -37,7 +38,7 @@ impl<H: Host> Manager<'_, H> {
         self.apply().await
     }
 
-    /// Looks at a node that is to be part of the cluster (cli §5.1).
+    /// Connects to a node and checks that it can join a new cluster (cli §5.1).
     async fn take_in(&mut self, argument: &str) -> Result<(), Stop> {
         let Some(address) = split_address(argument) else {
             let shown = argument.rsplit_once('@').map_or(argument, |(address, _)| address);
@@ -49,7 +50,8 @@ impl<H: Host> Manager<'_, H> {
         self.vet(node).await
     }
 
-    /// At least three masters, or an explanation (cli §5.2). valkey-cli asks whether fewer will do.
+    /// Returns the number of masters to create. With fewer than three, redis-cli fails and
+    /// valkey-cli asks for confirmation (cli §5.2).
     async fn count_masters(&mut self, replicas: i32) -> Result<usize, Stop> {
         let total = self.nodes.len();
         let each = i64::from(replicas) + 1;
@@ -75,7 +77,7 @@ impl<H: Host> Manager<'_, H> {
         Err(self.fail(format_args!("\n*** At least {} nodes are required.\n", 3 * each)))
     }
 
-    /// The hosts in the order in which they were first named, each with its nodes.
+    /// Groups the nodes by host, in order of first appearance.
     pub(super) fn nodes_by_host(&self) -> Vec<Vec<MemberIx>> {
         let mut groups: Vec<Vec<MemberIx>> = Vec::new();
         for node in self.all() {
@@ -88,7 +90,7 @@ impl<H: Host> Manager<'_, H> {
         groups
     }
 
-    /// One node of each host in turn, until none is left (cli §5.3).
+    /// Orders the nodes by taking one from each host in round-robin fashion (cli §5.3).
     fn interleave_by_host(&self) -> Vec<MemberIx> {
         let groups = self.nodes_by_host();
         let longest = groups.iter().map(Vec::len).max().unwrap_or(0);
@@ -97,7 +99,7 @@ impl<H: Host> Manager<'_, H> {
             .collect()
     }
 
-    /// Gives each master its range of slots (cli §5.3).
+    /// Assigns a slot range to each master (cli §5.3).
     fn allot_slots(&mut self, masters: &[MemberIx]) {
         for (index, (range, &master)) in deal(masters.len()).zip(masters).enumerate() {
             let (first, last) = (*range.start(), *range.end());
@@ -110,7 +112,8 @@ impl<H: Host> Manager<'_, H> {
         }
     }
 
-    /// Gives each master its replicas, and then what is left over (cli §5.4).
+    /// Assigns the requested number of replicas to each master, then distributes any leftover nodes
+    /// (cli §5.4).
     fn allot_replicas(&mut self, masters: &[MemberIx], pool: &[MemberIx], replicas: i32) {
         let mut pool = pool.to_vec();
         if !pool.is_empty() {
@@ -130,7 +133,7 @@ impl<H: Host> Manager<'_, H> {
         }
     }
 
-    /// Takes the first node of the pool that lives at another host, else the first of all.
+    /// Assigns one replica from the pool to `master`, preferring a node on a different host.
     fn allot_replica(&mut self, pool: &mut Vec<MemberIx>, master: MemberIx) {
         if pool.is_empty() {
             return;
@@ -146,7 +149,8 @@ impl<H: Host> Manager<'_, H> {
         self.say(line);
     }
 
-    /// Tells the nodes, joins them and checks the result, whose outcome does not matter (cli §5.6).
+    /// Configures the nodes, joins them and runs a final cluster check, whose result is ignored
+    /// (cli §5.6).
     async fn apply(&mut self) -> Result<(), Stop> {
         for node in self.all() {
             self.flush(node).await;
@@ -170,8 +174,8 @@ impl<H: Host> Manager<'_, H> {
         succeeded(self.check_cluster(true).await).map(drop)
     }
 
-    /// Sends a node what was planned for it. A replica may not know its master yet; it stays dirty then. What a
-    /// master answers to its slots is not looked at.
+    /// Sends a node its planned configuration. A replica stays dirty if `CLUSTER REPLICATE` fails,
+    /// which happens until it knows its master. The reply to `CLUSTER ADDSLOTS` is ignored.
     async fn flush(&mut self, node: MemberIx) {
         let member = &self[node];
         if !member.dirty {
@@ -184,7 +188,8 @@ impl<H: Host> Manager<'_, H> {
             return;
         }
         let mut command = args(["CLUSTER", "ADDSLOTS"]);
-        // As many as were allotted, even if others came before them.
+        // Send only `slot_count` slots, even if the set also contains slots from before the
+        // assignment.
         let count = usize::try_from(member.slot_count).unwrap_or(0);
         command.extend(member.slots.iter().take(count).map(|slot| slot.to_string().into_bytes()));
         self.ask(node, command).await;

@@ -1,11 +1,12 @@
-//! `del-node`: every other node forgets it, and it forgets every other node (cli §7).
+//! The `del-node` subcommand, which makes every other node forget a node and then resets that node
+//! (cli §7).
 
 use super::{Host, Manager, MemberIx, Stop};
 use crate::admin::release::REMOVES_UNREACHABLE;
 use sim_store::resp::args;
 
 impl<H: Host> Manager<'_, H> {
-    /// `del-node host:port node_id`
+    /// Runs `del-node host:port node_id`.
     pub(super) async fn del_node(&mut self, arguments: &[String]) -> Result<(), Stop> {
         let address = self.address_argument(&arguments[..1])?;
         let id = &arguments[1];
@@ -51,7 +52,8 @@ impl<H: Host> Manager<'_, H> {
         Ok(())
     }
 
-    /// The new master may well be the node that is being deleted (cli §7).
+    /// Moves a replica to the master with the fewest replicas, which may be the node being deleted
+    /// (cli §7).
     async fn give_another_master(&mut self, replica: MemberIx) -> Result<(), Stop> {
         let master = self.master_with_least_replicas().ok_or(Stop::Failed)?;
         let (here, there) = (self[replica].address.clone(), self[master].address.clone());

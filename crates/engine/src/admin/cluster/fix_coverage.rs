@@ -1,4 +1,4 @@
-//! Repairing slots that no node serves (cli §12.3).
+//! Repair of slots that no node serves (cli §12.3).
 
 use super::hash_order::HashOrdered;
 use super::model::{ranges_text, slot_number};
@@ -8,14 +8,14 @@ use crate::admin::numbers::atoi;
 use sim_store::resp::{Reply, args};
 use sim_store::slot::{Slot, SlotSet};
 
-/// An uncovered slot and the nodes that have keys of it.
+/// An uncovered slot and the nodes that hold keys in it.
 struct Uncovered {
     slot: Slot,
     holders: Vec<MemberIx>,
 }
 
-/// The uncovered slots by how many nodes hold keys of them. Each kind has its own question, which
-/// is asked even with `--cluster-yes`.
+/// Uncovered slots, grouped by the number of nodes that hold their keys. Each group has its own
+/// confirmation prompt, which `--cluster-yes` does not skip.
 struct UncoveredSlots {
     none: Vec<Uncovered>,
     single: Vec<Uncovered>,
@@ -23,7 +23,7 @@ struct UncoveredSlots {
 }
 
 impl<H: Host> Manager<'_, H> {
-    /// Whether at least one slot was repaired and nothing failed.
+    /// Repairs slot coverage. Returns true if at least one slot was fixed and nothing failed.
     pub(super) async fn fix_coverage(&mut self, covered: &SlotSet) -> Result<bool, Stop> {
         self.refuse_danger("slots coverage")?;
         self.info(">>> Fixing slots coverage...\n");
@@ -34,7 +34,8 @@ impl<H: Host> Manager<'_, H> {
         }
     }
 
-    /// Masters that cannot be reached may own what looks lost (cli §12.2 step 0, cli §12.3 step 0).
+    /// Refuses to fix anything while masters are unreachable, because they may own the affected
+    /// slots (cli §12.2 step 0, cli §12.3 step 0).
     pub(super) fn refuse_danger(&mut self, what: &str) -> Result<(), Stop> {
         let count = self.unreachable_masters;
         if count == 0 || self.options.fix_with_unreachable_masters {
@@ -79,7 +80,7 @@ impl<H: Host> Manager<'_, H> {
         Ok(fixed)
     }
 
-    /// Asks every master for keys of every uncovered slot.
+    /// Finds the masters that hold keys in each uncovered slot.
     async fn find_uncovered(&mut self, covered: &SlotSet) -> Result<UncoveredSlots, Stop> {
         let mut found = HashOrdered::new();
         let masters: Vec<MemberIx> =
@@ -109,7 +110,7 @@ impl<H: Host> Manager<'_, H> {
         Ok(kinds)
     }
 
-    /// Lists the slots of one kind, if there are any, and asks whether to repair them.
+    /// Lists a group of slots and prompts for confirmation. Returns false if the group is empty.
     async fn agrees(&mut self, kind: &[Uncovered], have: &str, question: &str) -> bool {
         if kind.is_empty() {
             return false;
@@ -119,8 +120,8 @@ impl<H: Host> Manager<'_, H> {
         self.confirm(question).await
     }
 
-    /// Any master. The draws begin anew at each pick, so all picks within a second are the same
-    /// (cli §3.4).
+    /// Picks a random master. redis-cli reseeds its generator from the clock on each call, so all
+    /// picks within one second are the same (cli §3.4).
     fn random_master(&mut self) -> Option<MemberIx> {
         let masters = self.masters();
         let count = u32::try_from(masters.len()).ok().filter(|&count| count > 0)?;
@@ -136,7 +137,8 @@ impl<H: Host> Manager<'_, H> {
         Ok(())
     }
 
-    /// Gives a slot to the node with most of its keys, and moves the other keys there.
+    /// Assigns a slot to the node that holds most of its keys, and migrates the remaining keys
+    /// there.
     async fn gather(&mut self, uncovered: &Uncovered) -> Result<(), Stop> {
         let slot = uncovered.slot;
         let target = self.with_most_keys(&uncovered.holders, slot).await.ok_or(Stop::Failed)?;
@@ -146,7 +148,8 @@ impl<H: Host> Manager<'_, H> {
         self[target].slots.insert(slot);
         for &source in uncovered.holders.iter().filter(|&&node| node != target) {
             self.expect_set_slot(source, slot, "NODE", target).await?;
-            // An importing node serves MIGRATE instead of redirecting it.
+            // Mark the slot as importing so that the source executes MIGRATE instead of redirecting
+            // it.
             self.expect_set_slot(source, slot, "IMPORTING", target).await?;
             self.move_slot(SlotMove { source, target, slot, manner: MovedBy::FixKeysOnly }).await?;
             self.set_stable(source, slot).await?;

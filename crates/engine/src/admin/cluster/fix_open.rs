@@ -1,4 +1,4 @@
-//! Repairing a slot that is being moved, or says so (cli §12.2).
+//! Repair of slots left in the migrating or importing state (cli §12.2).
 
 use super::model::HalfMovedSlot;
 use super::move_slot::{MovedBy, SlotMove};
@@ -10,15 +10,15 @@ use sim_store::slot::Slot;
 const PRINTS_REFERENCE_HOST: Since = Since::redis(7, 0);
 const SKIPS_SECOND_BUMP: Since = Since::redis(7, 0);
 
-/// What the nodes say of an open slot.
+/// The state of an open slot across all masters.
 struct OpenState {
     slot: Slot,
-    /// The nodes that own it by their own account, or hold keys of it.
+    /// The nodes that claim the slot or hold keys in it.
     owners: Vec<MemberIx>,
     migrating: Vec<MemberIx>,
-    /// The nodes that import it, or hold keys of it without any right to.
+    /// The nodes that are importing the slot or hold keys in it without owning it.
     importing: Vec<MemberIx>,
-    /// The two lists as they were at first, for the messages.
+    /// The initial migrating and importing lists, formatted for error messages.
     migrating_text: String,
     importing_text: String,
 }
@@ -61,7 +61,7 @@ impl<H: Host> Manager<'_, H> {
         Ok(owners)
     }
 
-    /// Which nodes migrate the slot, which import it, and which others hold keys of it?
+    /// Finds the nodes that are migrating the slot, importing it, or holding stray keys in it.
     async fn survey(
         &mut self,
         slot: Slot,
@@ -81,7 +81,8 @@ impl<H: Host> Manager<'_, H> {
             } else if Some(node) != clear_owner && self.expect_count(node, slot).await? > 0 {
                 self.warn(format_args!("*** Found keys about slot {slot} in node {name}!\n"));
                 importing.push(node);
-                // The tool of 6.2.3 prints the host of the reference node from a wrong place.
+                // redis-cli 6.2.3 reads the entry node's host from the wrong location, so it prints
+                // as empty.
                 let is_misread = node == REFERENCE && !self.release.has(PRINTS_REFERENCE_HOST);
                 let port = self[node].address.port;
                 importing_names.push(if is_misread { format!(":{port}") } else { name });
@@ -92,7 +93,7 @@ impl<H: Host> Manager<'_, H> {
         Ok(OpenState { slot, owners, migrating, importing, migrating_text, importing_text })
     }
 
-    /// How many keys of the slot a node has; an answer that is no number counts as none.
+    /// Returns the number of keys that a node holds in a slot. A non-integer reply counts as zero.
     async fn expect_count(&mut self, node: MemberIx, slot: Slot) -> Result<i64, Stop> {
         let command = args(["CLUSTER", "COUNTKEYSINSLOT", &slot.to_string()]);
         match self.demand(node, command).await? {
@@ -101,7 +102,7 @@ impl<H: Host> Manager<'_, H> {
         }
     }
 
-    /// Without a single clear owner, the node with most keys becomes the owner.
+    /// Makes the master with the most keys the owner of a slot that has no single clear owner.
     async fn choose_owner(&mut self, state: &mut OpenState) -> Result<MemberIx, Stop> {
         let slot = state.slot;
         self.info(">>> No single clear owner for the slot, selecting an owner by # of keys...\n");
@@ -122,7 +123,7 @@ impl<H: Host> Manager<'_, H> {
         Ok(owner)
     }
 
-    /// Of several owners all but one are made importing nodes.
+    /// Switches every claimant except `owner` to the importing state.
     async fn demote_other_owners(
         &mut self,
         state: &mut OpenState,
@@ -154,7 +155,7 @@ impl<H: Host> Manager<'_, H> {
         }
     }
 
-    /// Case 1: one side migrates, the other imports. The move is carried to its end.
+    /// Handles case 1, with one migrating and one importing node, by completing the migration.
     async fn finish_move(
         &mut self,
         slot: Slot,
@@ -169,7 +170,7 @@ impl<H: Host> Manager<'_, H> {
         Ok(())
     }
 
-    /// Case 2: no node migrates. All keys go to the owner.
+    /// Handles case 2, with no migrating node, by moving all keys to the owner.
     async fn move_all_to_owner(&mut self, state: &OpenState, owner: MemberIx) -> Result<(), Stop> {
         let slot = state.slot;
         let address = self[owner].address.clone();
@@ -189,7 +190,9 @@ impl<H: Host> Manager<'_, H> {
         Ok(())
     }
 
-    /// Case 3: one migrates, several import. If none of those has keys, the right one gets the slot, or none does.
+    /// Handles case 3, with one migrating node and several importing nodes that hold no keys. The
+    /// slot is moved to the intended target if that node is importing it, and is closed everywhere
+    /// else.
     async fn close_many_importing(
         &mut self,
         state: &OpenState,
@@ -226,7 +229,8 @@ impl<H: Host> Manager<'_, H> {
         Ok(())
     }
 
-    /// Case 4: one migrates and none imports. The slot is closed if that loses no keys.
+    /// Handles case 4, with one migrating node and no importing node, by closing the slot if no
+    /// keys would be lost.
     async fn close_migrating(
         &mut self,
         state: &OpenState,

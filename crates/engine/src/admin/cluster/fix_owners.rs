@@ -1,16 +1,16 @@
-//! Taking ownership of a slot, and repairing a slot with several owners (cli §12.4, cli §12.5).
+//! Forced slot assignment, and repair of slots with multiple owners (cli §12.4, cli §12.5).
 
 use super::move_slot::{MovedBy, SlotMove};
 use super::{Host, Manager, MemberIx, Stop};
 use sim_store::resp::{Reply, args};
 use sim_store::slot::Slot;
 
-/// The place of ADDSLOTS in the transaction: the only command whose failure counts.
+/// The index of `ADDSLOTS` in the transaction. Errors from the other commands are ignored.
 const ADDSLOTS: usize = 1;
 
 impl<H: Host> Manager<'_, H> {
-    /// Makes one of several owners the only one. Fails if the others hold keys: their slot is not
-    /// open, so they redirect MIGRATE to the new owner.
+    /// Reduces a slot to a single owner. This fails if another owner holds keys: its slot is not
+    /// open, so it redirects `MIGRATE` to the new owner.
     pub(super) async fn fix_owners(&mut self, slot: Slot, owners: &[MemberIx]) -> Result<(), Stop> {
         self.info(format_args!(">>> Fixing multiple owners for slot {slot}...\n"));
         let owner = self.with_most_keys(owners, slot).await.unwrap_or(owners[0]);
@@ -20,7 +20,7 @@ impl<H: Host> Manager<'_, H> {
         let mut outcome = Err(Stop::Failed);
         for node in self.masters().into_iter().filter(|&node| node != owner) {
             let count = self.count_keys(node, slot).await?;
-            // A refusal is printed, but changes nothing.
+            // An error here is printed but otherwise ignored.
             let _ = self.delete_slot(node, slot).await;
             self.expect_set_slot(node, slot, "node", owner).await?;
             if count > 0 {
@@ -32,7 +32,7 @@ impl<H: Host> Manager<'_, H> {
         outcome
     }
 
-    /// The first master with the most keys of a slot.
+    /// Returns the first master with the most keys in a slot.
     pub(super) async fn with_most_keys(
         &mut self,
         nodes: &[MemberIx],
@@ -51,7 +51,7 @@ impl<H: Host> Manager<'_, H> {
         best.map(|(_, node)| node)
     }
 
-    /// Gives a slot to a node in one transaction.
+    /// Assigns a slot to a node in a single transaction.
     pub(super) async fn take_ownership(
         &mut self,
         owner: MemberIx,
@@ -59,7 +59,7 @@ impl<H: Host> Manager<'_, H> {
         close: bool,
     ) -> Result<(), Stop> {
         self.demand(owner, args(["MULTI"])).await?;
-        // Inside the transaction refusals are printed and otherwise ignored.
+        // Errors while queueing commands are printed but otherwise ignored.
         let _ = self.delete_slot(owner, slot).await;
         let _ = self.demand(owner, args(["CLUSTER", "ADDSLOTS", &slot.to_string()])).await;
         if close {
@@ -75,7 +75,7 @@ impl<H: Host> Manager<'_, H> {
         }
     }
 
-    /// `CLUSTER DELSLOTS`, which may fail if the node then knows no owner of the slot.
+    /// Sends `CLUSTER DELSLOTS`, ignoring an error if the slot is already unassigned on that node.
     pub(super) async fn delete_slot(&mut self, node: MemberIx, slot: Slot) -> Result<(), Stop> {
         let reply = self.ask(node, args(["CLUSTER", "DELSLOTS", &slot.to_string()])).await;
         if matches!(reply, Some(Reply::Error(_))) && !self.is_served(node, slot).await {
@@ -84,13 +84,11 @@ impl<H: Host> Manager<'_, H> {
         self.accept(node, reply).map(drop)
     }
 
-    /// `CLUSTER SETSLOT <slot> STABLE`
     pub(super) async fn set_stable(&mut self, node: MemberIx, slot: Slot) -> Result<(), Stop> {
         let command = args(["CLUSTER", "SETSLOT", &slot.to_string(), "STABLE"]);
         self.demand(node, command).await.map(drop)
     }
 
-    /// `CLUSTER BUMPEPOCH`
     pub(super) async fn bump_epoch(&mut self, node: MemberIx) -> Result<(), Stop> {
         self.demand(node, args(["CLUSTER", "BUMPEPOCH"])).await.map(drop)
     }

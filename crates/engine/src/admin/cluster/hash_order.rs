@@ -1,17 +1,17 @@
-//! The order in which the tool's hash tables give back their keys.
+//! The iteration order of redis-cli's hash tables.
 //!
-//! `redis-cli` prints open slots, covers slots and looks for offending replicas in the order of a
-//! hash table that grows step by step. The hash is SipHash-1-2 with a key of zeros, so the order
-//! depends on nothing but the keys and when they came (Appendix B of the reference).
+//! redis-cli lists open slots, covers slots and finds offending replicas in the iteration order of
+//! a `dict`, which rehashes incrementally. It uses SipHash-1-2 with an all-zero key, so the order
+//! depends only on the sequence of operations (Appendix B of the reference).
 
 use std::collections::BTreeMap;
 
-/// The most buckets of the old table that one step of moving may find empty.
+/// The maximum number of empty buckets that one rehash step visits.
 const EMPTY_VISITS: usize = 10;
 
 const END: u32 = u32::MAX;
 
-/// A hash table from text to values that iterates as the tool's tables do.
+/// A string-keyed map that iterates in the same order as redis-cli's `dict`.
 #[derive(Debug)]
 pub(super) struct HashOrdered<V> {
     entries: Vec<(String, V)>,
@@ -19,18 +19,18 @@ pub(super) struct HashOrdered<V> {
     order: HashOrder,
 }
 
-/// The order alone. Keys have numbers here: 0, 1, 2 … as they came.
+/// The bucket layout of a `dict`. Keys are identified by their insertion index.
 #[derive(Debug, Default)]
 pub(super) struct HashOrder {
     hashes: Vec<u64>,
-    /// The next key of the same bucket.
+    /// For each key, the next key in the same bucket.
     next: Vec<u32>,
     table: ChainTable,
-    /// The bigger table that keys are being moved to, and the next bucket to move.
+    /// During a rehash, the new table and the index of the next bucket to move.
     growing: Option<(ChainTable, usize)>,
 }
 
-/// Chains of keys, newest first.
+/// A chained hash table with the newest key first in each bucket.
 #[derive(Debug, Default)]
 struct ChainTable {
     heads: Vec<u32>,
@@ -51,18 +51,18 @@ impl ChainTable {
 }
 
 impl HashOrder {
-    /// A key is looked up. Even that moves the table on while it grows.
+    /// Records a lookup, which advances any rehash in progress by one step.
     pub(super) fn look_up(&mut self) {
         self.move_step();
     }
 
-    /// A key that is there gets another value.
+    /// Records an update to an existing key.
     pub(super) fn replace(&mut self) {
         self.move_step();
         self.grow_if_full();
     }
 
-    /// The next key comes, which has this hash.
+    /// Inserts a new key with the given hash.
     pub(super) fn add(&mut self, hash: u64) {
         self.replace();
         let key = self.hashes.len() as u32;
@@ -72,7 +72,7 @@ impl HashOrder {
         table.push(&mut self.next, hash, key);
     }
 
-    /// The numbers of the keys in the order of the table.
+    /// Returns the key indices in iteration order.
     pub(super) fn iter(&self) -> impl Iterator<Item = usize> {
         let bigger = self.growing.iter().flat_map(|(table, _)| &table.heads);
         self.table.heads.iter().chain(bigger).flat_map(|&head| {
@@ -95,7 +95,7 @@ impl HashOrder {
         }
     }
 
-    /// Moves one bucket to the bigger table, if there is one.
+    /// Moves one bucket to the new table if a rehash is in progress.
     fn move_step(&mut self) {
         let Some((bigger, bucket)) = &mut self.growing else { return };
         let mut empty_visits = 0;
@@ -122,23 +122,19 @@ impl HashOrder {
 }
 
 impl<V> HashOrdered<V> {
-    /// An empty table.
     pub(super) fn new() -> HashOrdered<V> {
         HashOrdered { entries: Vec::new(), index: BTreeMap::new(), order: HashOrder::default() }
     }
 
-    /// How many keys there are.
     pub(super) fn len(&self) -> usize {
         self.entries.len()
     }
 
-    /// Looks a key up.
     pub(super) fn find(&mut self, key: &str) -> Option<&mut V> {
         self.order.look_up();
         self.index.get(key).map(|&index| &mut self.entries[index].1)
     }
 
-    /// Adds a key, or gives a key that is there another value.
     pub(super) fn insert(&mut self, key: &str, value: V) {
         if let Some(&index) = self.index.get(key) {
             self.order.replace();
@@ -150,7 +146,6 @@ impl<V> HashOrdered<V> {
         self.entries.push((key.to_owned(), value));
     }
 
-    /// Keys and values in the order of the table.
     pub(super) fn iter(&self) -> impl Iterator<Item = (&str, &V)> {
         self.order.iter().map(|index| {
             let (key, value) = &self.entries[index];
@@ -159,12 +154,11 @@ impl<V> HashOrdered<V> {
     }
 }
 
-/// What decides where a key stands.
 pub(super) fn hash(key: &str) -> u64 {
     siphash_1_2(key.as_bytes())
 }
 
-/// SipHash with one compression round, two finalisation rounds and a key of zeros.
+/// Computes SipHash-1-2 with an all-zero key.
 fn siphash_1_2(bytes: &[u8]) -> u64 {
     let mut state = [
         0x736f_6d65_7073_6575_u64,

@@ -1,4 +1,4 @@
-//! Which sub-commands there are, how many arguments they take, and `help` (cli §2.2, cli §17).
+//! The table of subcommands and their arities, and the `help` subcommand (cli §2.2, cli §17).
 
 use super::{Host, Manager, Stop, ToolRelease};
 use sim_store::rules::{ByRelease, Since};
@@ -14,7 +14,6 @@ const LATER_HELP: ByRelease<Option<&str>> = ByRelease(
 
 const CREATES_SINGLE_NODE: Since = Since::redis(7, 4).and_valkey(8, 0);
 
-/// How many arguments a sub-command takes.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Arity {
     Any,
@@ -32,7 +31,6 @@ impl Arity {
     }
 }
 
-/// A sub-command: its name, its arguments, and the options that belong to it.
 struct HelpEntry {
     name: &'static str,
     arity: Arity,
@@ -111,7 +109,7 @@ const ENTRIES: [HelpEntry; 13] = [
     entry("help", Arity::Any, "", &[]),
 ];
 
-/// The arity of a sub-command, if there is one of this name.
+/// Returns the arity of a subcommand, or `None` if the name is unknown.
 pub(super) fn arity(name: &str, release: ToolRelease) -> Option<Arity> {
     if name == "create" && release.has(CREATES_SINGLE_NODE) {
         return Some(Arity::AtLeast(1));
@@ -120,7 +118,7 @@ pub(super) fn arity(name: &str, release: ToolRelease) -> Option<Arity> {
 }
 
 impl<H: Host> Manager<'_, H> {
-    /// `help` never succeeds. That of 6.2.3 prints on standard error.
+    /// Prints the help text and fails, as redis-cli does. Version 6.2.3 prints it to stderr.
     pub(super) fn help(&mut self) -> Result<(), Stop> {
         if let Some(text) = LATER_HELP.get(self.release.0) {
             self.say(text);

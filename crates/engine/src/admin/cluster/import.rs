@@ -1,7 +1,8 @@
-//! `import`: the keys of a server outside the cluster (cli §15).
+//! The `import` subcommand, which migrates keys from a standalone server into the cluster (cli
+//! §15).
 //!
-//! In 6.2.3 `--cluster-replace` alone asks for a copy, and together with `--cluster-copy` the tool
-//! has spoilt its own heap by the time it wants to exit.
+//! Two bugs in 6.2.3 are reproduced: `--cluster-replace` on its own sends `COPY`, and combining it
+//! with `--cluster-copy` corrupts the heap, so the process aborts on exit.
 
 use super::load::text_of;
 use super::vet::info_field;
@@ -14,17 +15,17 @@ use sim_store::slot::Slot;
 
 const FIXES_COPY_AND_REPLACE: Since = Since::redis(7, 0);
 
-/// The exit code of a process that was ended by SIGABRT.
+/// The exit code of a process killed by SIGABRT.
 const ABORTED: u8 = 134;
 
-/// The server that the keys come from.
+/// The standalone server to import from.
 struct ImportServer {
     address: Address,
     connection: Connection,
 }
 
 impl<H: Host> Manager<'_, H> {
-    /// `import host:port --cluster-from host:port`
+    /// Runs `import host:port --cluster-from host:port`.
     pub(super) async fn import(&mut self, arguments: &[String]) -> Result<(), Stop> {
         let address = self.address_argument(arguments)?;
         let from = self.import_address()?;
@@ -116,7 +117,8 @@ impl<H: Host> Manager<'_, H> {
         Ok(())
     }
 
-    /// In 6.2.3 the first option given is sent as COPY, whichever it is.
+    /// Returns the `MIGRATE` flags. redis-cli 6.2.3 sends `COPY` when only one option is given,
+    /// even if that option is `--cluster-replace`.
     fn import_flags(&self) -> &'static [&'static str] {
         match (self.options.copy, self.options.replace) {
             (false, false) => &[],
@@ -130,7 +132,8 @@ impl<H: Host> Manager<'_, H> {
         self.masters().into_iter().find(|&node| self[node].slots.contains(slot))
     }
 
-    /// Sends a command to the source; an error is printed.
+    /// Sends a command to the source server, and prints the error and fails if it gets an error
+    /// reply.
     async fn ask_source(&mut self, source: &ImportServer, command: Args) -> Result<Reply, Stop> {
         match self.host.call(source.connection, command).await {
             Ok(Reply::Error(error)) => {
@@ -138,14 +141,14 @@ impl<H: Host> Manager<'_, H> {
                 Err(self.fail(format_args!("Source {address} replied with error:\n{error}\n")))
             }
             Ok(reply) => Ok(reply),
-            // The real tool tries for ever to reach a server that is not the source but the default
-            // address of the command line, and asks that one.
-            Err(_) => Err(Stop::Unsupported("--cluster import after its source is gone".into())),
+            // redis-cli would retry forever here, reconnecting to its default address rather than
+            // to the source.
+            Err(_) => Err(Stop::Unsupported("--cluster import after losing the source connection".into())),
         }
     }
 }
 
-/// The next cursor and the keys of a SCAN reply.
+/// Extracts the next cursor and the keys from a `SCAN` reply.
 fn scanned(reply: &Reply) -> Option<(i32, Vec<&[u8]>)> {
     let Reply::Array(parts) = reply else { return None };
     let [cursor, Reply::Array(keys)] = parts.as_slice() else { return None };

@@ -1,26 +1,26 @@
-//! `info`, and the summary at the start of `check` and `fix` (cli §11).
+//! The `info` subcommand, whose summary is also printed by `check` and `fix` (cli §11).
 
 use super::{Host, Manager, Stop};
 use sim_store::resp::{Reply, args};
 use sim_store::slot::SLOTS;
 
 impl<H: Host> Manager<'_, H> {
-    /// `info host:port`
+    /// Runs `info host:port`.
     pub(super) async fn info_command(&mut self, arguments: &[String]) -> Result<(), Stop> {
         self.load_argument(arguments).await?;
         self.show_summary().await;
         Ok(())
     }
 
-    /// `check host:port` and `fix host:port`, which differ in what the check may do.
+    /// Runs `check host:port` or `fix host:port`.
     pub(super) async fn check(&mut self, arguments: &[String]) -> Result<(), Stop> {
         self.load_argument(arguments).await?;
         self.show_summary().await;
         self.check_cluster(true).await
     }
 
-    /// Keys, slots and replicas of each master. Ends at the first node that does not say how many
-    /// keys it has.
+    /// Prints the key, slot and replica counts of each master. Stops at the first `DBSIZE` that
+    /// fails.
     async fn show_summary(&mut self) {
         let mut masters = 0;
         let mut keys = 0_i64;

@@ -1,4 +1,4 @@
-//! Waiting for nodes to find each other (cli §5.6 step 7). This wait never ends by itself.
+//! Waiting for new nodes to join the cluster (cli §5.6 step 7). The wait has no timeout.
 
 use super::hash_order::HashOrdered;
 use super::load::text_of;
@@ -9,23 +9,23 @@ use crate::admin::numbers::atoi;
 use sim_store::resp::args;
 use sim_store::time::Span;
 
-/// What is said before the wait. Whatever is done behind it begins with `>>>`.
+/// The line printed before the wait. The first line printed after the wait starts with `>>>`.
 pub(in crate::admin) const JOINING: &str = "Waiting for the cluster to join\n";
 
-/// How long the join is given before any node is asked: until then all nodes agree because they know of no slots at
-/// all.
+/// The delay before the first poll, which gives the handshakes time to start.
 pub(super) const JOIN_START: Span = Span::secs(1);
 
 const BETWEEN_LOOKS: Span = Span::secs(1);
 
-/// After how many dots broken links are looked for, apart from the number of nodes.
+/// The base number of polls between checks for broken links. The actual number grows with the
+/// cluster size.
 const PATIENCE: u32 = 20;
 
 const BUS_PORT_ADVICE: &str = "Cluster bus ports must be reachable by every node.\n\
     Remember that cluster bus ports are different from standard instance ports.\n";
 
 impl<H: Host> Manager<'_, H> {
-    /// Waits until all nodes agree, with a dot for each second.
+    /// Polls until all nodes agree on the slot configuration, printing a dot each second.
     pub(super) async fn wait_for_join(&mut self) {
         self.say(JOINING);
         let patience = PATIENCE + (self.nodes.len() as f32 * 0.15) as u32;
@@ -67,7 +67,7 @@ impl<H: Host> Manager<'_, H> {
         }
     }
 
-    /// The addresses of nodes that this node has no working link to. Errors are printed.
+    /// Returns the addresses of the peers that `node` has no working link to.
     async fn broken_links(&mut self, node: MemberIx) -> Vec<String> {
         let Ok(reply) = self.demand(node, args(["CLUSTER", "NODES"])).await else {
             return Vec::new();
@@ -84,7 +84,8 @@ impl<H: Host> Manager<'_, H> {
     }
 }
 
-/// ` - …` for `ip:port@bus_port`. Without a bus port even the port is lost, as in the real tool.
+/// Formats the warning for an unreachable `ip:port@bus_port`. Like redis-cli, this drops the client
+/// port even when there is no bus port.
 fn unreachable_line(address: &str) -> String {
     let (place, bus_port) = address.rsplit_once('@').unwrap_or((address, ""));
     let host = place.rsplit_once(':').map(|(host, _)| host);

@@ -1,4 +1,4 @@
-//! Loading the cluster from one of its nodes (cli §3.1-cli §3.3).
+//! Discovery of the cluster from a single entry node (cli §3.1-cli §3.3).
 
 use super::model::{ClusterMember, NodesLine, nodes_lines};
 use super::{Host, Manager, MemberIx, REFERENCE, Stop, split_address};
@@ -6,20 +6,20 @@ use crate::admin::host::Address;
 use sim_store::resp::{Reply, args};
 
 impl<H: Host> Manager<'_, H> {
-    /// Loads the cluster from the node whose address is in the arguments.
+    /// Loads the cluster from the address given on the command line.
     pub(super) async fn load_argument(&mut self, arguments: &[String]) -> Result<(), Stop> {
         let address = self.address_argument(arguments)?;
         self.load(address).await
     }
 
-    /// Makes the list of nodes from what the node at this address knows.
+    /// Builds the node list from the entry node's `CLUSTER NODES` output.
     pub(super) async fn load(&mut self, reference: Address) -> Result<(), Stop> {
         self.nodes = vec![ClusterMember::new(reference)];
         self.connect(REFERENCE).await?;
         self.load_from_reference().await
     }
 
-    /// Loads the cluster anew over the connection to the first node (cli §5.6 step 9).
+    /// Reloads the cluster, reusing the connection to the first node (cli §5.6 step 9).
     pub(super) async fn reload(&mut self) -> Result<(), Stop> {
         for connection in self.nodes.iter().skip(1).filter_map(|node| node.connection) {
             self.host.close(connection);
@@ -38,7 +38,7 @@ impl<H: Host> Manager<'_, H> {
         Ok(())
     }
 
-    /// Opens the connection to a node (cli §3.1).
+    /// Connects to a node and authenticates (cli §3.1).
     pub(super) async fn connect(&mut self, node: MemberIx) -> Result<(), Stop> {
         let address = self[node].address.clone();
         let connection = match self.host.connect(&address).await {
@@ -57,7 +57,7 @@ impl<H: Host> Manager<'_, H> {
         Ok(())
     }
 
-    /// The reference node's own line fills it; every other line is a friend to ask.
+    /// Parses the entry node's listing and returns its peers, which redis-cli calls friends.
     fn read_reference(&mut self, text: &str) -> Result<Vec<ClusterMember>, Stop> {
         let mut friends = Vec::new();
         for line in nodes_lines(text) {
@@ -83,7 +83,7 @@ impl<H: Host> Manager<'_, H> {
         self[node].apply_identity(line);
     }
 
-    /// Asks a friend about itself, and drops it if it cannot be used (cli §3.3).
+    /// Loads a peer's own view of itself. Unusable peers are dropped from the list (cli §3.3).
     async fn load_friend(&mut self, friend: ClusterMember) {
         let node = MemberIx(self.nodes.len());
         self.nodes.push(friend);
@@ -117,7 +117,7 @@ impl<H: Host> Manager<'_, H> {
         if flags.noaddr || flags.disconnected || flags.fail { Err(Stop::Failed) } else { Ok(()) }
     }
 
-    /// What a node says of itself; what it says of others is passed over.
+    /// Updates a node from the `myself` line of its listing. The other lines are ignored.
     pub(super) fn read_own_line(&mut self, node: MemberIx, text: &str) {
         if let Some(line) = nodes_lines(text).find(NodesLine::is_myself) {
             self.apply_own_line(node, &line);
@@ -141,7 +141,7 @@ impl<H: Host> Manager<'_, H> {
     }
 }
 
-/// The text of a reply that is text; a reply of another type has none.
+/// Returns the text of a reply, or an empty string if it is not a string reply.
 pub(super) fn text_of(reply: &Reply) -> &str {
     reply.text().unwrap_or_default()
 }

@@ -1,10 +1,10 @@
-//! Messages with a level, which is a colour if there are colours (cli §2.8).
+//! Levelled output, coloured when the terminal supports it (cli §2.8).
 
 use std::fmt;
 
 use super::{Host, Manager, Stop};
 
-// The ANSI codes of the four kinds of message.
+// ANSI colour codes for each level.
 const INFO: &str = "29;1m";
 const WARNING: &str = "33;1m";
 const ERROR: &str = "31;1m";
@@ -27,19 +27,19 @@ impl<H: Host> Manager<'_, H> {
         self.log(SUCCESS, text);
     }
 
-    /// Prints an error that ends the command.
+    /// Prints an error and returns `Stop::Failed`.
     pub(super) fn fail(&mut self, text: impl fmt::Display) -> Stop {
         self.error(text);
         Stop::Failed
     }
 
-    /// Writes an error that ends the command to standard error.
+    /// Prints an error to stderr and returns `Stop::Failed`.
     pub(super) fn fail_on_stderr(&mut self, text: impl AsRef<[u8]>) -> Stop {
         self.complain(text);
         Stop::Failed
     }
 
-    /// An error that the check counts (cli §4).
+    /// Prints a problem found by the cluster check and increments the error count (cli §4).
     pub(super) fn count_error(&mut self, text: impl fmt::Display) {
         self.errors += 1;
         self.error(format_args!("{text}\n"));

@@ -1,8 +1,8 @@
-//! `redis-cli --cluster`: one file for each sub-command and for each thing that they share.
+//! The `redis-cli --cluster` subcommands.
 //!
-//! Every sub-command first loads the cluster as its nodes describe it ([`load`]) into a list of
-//! [`ClusterMember`]s. The order of that list decides almost every order of commands and of
-//! lines. Everything is strictly sequential: one command, one reply (cli §3.8).
+//! Each subcommand starts by loading the cluster into a list of [`ClusterMember`]s (see [`load`]).
+//! The order of that list determines the order of nearly all commands and output. Commands are sent
+//! one at a time, without pipelining (cli §3.8).
 
 mod add_node;
 mod anti_affinity;
@@ -44,11 +44,10 @@ use super::{Shell, Stop};
 use model::{ClusterMember, NodeName};
 use sim_store::resp::{Args, Reply};
 
-/// What every sub-command with an address says if it is none (cli §2.1).
+/// The error that every subcommand prints for an invalid address (cli §2.1).
 const BAD_ADDRESS: &str = "[ERR] Invalid arguments: you need to pass either a valid address (ie. \
     120.0.0.1:7000) or space separated IP and port (ie. 120.0.0.1 7000)\n";
 
-/// Runs a sub-command to its end.
 pub(super) async fn run<H: Host>(
     host: &mut H,
     shell: &Shell,
@@ -96,7 +95,7 @@ pub(super) async fn run<H: Host>(
     }
 }
 
-/// A sub-command under way.
+/// The state of a running `--cluster` subcommand.
 struct Manager<'a, H> {
     host: &'a mut H,
     release: ToolRelease,
@@ -105,25 +104,25 @@ struct Manager<'a, H> {
     credentials: &'a Credentials,
     colours: bool,
     verbose: bool,
-    /// What the check finds is to be repaired.
+    /// Whether to repair the problems that the check finds.
     fixing: bool,
-    /// What a node has said against the last step that moved a slot.
+    /// The error reply to the most recent slot migration command, if any.
     refusal: Option<String>,
-    /// Nodes that cannot be reached stay in the list.
+    /// Whether unreachable nodes are kept in `nodes`.
     keeps_absent: bool,
-    /// The nodes, in the order in which they were loaded (cli §3.3).
+    /// The nodes in load order (cli §3.3).
     nodes: Vec<ClusterMember>,
-    /// Masters that are known but did not make it into the list (cli §3.3).
+    /// The number of known masters that could not be loaded (cli §3.3).
     unreachable_masters: u32,
-    /// What the check found to be wrong (cli §4).
+    /// The number of problems found by the cluster check (cli §4).
     errors: u32,
 }
 
-/// A place in the list of nodes.
+/// An index into the node list.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct MemberIx(usize);
 
-/// The node that was given on the command line.
+/// The node given on the command line.
 const REFERENCE: MemberIx = MemberIx(0);
 
 impl<H> Index<MemberIx> for Manager<'_, H> {
@@ -141,30 +140,29 @@ impl<H> IndexMut<MemberIx> for Manager<'_, H> {
 }
 
 impl<H> Manager<'_, H> {
-    /// Every node, in list order.
     fn all(&self) -> impl DoubleEndedIterator<Item = MemberIx> + use<H> {
         (0..self.nodes.len()).map(MemberIx)
     }
 
-    /// The nodes without the replica flag, in list order.
+    /// Returns the nodes that lack the replica flag, in list order.
     fn masters(&self) -> Vec<MemberIx> {
         self.all().filter(|&ix| !self[ix].flags.slave).collect()
     }
 
-    /// The node with this name, which may be written in capitals (cli §3.4).
+    /// Looks up a node by ID, ignoring case (cli §3.4).
     fn by_name(&self, name: &str) -> Option<MemberIx> {
         let name = NodeName::new(name.to_ascii_lowercase());
         self.all().find(|&ix| self[ix].name == name)
     }
 
-    /// The first node whose name begins with these letters (cli §3.4).
+    /// Returns the first node whose ID starts with the given prefix (cli §3.4).
     fn by_abbreviated_name(&self, start: &str) -> Option<MemberIx> {
         let start = start.to_ascii_lowercase();
         self.all().find(|&ix| self[ix].name.as_str().starts_with(&start))
     }
 
-    /// The first master with the fewest replicas, as counted when the cluster was loaded
-    /// (cli §3.4).
+    /// Returns the first master with the fewest replicas, using the counts from load time (cli
+    /// §3.4).
     fn master_with_least_replicas(&self) -> Option<MemberIx> {
         let absent = |ix: &MemberIx| self.keeps_absent && self[*ix].connection.is_none();
         let masters = self.masters().into_iter().filter(|ix| !absent(ix));
@@ -173,19 +171,22 @@ impl<H> Manager<'_, H> {
 }
 
 impl<H: Host> Manager<'_, H> {
-    /// Sends a command to a node. No reply means that the connection is lost; nothing is printed then.
+    /// Sends a command to a node. Returns `None`, without printing anything, if the connection is
+    /// lost.
     async fn ask(&mut self, node: MemberIx, command: Args) -> Option<Reply> {
         let connection = self[node].connection?;
         self.host.call(connection, command).await.ok()
     }
 
-    /// Sends a command to a node that must succeed; an error is printed (cli §3.7).
+    /// Sends a command to a node, and prints the error and fails if it gets an error reply (cli
+    /// §3.7).
     async fn demand(&mut self, node: MemberIx, command: Args) -> Result<Reply, Stop> {
         let reply = self.ask(node, command).await;
         self.accept(node, reply)
     }
 
-    /// Takes a reply that must not be an error; an error is printed (cli §3.7).
+    /// Converts a missing reply or an error reply into a failure, printing the error reply (cli
+    /// §3.7).
     fn accept(&mut self, node: MemberIx, reply: Option<Reply>) -> Result<Reply, Stop> {
         match reply {
             None => Err(Stop::Failed),
@@ -202,23 +203,22 @@ impl<H: Host> Manager<'_, H> {
         self.error(format_args!("Node {address} replied with error:\n{text}\n"));
     }
 
-    /// The address that the arguments name, or the end with an explanation (cli §2.1).
+    /// Parses the address arguments, or prints a usage error and fails (cli §2.1).
     fn address_argument(&mut self, arguments: &[String]) -> Result<Address, Stop> {
         address_in(arguments).ok_or_else(|| self.fail_on_stderr(BAD_ADDRESS))
     }
 
-    /// Prints on standard error.
     fn complain(&mut self, text: impl AsRef<[u8]>) {
         self.host.print(Channel::Stderr, text.as_ref());
     }
 
-    /// Prints on standard output without a colour.
     fn say(&mut self, text: impl AsRef<[u8]>) {
         self.host.print(Channel::Stdout, text.as_ref());
     }
 }
 
-/// The servers that a sub-command connects to first: all that it names, or one. None if it ends before.
+/// Returns the servers that a subcommand first connects to. The list is empty if it exits before
+/// connecting.
 pub(super) fn contacts(command: &ClusterCommand) -> Vec<Address> {
     let arguments = command.arguments.as_slice();
     let arity = help::arity(&command.name, ToolRelease::ANY);
@@ -237,7 +237,7 @@ pub(super) fn contacts(command: &ClusterCommand) -> Vec<Address> {
     }
 }
 
-/// The address in `host:port`, or in `host port`.
+/// Parses an address given as `host:port` or as `host port`.
 fn address_in(arguments: &[String]) -> Option<Address> {
     let address = match arguments {
         [single] => split_address(single),
@@ -247,7 +247,7 @@ fn address_in(arguments: &[String]) -> Option<Address> {
     address.filter(|address| address.port != 0)
 }
 
-/// Host and port of `host:port` or `host:port@bus_port`.
+/// Parses `host:port` or `host:port@bus_port`.
 fn split_address(text: &str) -> Option<Address> {
     let text = text.rsplit_once('@').map_or(text, |(address, _)| address);
     let (host, port) = text.rsplit_once(':')?;

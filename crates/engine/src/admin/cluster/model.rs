@@ -1,6 +1,6 @@
-//! What the tool remembers of a node, and how it reads `CLUSTER NODES` (cli §3.2, cli §3.3).
+//! redis-cli's record of a node, and its `CLUSTER NODES` parser (cli §3.2, cli §3.3).
 //!
-//! A node's slots and open slots are believed only when the node itself tells of them.
+//! A node's slots and open slots are taken from that node's own listing, not from its peers.
 
 use std::fmt;
 
@@ -8,7 +8,7 @@ use crate::admin::host::{Address, Connection};
 use crate::admin::numbers::{atoi, strtol};
 use sim_store::slot::{SLOTS, Slot, SlotSet};
 
-/// A node id as text. The tool never looks inside it.
+/// A node ID, treated as an opaque string.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(super) struct NodeName(String);
 
@@ -21,7 +21,7 @@ impl NodeName {
         &self.0
     }
 
-    /// The eight characters that stand for a node in a summary.
+    /// Returns the first eight characters of the ID, as shown in summaries.
     pub(super) fn short(&self) -> &str {
         self.0.get(..8).unwrap_or(&self.0)
     }
@@ -33,7 +33,7 @@ impl fmt::Display for NodeName {
     }
 }
 
-/// The flags that the tool acts on. Once set, they are never cleared (cli §3.2).
+/// The node flags that redis-cli uses. Once set, a flag is never cleared (cli §3.2).
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct MemberFlags {
     pub(super) noaddr: bool,
@@ -42,35 +42,34 @@ pub(super) struct MemberFlags {
     pub(super) slave: bool,
 }
 
-/// A slot that is being moved, and the node at the other side.
+/// A migrating or importing slot, and the node at the other end of the migration.
 #[derive(Debug, Clone)]
 pub(super) struct HalfMovedSlot {
     pub(super) slot: Slot,
     pub(super) other: NodeName,
 }
 
-/// A node of the cluster.
 #[derive(Debug, Clone, Default)]
 pub(super) struct ClusterMember {
     pub(super) name: NodeName,
     pub(super) address: Address,
     pub(super) connection: Option<Connection>,
     pub(super) flags: MemberFlags,
-    /// The words of the flags column.
+    /// The raw entries of the flags column.
     pub(super) flag_words: Vec<String>,
-    /// The master that it replicates, or (during `create`) is to replicate.
+    /// The node's master, or its planned master during `create`.
     pub(super) master: Option<NodeName>,
     pub(super) config_epoch: u64,
     pub(super) slots: SlotSet,
-    /// How many slots it had when it was loaded. Moving slots does not change this number.
+    /// The number of slots at load time. It is not updated when slots move.
     pub(super) slot_count: i32,
     pub(super) migrating: Vec<HalfMovedSlot>,
     pub(super) importing: Vec<HalfMovedSlot>,
     pub(super) replica_count: u32,
-    /// `create` has plans for it that it was not told yet.
+    /// Whether `create` has planned configuration that has not been sent to the node yet.
     pub(super) dirty: bool,
     pub(super) weight: f32,
-    /// How many slots it has too many; negative: too few.
+    /// The number of slots above the node's target, or a negative number if it has too few.
     pub(super) balance: i32,
 }
 
@@ -79,7 +78,7 @@ impl ClusterMember {
         ClusterMember { address, weight: 1.0, ..ClusterMember::default() }
     }
 
-    /// Takes over what a line of `CLUSTER NODES` says of the node's identity and role.
+    /// Updates the node's ID, flags, master and config epoch from a `CLUSTER NODES` line.
     pub(super) fn apply_identity(&mut self, line: &NodesLine<'_>) {
         self.name = NodeName::new(line.name);
         self.flag_words = line.flags.split(',').map(str::to_owned).collect();
@@ -98,14 +97,15 @@ impl ClusterMember {
         self.config_epoch = strtol(line.config_epoch).0 as u64;
     }
 
-    /// Takes over which slots another node says that it owns.
+    /// Updates the node's slots from another node's listing, which has no information on open
+    /// slots.
     pub(super) fn apply_hearsay(&mut self, line: &NodesLine<'_>) {
         self.apply_slots(line);
         self.migrating.clear();
         self.importing.clear();
     }
 
-    /// Takes over what a node's own line says of its slots.
+    /// Updates the node's slots and open slots from its own `CLUSTER NODES` line.
     pub(super) fn apply_slots(&mut self, line: &NodesLine<'_>) {
         self.slots = SlotSet::default();
         self.slot_count = 0;
@@ -137,19 +137,19 @@ impl ClusterMember {
         }
     }
 
-    /// The slots as ranges: `[0-5460],[6000]` (cli §3.5).
+    /// Formats the slots as ranges, such as `[0-5460],[6000]` (cli §3.5).
     pub(super) fn slots_text(&self) -> String {
         ranges_text(&self.slots)
     }
 
-    /// The flags without `myself`.
+    /// Returns the comma-separated flags, omitting `myself`.
     pub(super) fn flags_text(&self) -> String {
         let words: Vec<&str> =
             self.flag_words.iter().map(String::as_str).filter(|&word| word != "myself").collect();
         words.join(",")
     }
 
-    /// The lines that describe the node, without the last newline (cli §3.5).
+    /// Formats the node as redis-cli prints it, without a trailing newline (cli §3.5).
     pub(super) fn describe(&self, indent: usize) -> String {
         let spaces = " ".repeat(indent);
         let ClusterMember { name, address, slot_count, .. } = self;
@@ -173,12 +173,12 @@ impl ClusterMember {
     }
 }
 
-/// The slot with this number, if there is one.
+/// Converts an integer to a slot, or returns `None` if it is out of range.
 pub(super) fn slot_number(number: i32) -> Option<Slot> {
     u16::try_from(number).ok().and_then(Slot::new)
 }
 
-/// A set of slots as `[0-5460],[6000]` (cli §3.5).
+/// Formats a slot set as ranges, such as `[0-5460],[6000]` (cli §3.5).
 pub(super) fn ranges_text(slots: &SlotSet) -> String {
     let ranges: Vec<String> = slots
         .runs()
@@ -191,28 +191,26 @@ pub(super) fn ranges_text(slots: &SlotSet) -> String {
     ranges.join(",")
 }
 
-/// A line of `CLUSTER NODES`.
+/// One line of `CLUSTER NODES` output.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct NodesLine<'a> {
     pub(super) name: &'a str,
-    /// `ip:port@bus_port`
     pub(super) address: &'a str,
     pub(super) flags: &'a str,
     pub(super) master: &'a str,
     pub(super) config_epoch: &'a str,
     pub(super) link_state: &'a str,
-    /// What follows: ranges of slots and open slots, separated by spaces.
+    /// The rest of the line, with slot ranges and open slots separated by spaces.
     pub(super) slots: &'a str,
 }
 
 impl NodesLine<'_> {
-    /// Whether a node tells of itself.
     pub(super) fn is_myself(&self) -> bool {
         self.flags.contains("myself")
     }
 }
 
-/// The complete lines of a `CLUSTER NODES` reply.
+/// Parses a `CLUSTER NODES` reply, ignoring a final line that has no newline.
 pub(super) fn nodes_lines(text: &str) -> impl Iterator<Item = NodesLine<'_>> {
     text.split_inclusive('\n').filter_map(|line| {
         let mut columns = line.strip_suffix('\n')?.splitn(9, ' ');

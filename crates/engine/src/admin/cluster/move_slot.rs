@@ -1,4 +1,4 @@
-//! Moving one slot with its keys: the step that reshard, rebalance and fix share (cli §8).
+//! Migration of a single slot and its keys, shared by `reshard`, `rebalance` and `fix` (cli §8).
 
 use super::load::text_of;
 use super::{Host, Manager, MemberIx, Stop, ToolRelease};
@@ -10,7 +10,6 @@ use sim_store::slot::Slot;
 const REPORTS_REFUSALS: Since = Since::redis(7, 0);
 const ASSIGNS_TARGET_FIRST: Since = Since::redis(7, 0);
 
-/// How a slot is moved.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct SlotMove {
     pub(super) source: MemberIx,
@@ -19,17 +18,17 @@ pub(super) struct SlotMove {
     pub(super) manner: MovedBy,
 }
 
-/// The command that moves the slot, which decides what is printed and what else is done.
+/// The subcommand that is moving a slot, which determines the output and the error handling.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum MovedBy {
-    /// A dot for each key. Refusals to open the slot are swallowed, other refusals are printed
-    /// (cli §8.4).
+    /// Prints a dot per key. Errors from opening the slot are suppressed, and other errors are
+    /// printed (cli §8.4).
     Reshard,
-    /// No word but the refusals to open the slot (cli §8.4).
+    /// Prints nothing except errors from opening the slot (cli §8.4).
     Rebalance,
-    /// A dot for each key; refusals as in a rebalance.
+    /// Prints a dot per key and handles errors like `Rebalance`.
     Fix,
-    /// As in a repair, but only the keys move: the slot is neither opened nor given away.
+    /// Like `Fix`, but only migrates the keys, without opening or reassigning the slot.
     FixKeysOnly,
 }
 
@@ -38,8 +37,8 @@ impl MovedBy {
         self == MovedBy::Rebalance
     }
 
-    /// Whether the command that moves the slot gets the words of a refusal. Nothing is printed then where the refusal
-    /// comes.
+    /// Returns true if error replies are passed back to the subcommand instead of being printed
+    /// immediately.
     fn keeps_refusals(self, release: ToolRelease) -> bool {
         match self {
             MovedBy::Reshard => true,
@@ -49,7 +48,7 @@ impl MovedBy {
     }
 }
 
-/// What a source may answer when it is told the new owner of its slot.
+/// Errors that are ignored when the source is sent `SETSLOT NODE`.
 const HARMLESS: [&str; 4] = [
     "ERR Please use SETSLOT only with masters.",
     "ERR Please use SETSLOT only with primaries.",
@@ -57,11 +56,10 @@ const HARMLESS: [&str; 4] = [
     "NOREPLICAS",
 ];
 
-/// A reply to GETKEYSINSLOT.
 type KeysReply = Vec<Vec<u8>>;
 
 impl<H: Host> Manager<'_, H> {
-    /// Moves a slot. What went wrong was printed, or is swallowed where the real tool does so.
+    /// Moves a slot and its keys. Errors are printed or suppressed to match redis-cli.
     pub(super) async fn move_slot(&mut self, step: SlotMove) -> Result<(), Stop> {
         let SlotMove { source, target, slot, manner } = step;
         self.refusal = None;
@@ -86,7 +84,7 @@ impl<H: Host> Manager<'_, H> {
         Ok(())
     }
 
-    /// Remembers that a slot was moved. Not every caller does.
+    /// Updates the local slot sets after a move. As in redis-cli, some callers skip this.
     pub(super) fn note_moved(&mut self, step: SlotMove) {
         self[step.source].slots.remove(step.slot);
         self[step.target].slots.insert(step.slot);
@@ -111,7 +109,7 @@ impl<H: Host> Manager<'_, H> {
         Err(Stop::Failed)
     }
 
-    /// Prints what was said against a step. The tool of 6.2.3 does not.
+    /// Prints the error from the last failed move. redis-cli 6.2.3 prints nothing here.
     pub(super) fn say_refusal(&mut self, what: &str) {
         if self.release.has(REPORTS_REFUSALS) {
             let refusal = self.refusal.take().unwrap_or_else(|| "(null)".to_owned());
@@ -119,7 +117,7 @@ impl<H: Host> Manager<'_, H> {
         }
     }
 
-    /// `CLUSTER SETSLOT <slot> <state> <other>`
+    /// Sends `CLUSTER SETSLOT <slot> <state> <other>`.
     async fn set_slot(
         &mut self,
         node: MemberIx,
@@ -131,7 +129,7 @@ impl<H: Host> Manager<'_, H> {
         self.ask(node, args(["CLUSTER", "SETSLOT", &slot.to_string(), state, &name])).await
     }
 
-    /// `CLUSTER SETSLOT` that must succeed; an error is printed.
+    /// Sends `CLUSTER SETSLOT`, and prints the error and fails if it is rejected.
     pub(super) async fn expect_set_slot(
         &mut self,
         node: MemberIx,
@@ -143,14 +141,16 @@ impl<H: Host> Manager<'_, H> {
         self.accept(node, reply).map(drop)
     }
 
-    /// Tells every master the new owner of the slot: first the target, then the source, then the others.
+    /// Assigns the slot to the target on every master, starting with the target and then the
+    /// source.
     async fn assign_slot(&mut self, step: SlotMove) -> Result<(), Stop> {
         if !self.release.has(ASSIGNS_TARGET_FIRST) {
             return self.assign_in_order(step).await;
         }
         let SlotMove { source, target, manner, .. } = step;
         self.open_slot(target, "node", target, step).await?;
-        // A source that has given its last slot may be a replica by now. A repair goes on whatever it says.
+        // The source may have become a replica after losing its last slot. `fix` ignores any error
+        // from the source.
         let told = self.open_slot(source, "node", target, step).await;
         if told.is_err() && manner.keeps_refusals(self.release) {
             let refusal = self.refusal.as_deref().unwrap_or_default();
@@ -165,7 +165,8 @@ impl<H: Host> Manager<'_, H> {
         Ok(())
     }
 
-    /// The tool of 6.2.3 tells every master in list order. The target is not told first (cli §8.1).
+    /// Assigns the slot on every master in list order. redis-cli 6.2.3 does not update the target
+    /// first (cli §8.1).
     async fn assign_in_order(&mut self, step: SlotMove) -> Result<(), Stop> {
         for node in self.masters() {
             match self.set_slot(node, step.slot, "node", step.target).await {
@@ -182,12 +183,12 @@ impl<H: Host> Manager<'_, H> {
         Ok(())
     }
 
-    /// Migrates the keys of the slot, batch by batch, until none is left (cli §8.2).
+    /// Migrates the slot's keys in batches until none remain (cli §8.2).
     async fn move_keys(&mut self, step: SlotMove) -> Result<(), Stop> {
         loop {
             let Some(keys) = self.keys_to_move(step).await? else { return Ok(()) };
             match self.migrate(step, &keys, false).await {
-                // A lost connection shows at the next request.
+                // The next request will detect the lost connection.
                 None => continue,
                 Some(Reply::Error(error)) => self.deal_with(step, &keys, error).await?,
                 Some(_) => {}
@@ -227,7 +228,7 @@ impl<H: Host> Manager<'_, H> {
         self.ask(step.source, command).await
     }
 
-    /// Tries to get over a refused MIGRATE with a second one (cli §8.3).
+    /// Handles a failed `MIGRATE`, retrying it once if the error is recoverable (cli §8.3).
     async fn deal_with(
         &mut self,
         step: SlotMove,
@@ -246,7 +247,7 @@ impl<H: Host> Manager<'_, H> {
         } else if self.fixing {
             let address = self[step.target].address.clone();
             self.warn(format_args!("*** Slot was not served, setting owner to node {address}.\n"));
-            // A refusal is printed, and the second MIGRATE tried all the same.
+            // An error here is printed, but `MIGRATE` is retried regardless.
             let _ = self.expect_set_slot(step.source, step.slot, "node", step.target).await;
         }
         match self.migrate(step, keys, busy).await {
@@ -263,7 +264,7 @@ impl<H: Host> Manager<'_, H> {
         Err(Stop::Failed)
     }
 
-    /// Keys that exist on both sides may be replaced only if their values are equal.
+    /// Fails if any key exists on both nodes with different values.
     async fn compare_values(&mut self, step: SlotMove, keys: &KeysReply) -> Result<(), Stop> {
         self.warn("*** Checking key values on both nodes...\n");
         let Ok(different) = self.different_keys(step, keys).await else {
@@ -288,7 +289,7 @@ impl<H: Host> Manager<'_, H> {
         ))
     }
 
-    /// The keys that both sides have with different values.
+    /// Returns the keys that exist on both nodes with different values.
     async fn different_keys<'k>(
         &mut self,
         step: SlotMove,
@@ -296,7 +297,7 @@ impl<H: Host> Manager<'_, H> {
     ) -> Result<Vec<&'k Vec<u8>>, Stop> {
         let mut command = args(["DEBUG", "DIGEST-VALUE"]);
         command.extend(keys.iter().cloned());
-        // Both are asked before either answer is looked at.
+        // redis-cli queries both nodes before checking either reply.
         let here = self.ask(step.source, command.clone()).await.ok_or(Stop::Failed)?;
         let there = self.ask(step.target, command).await.ok_or(Stop::Failed)?;
         let here = self.accept(step.source, Some(here));
@@ -311,8 +312,8 @@ impl<H: Host> Manager<'_, H> {
         Ok(keys.iter().zip(pairs).filter(|(_, pair)| differ(*pair)).map(|(key, _)| key).collect())
     }
 
-    /// Whether a node knows an owner of the slot among the loaded nodes. If it will not say, it is
-    /// taken to know one, and its error is printed.
+    /// Returns true if `node` maps the slot to one of the loaded nodes. An error reply is printed
+    /// and counts as true.
     pub(super) async fn is_served(&mut self, node: MemberIx, slot: Slot) -> bool {
         match self.ask(node, args(["CLUSTER", "SLOTS"])).await {
             Some(Reply::Error(error)) => {
@@ -335,7 +336,7 @@ fn key(reply: Reply) -> Option<Vec<u8>> {
     }
 }
 
-/// The master's id in a range of CLUSTER SLOTS, if the slot lies in that range.
+/// Returns the master's ID from a `CLUSTER SLOTS` entry if the entry contains `slot`.
 fn owner_in(range: &Reply, slot: Slot) -> Option<&str> {
     let Reply::Array(fields) = range else { return None };
     let [Reply::Int(first), Reply::Int(last), Reply::Array(master), ..] = fields.as_slice() else {

@@ -1,10 +1,10 @@
-//! Which slots of which nodes are moved: the plan of reshard and rebalance (cli §9.2).
+//! Selection of the slots that `reshard` and `rebalance` move (cli §9.2).
 
 use super::{Manager, MemberIx};
 use crate::admin::numbers::to_int;
 use sim_store::slot::Slot;
 
-/// One line of a plan.
+/// One entry in a reshard plan.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Planned {
     pub(super) source: MemberIx,
@@ -12,8 +12,9 @@ pub(super) struct Planned {
 }
 
 impl<H> Manager<'_, H> {
-    /// Takes `count` slots from the sources, from each in proportion to what it has. The biggest
-    /// source rounds up and the others down, so the plan may fall short but never exceeds `count`.
+    /// Selects `count` slots from the sources in proportion to their sizes. The largest source
+    /// rounds up and the others round down, so the plan may have fewer than `count` slots but never
+    /// more.
     pub(super) fn plan(&self, sources: &[MemberIx], count: i32) -> Vec<Planned> {
         let mut sorted = sources.to_vec();
         sorted.sort_by_key(|&source| std::cmp::Reverse(self[source].slot_count));

@@ -1,33 +1,34 @@
-//! Questions to the person, and how their answers are read (cli §2.9).
+//! Interactive prompts (cli §2.9).
 
 use super::{Host, Manager, Stop};
 use crate::admin::host::Echo;
 
 impl<H: Host> Manager<'_, H> {
-    /// Asks for a `yes`. Anything else declines.
+    /// Prompts for confirmation and returns true if the input is `yes`.
     pub(super) async fn confirm(&mut self, question: &str) -> bool {
         self.say(format!("{question} (type 'yes' to accept): "));
         self.read_yes().await
     }
 
-    /// Reads at most four bytes, of which the first three must be `yes`.
+    /// Reads up to four bytes and returns true if they start with `yes`.
     pub(super) async fn read_yes(&mut self) -> bool {
         self.host.read(4, Echo::Plain).await.starts_with(b"yes")
     }
 
-    /// Asks for a line of text with a single read of at most `limit` bytes. The last byte read is
-    /// taken for the newline. If it was none, the rest of the line is thrown away, together with
-    /// whatever else was there to be read.
+    /// Prompts for a line of text with a single read of up to `limit` bytes.
+    ///
+    /// The last byte is always dropped. If it is not a newline, the rest of the line is discarded
+    /// along with any other buffered input.
     pub(super) async fn ask_text(&mut self, question: &str, limit: usize) -> Result<String, Stop> {
         self.say(question);
         let mut answer = self.host.read(limit, Echo::Plain).await;
         match answer.pop() {
-            // The real tool asks again at once, without end.
+            // At EOF, redis-cli repeats the prompt in an infinite loop.
             None => return Err(Stop::AsksForEver(question.trim_end().to_owned())),
             Some(b'\n') => {}
             Some(_) => self.skip_line().await,
         }
-        // What stands behind a NUL byte is no part of a C string.
+        // redis-cli treats the input as a C string, so it ends at the first NUL.
         let end = answer.iter().position(|&byte| byte == 0).unwrap_or(answer.len());
         Ok(String::from_utf8_lossy(&answer[..end]).into_owned())
     }

@@ -1,4 +1,4 @@
-//! `rebalance`: slots flow from masters with too many to masters with too few (cli §10).
+//! The `rebalance` subcommand, which distributes slots across masters by weight (cli §10).
 
 use super::move_slot::{MovedBy, SlotMove};
 use super::plan::Planned;
@@ -12,7 +12,7 @@ use sim_store::slot::SLOTS;
 const REJECTS_MISSING_WEIGHT: Since = Since::redis(7, 0);
 
 impl<H: Host> Manager<'_, H> {
-    /// `rebalance host:port`
+    /// Runs `rebalance host:port`.
     pub(super) async fn rebalance(&mut self, arguments: &[String]) -> Result<(), Stop> {
         self.load_argument(arguments).await?;
         self.set_weights()?;
@@ -64,7 +64,8 @@ impl<H: Host> Manager<'_, H> {
         Ok(())
     }
 
-    /// The masters that take part. One without slots does so only on demand.
+    /// Returns the masters to rebalance. Masters without slots are only included with
+    /// `--cluster-use-empty-masters`.
     fn involved_masters(&mut self) -> Vec<MemberIx> {
         let use_empty = self.options.use_empty_masters;
         let mut involved = Vec::new();
@@ -81,14 +82,14 @@ impl<H: Host> Manager<'_, H> {
         involved
     }
 
-    /// Computes how many slots each node has too many. Says whether any node is over the threshold.
+    /// Computes each node's slot surplus. Returns true if any node exceeds the threshold.
     fn set_balances(&mut self, involved: &[MemberIx], total_weight: f32) -> bool {
         let threshold = self.options.threshold;
         let mut any_over = false;
         for &node in involved {
             let member = &mut self[node];
             let expected = to_int(f32::from(SLOTS) / total_weight * member.weight);
-            // Without any weight the numbers leave their range, as they do in the real tool.
+            // This overflows when the total weight is zero, as it does in redis-cli.
             member.balance = member.slot_count.wrapping_sub(expected);
             let over = if member.slot_count > 0 {
                 let share = 100.0 * f64::from(expected) / f64::from(member.slot_count);
@@ -101,8 +102,8 @@ impl<H: Host> Manager<'_, H> {
         any_over
     }
 
-    /// Rounding may leave more slots to give than to take: the nodes that take then take one more each, until the sum
-    /// is even.
+    /// Corrects for rounding by giving extra slots to the receiving nodes until the balances sum to
+    /// zero.
     fn level_balances(&mut self, involved: &[MemberIx]) {
         let balances = involved.iter().map(|&node| self[node].balance);
         let mut surplus = balances.fold(0_i32, i32::wrapping_add);
@@ -116,7 +117,7 @@ impl<H: Host> Manager<'_, H> {
         }
     }
 
-    /// Moves slots from the end of the sorted list to its start.
+    /// Moves slots from the nodes with the largest surplus to the nodes with the largest deficit.
     async fn flow(&mut self, sorted: &[MemberIx]) -> Result<(), Stop> {
         let at_once = !self.options.simulate && self.moves_at_once().await;
         let (mut to, mut from) = (0, sorted.len().saturating_sub(1));

@@ -1,4 +1,5 @@
-//! `reshard`: a plan, a question, and slot after slot (cli §9).
+//! The `reshard` subcommand, which builds a plan, asks for confirmation and moves the slots (cli
+//! §9).
 
 use super::move_slot::{MovedBy, SlotMove};
 use super::plan::Planned;
@@ -12,19 +13,19 @@ const ASK_SOURCES: &str = "Please enter all the source node IDs.\n  \
     Type 'all' to use all the nodes as source nodes for the hash slots.\n  \
     Type 'done' once you entered all the source nodes IDs.\n";
 
-/// What a word in the list of sources stands for.
+/// A parsed entry in the list of source nodes.
 enum ReshardSource {
     Node(MemberIx),
     All,
-    /// The target itself: told so, and skipped.
+    /// The target node, which is skipped with an error message.
     Skipped,
 }
 
 impl<H: Host> Manager<'_, H> {
-    /// `reshard host:port`
+    /// Runs `reshard host:port`.
     pub(super) async fn reshard(&mut self, arguments: &[String]) -> Result<(), Stop> {
         self.load_argument(arguments).await?;
-        // What counts is the number of errors, not the verdict.
+        // redis-cli ignores the result of the check and only looks at the error count.
         match self.check_cluster(true).await {
             Ok(()) | Err(Stop::Failed) => {}
             Err(stop) => return Err(stop),
@@ -51,7 +52,7 @@ impl<H: Host> Manager<'_, H> {
             return self.carry_out_at_once(&sources, target, &plan).await;
         }
         if self.release.has(MOVES_SLOT_RANGES) {
-            // A failure does not change the exit code.
+            // valkey-cli exits with status 0 even if a move fails.
             return self.apply_table(&plan, target, MovedBy::Reshard).await.map(drop);
         }
         for Planned { source, slot } in plan {
@@ -67,7 +68,7 @@ impl<H: Host> Manager<'_, H> {
         Ok(())
     }
 
-    /// One task for each source.
+    /// Executes the plan with one atomic migration task per source.
     async fn carry_out_at_once(
         &mut self,
         sources: &[MemberIx],
@@ -109,7 +110,7 @@ impl<H: Host> Manager<'_, H> {
         self.master_named(&name)
     }
 
-    /// The master with this id; there is no second try if there is none.
+    /// Looks up a master by ID. An unknown ID fails the command instead of prompting again.
     fn master_named(&mut self, name: &str) -> Result<MemberIx, Stop> {
         match self.by_name(name) {
             Some(node) if !self[node].flags.slave => Ok(node),
@@ -125,7 +126,7 @@ impl<H: Host> Manager<'_, H> {
     async fn ask_sources(&mut self, target: MemberIx) -> Result<Vec<MemberIx>, Stop> {
         let mut sources = Vec::new();
         if let Some(list) = &self.options.from {
-            // What stands behind the last comma counts only if there is something.
+            // A trailing comma does not produce an empty entry.
             for word in list.split_inclusive(',') {
                 let word = word.strip_suffix(',').unwrap_or(word);
                 match self.source_named(word, target)? {

@@ -1,4 +1,4 @@
-//! `set-timeout`: cluster-node-timeout on every node (cli §14).
+//! The `set-timeout` subcommand, which sets `cluster-node-timeout` on every node (cli §14).
 
 use super::{Host, Manager, MemberIx, Stop};
 use crate::admin::numbers::atoi;
@@ -8,7 +8,7 @@ use sim_store::rules::Since;
 const FIXES_TIMEOUT_TYPO: Since = Since::redis(7, 0);
 
 impl<H: Host> Manager<'_, H> {
-    /// `set-timeout host:port milliseconds`
+    /// Runs `set-timeout host:port milliseconds`.
     pub(super) async fn set_timeout(&mut self, arguments: &[String]) -> Result<(), Stop> {
         let address = self.address_argument(&arguments[..1])?;
         let timeout = atoi(&arguments[1]);
@@ -46,7 +46,8 @@ impl<H: Host> Manager<'_, H> {
         self.try_command(node, args(["CONFIG", "REWRITE"])).await
     }
 
-    /// The error is the node's text; there is none if the connection was lost.
+    /// Sends a command and returns its error reply, if any. A lost connection yields an empty
+    /// error.
     async fn try_command(&mut self, node: MemberIx, command: Args) -> Result<(), String> {
         match self.ask(node, command).await {
             Some(Reply::Error(text)) => Err(text),

@@ -1,5 +1,5 @@
-//! How valkey-cli 9.1 carries out a plan: source by source, with a `#` for each slot; and with
-//! `--cluster-use-atomic-slot-migration` all slots of a source at once.
+//! Execution of a reshard plan in valkey-cli 9.1, which works one source at a time and prints a `#`
+//! per slot. With `--cluster-use-atomic-slot-migration`, each source's slots move atomically.
 
 use super::load::text_of;
 use super::move_slot::{MovedBy, SlotMove};
@@ -12,16 +12,16 @@ use sim_store::time::Span;
 /// How often the tool asks how far a migration is.
 const BETWEEN_LOOKS: Span = Span::millis(100);
 
-/// The slots that one source gives.
+/// The slots to move from one source.
 pub(super) struct Batch {
     pub(super) source: MemberIx,
     slots: SlotSet,
 }
 
 impl Batch {
-    /// The slots of a plan by their sources.
+    /// Splits a plan into one batch per source.
     pub(super) fn all(plan: &[Planned]) -> Vec<Batch> {
-        // A source that is named twice gives its first slots twice.
+        // A source that is listed twice appears twice in the plan, with the same slots.
         let parts = plan.chunk_by(|one, next| one.source == next.source && one.slot < next.slot);
         let batch = |part: &[Planned]| Batch {
             source: part[0].source,
@@ -30,7 +30,7 @@ impl Batch {
         parts.map(batch).collect()
     }
 
-    /// `0-4 100-199`
+    /// Formats the slots as ranges, such as `0-4 100-199`.
     pub(super) fn ranges(&self) -> String {
         let ranges = self.slots.runs().map(|(first, last)| format!("{first}-{last}"));
         ranges.collect::<Vec<_>>().join(" ")
@@ -38,7 +38,7 @@ impl Batch {
 }
 
 impl<H: Host> Manager<'_, H> {
-    /// Moves the slots of a plan. Says whether all were moved; why not is printed.
+    /// Moves the slots in a plan. Prints an error and returns false if a move fails.
     pub(super) async fn apply_table(
         &mut self,
         plan: &[Planned],
@@ -73,7 +73,7 @@ impl<H: Host> Manager<'_, H> {
         Ok(true)
     }
 
-    /// Lets the source hand its slots over with all their keys, and waits until it has. The error is why it did not.
+    /// Starts an atomic migration with `CLUSTER MIGRATESLOTS` and waits for it to finish.
     async fn export(
         &mut self,
         batch: &Batch,
@@ -126,7 +126,7 @@ impl<H: Host> Manager<'_, H> {
     }
 }
 
-/// The text behind a name in an array of names and values; empty if there is none.
+/// Looks up a field in a flat array of names and values. Returns an empty string if it is missing.
 fn field<'r>(fields: &'r Reply, name: &str) -> &'r str {
     let Reply::Array(fields) = fields else { return "" };
     let mut pairs = fields.chunks_exact(2);

@@ -1,4 +1,4 @@
-//! Whether a node may join a cluster: it runs in cluster mode and is empty (cli §5.1).
+//! Checks that a node is in cluster mode and empty before it joins a cluster (cli §5.1).
 
 use super::load::text_of;
 use super::{Host, Manager, MemberIx, Stop};
@@ -9,8 +9,7 @@ const NOT_EMPTY: &str = "is not empty. Either the node already knows other nodes
     CLUSTER NODES) or contains some key in database 0.";
 
 impl<H: Host> Manager<'_, H> {
-    /// Looks at a node that shall join, over a connection that is open. Prints what speaks against
-    /// it.
+    /// Checks that a connected node can join a cluster, and prints an error if it cannot.
     pub(super) async fn vet(&mut self, node: MemberIx) -> Result<(), Stop> {
         self.require_cluster_mode(node).await?;
         let reply = self.demand(node, args(["CLUSTER", "NODES"])).await?;
@@ -18,7 +17,6 @@ impl<H: Host> Manager<'_, H> {
         self.require_empty(node).await
     }
 
-    /// The node must run in cluster mode.
     pub(super) async fn require_cluster_mode(&mut self, node: MemberIx) -> Result<(), Stop> {
         let objection = match self.ask(node, args(["INFO"])).await {
             Some(Reply::Error(text)) => text,
@@ -53,7 +51,7 @@ impl<H: Host> Manager<'_, H> {
     }
 }
 
-/// A number from INFO or CLUSTER INFO; a field that is not there counts as zero.
+/// Parses an integer field from `INFO` or `CLUSTER INFO`. A missing field counts as zero.
 pub(super) fn info_field(info: &str, name: &str) -> i64 {
     let value = info.split_once(&format!("{name}:")).map(|(_, after)| after);
     value.map_or(0, |value| strtol(value).0)

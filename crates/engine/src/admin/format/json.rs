@@ -1,13 +1,13 @@
-//! `--json` and `--quoted-json`, which came with redis-cli 7.0.
+//! The `--json` and `--quoted-json` output modes, added in redis-cli 7.0.
 
 use sim_store::resp3::Reply;
 
-/// What stands for bytes that JSON cannot have in a string.
+/// The escaping style for JSON strings.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Strings {
-    /// Only control characters are replaced: `--json`.
+    /// Standard JSON escaping that leaves non-ASCII bytes unchanged (`--json`).
     Unicode,
-    /// All but ASCII is replaced as in other formats, with another backslash: `--quoted-json`.
+    /// redis-cli's usual quoting, with each backslash doubled (`--quoted-json`).
     Quoted,
 }
 
@@ -53,7 +53,7 @@ pub(super) fn push(reply: &Reply, strings: Strings, text: &mut Vec<u8>) {
     }
 }
 
-/// Names are always strings.
+/// Appends an object key, adding quotes if the reply is not a string.
 fn push_name(name: &Reply, strings: Strings, text: &mut Vec<u8>) {
     let mut own = Vec::new();
     push(name, strings, &mut own);

@@ -1,4 +1,4 @@
-//! Sending commands: connections, redirections, replies (cli §18.3, cli §18.5).
+//! Connection handling and redirection for the plain client (cli §18.3, cli §18.5).
 
 use super::{HELP, If, SendResult, Session};
 use crate::admin::host::{Address, Connection, ConnectionLoss, Host, Lost};
@@ -13,8 +13,8 @@ const REPORTS_FAILED_HELLO: Since = Since::redis(7, 0);
 const FOLLOWS_ASK: Since = Since::redis(7, 0);
 
 impl<H: Host> Session<'_, H> {
-    /// Sends a command until it was answered by a server that does not redirect it. A lost
-    /// connection is opened again once (cli §18.5).
+    /// Sends a command, following redirections and reconnecting once if the connection is lost (cli
+    /// §18.5).
     pub(super) async fn issue(
         &mut self,
         words: &[Vec<u8>],
@@ -38,7 +38,7 @@ impl<H: Host> Session<'_, H> {
         }
     }
 
-    /// Opens a connection and introduces itself there.
+    /// Opens and initialises a connection. Returns true on success.
     pub(super) async fn connect(&mut self, condition: If) -> bool {
         if let Some(old) = self.connection {
             if condition == If::Missing {
@@ -64,8 +64,8 @@ impl<H: Host> Session<'_, H> {
         }
     }
 
-    /// The error is the place and what the operating system said. There are no Unix sockets here,
-    /// so none is ever found; after a redirection `-s` no longer counts.
+    /// Opens a connection, returning the address and OS error message on failure. Unix sockets are
+    /// not simulated, so `-s` always fails, except that it is ignored after a redirection.
     async fn open(&mut self) -> Result<Connection, String> {
         if let Some(path) = &self.options.socket
             && !(self.options.follow_redirections && self.redirected)
@@ -76,8 +76,8 @@ impl<H: Host> Session<'_, H> {
         self.host.connect(&address).await.map_err(|error| format!("{address}: {error}"))
     }
 
-    /// AUTH and SELECT. A refused password is only worth a warning, a refused database is an error
-    /// without a word.
+    /// Sends `AUTH`, `SELECT` and `HELLO` as needed. A failed `AUTH` only prints a warning, while a
+    /// failed `SELECT` silently fails the connection.
     async fn introduce(&mut self, connection: Connection) -> Result<bool, Lost> {
         if let Some(command) = self.options.credentials.auth_command()
             && let Reply::Error(_) = self.host.call(connection, command).await?
@@ -110,11 +110,12 @@ impl<H: Host> Session<'_, H> {
         Ok(reply.error().is_none())
     }
 
-    /// Sends a command `repeat` times and prints each reply, unless one of them redirects it.
+    /// Sends a command `repeat` times and prints each reply, stopping early on a redirection.
     async fn send(&mut self, words: &[Vec<u8>], repeat: i64) -> Result<SendResult, Stop> {
         let name = lowercase(words, 0);
         if matches!(name.as_str(), "help" | "?") {
-            // Without the table of all commands no name is known, which prints an empty line.
+            // The command table is not modelled, so every topic is unknown and prints an empty
+            // line.
             self.print(if words.len() == 1 { HELP } else { "\r\n" });
             return Ok(SendResult::Done);
         }
@@ -140,10 +141,10 @@ impl<H: Host> Session<'_, H> {
         Ok(SendResult::Done)
     }
 
-    /// Sends a command once and deals with its reply.
+    /// Sends a command once and handles its reply.
     async fn ask(&mut self, connection: Connection, words: &[Vec<u8>]) -> Result<SendResult, Stop> {
         if std::mem::take(&mut self.asks) {
-            // What is answered to that is not looked at.
+            // The reply to ASKING is ignored.
             let _ = self.host.call(connection, args(["ASKING"])).await;
         }
         let Ok(reply) = self.host.call_typed(connection, words.to_vec()).await else {
@@ -180,7 +181,7 @@ impl<H: Host> Session<'_, H> {
         Err(Stop::exit(1))
     }
 
-    /// From now on talks to the server that `MOVED <slot> <host>:<port>` names.
+    /// Switches to the server named in a `MOVED` or `ASK` error.
     fn redirect(&mut self, error: &str) {
         let mut words = error.splitn(3, ' ').skip(1);
         let slot = atoi(words.next().unwrap_or_default());
@@ -194,7 +195,7 @@ impl<H: Host> Session<'_, H> {
         self.redirected = true;
     }
 
-    /// Remembers what the prompt shows: the database and whether a transaction is open.
+    /// Tracks the selected database and the transaction state, which appear in the prompt.
     async fn note_state(&mut self, name: &str, words: &[Vec<u8>]) {
         let refused = self.last_reply_was_error;
         match (name, words.len(), self.transaction) {
@@ -222,7 +223,8 @@ impl<H: Host> Session<'_, H> {
     }
 }
 
-/// Whether redis-cli can send a command of this name here: it does not wait for messages that it has not asked for.
+/// Returns false for commands such as `MONITOR` and `SUBSCRIBE`, whose streaming replies are not
+/// simulated.
 #[must_use]
 pub fn is_simulated(name: &str) -> bool {
     const LISTENING: [&str; 5] = ["monitor", "subscribe", "psubscribe", "sync", "psync"];
@@ -236,7 +238,7 @@ fn lowercase(words: &[Vec<u8>], index: usize) -> String {
         .unwrap_or_default()
 }
 
-/// Whether the reply to this command is printed as it is in every format (cli §18.2).
+/// Returns true if this command's reply is printed raw in every output mode (cli §18.2).
 fn is_verbatim(words: &[Vec<u8>]) -> bool {
     let second = lowercase(words, 1);
     match (lowercase(words, 0).as_str(), second.as_str()) {

@@ -1,8 +1,9 @@
-//! The plain client: one command, a dialogue at a terminal, or lines from a pipe (cli §18).
+//! The plain client, which runs a single command, a REPL or commands from a pipe (cli §18).
 //!
-//! With `-c` it follows `MOVED` and stays where it was sent. `ASK` is followed since 7.0 only; 6.2.3 compares the whole
-//! reply with that word, and prints it like any other error (cli §18.3). A connection that was lost is
-//! noticed at the next command, which is silently sent once more over a new one (cli §18.5).
+//! With `-c`, the client follows `MOVED` and stays connected to the new node. `ASK` is only
+//! followed from 7.0, because 6.2.3 compares the whole reply with "ASK" and so prints it as an
+//! ordinary error (cli §18.3). A lost connection is detected at the next command, which is silently
+//! retried once on a new connection (cli §18.5).
 
 mod exchange;
 
@@ -16,7 +17,7 @@ use crate::admin::{Shell, Stop};
 use crate::codec::split_args;
 use sim_store::resp::{Args, args};
 
-/// A command that takes at least this long has its time printed (cli §18.4).
+/// The latency at which the REPL starts printing a command's elapsed time (cli §18.4).
 const SLOW_MS: i64 = 500;
 
 const HELP: &str = "redis-cli 6.2.3\n\
@@ -31,7 +32,6 @@ To set redis-cli preferences:\n\
 \x20     \":set nohints\" disable online hints\n\
 Set your preferences in ~/.redisclirc\n";
 
-/// Runs the plain client to its end.
 pub(super) async fn run<H: Host>(
     host: &mut H,
     shell: &Shell,
@@ -56,29 +56,29 @@ struct Session<'a, H> {
     release: ToolRelease,
     connection: Option<Connection>,
     database: i32,
-    /// Inside MULTI, the database that was selected when it began.
+    /// Inside `MULTI`, the database that was selected when the transaction began.
     transaction: Option<i32>,
-    /// In a dialogue or fed from a pipe: redirections are announced, lost connections repaired.
+    /// Whether commands come from stdin. If so, redirections are printed and lost connections are
+    /// reopened.
     interactive: bool,
-    /// The last reply was a redirection: the command has to be sent again.
+    /// Whether the last reply was a redirection, so the command must be resent.
     redirected: bool,
-    /// ASKING has to be sent before it.
+    /// Whether to send `ASKING` before the next command.
     asks: bool,
-    /// SHUTDOWN was sent, so a lost connection is no error.
+    /// Whether `SHUTDOWN` was sent, in which case a lost connection is expected.
     shutting_down: bool,
     last_reply_was_error: bool,
 }
 
-/// When to open a connection. Only a forced attempt reports that it failed.
+/// When to open a connection. Failures are only reported for forced attempts.
 #[derive(Clone, Copy, PartialEq)]
 enum If {
-    /// If there is none.
+    /// Connect only if there is no connection.
     Missing,
-    /// In any case; one that is there is given up first.
+    /// Always connect, closing any existing connection first.
     Forced,
 }
 
-/// Whether a command found its way to a server.
 #[derive(Clone, Copy, PartialEq)]
 enum SendResult {
     Done,
@@ -143,7 +143,7 @@ impl<'a, H: Host> Session<'a, H> {
     }
 
     async fn converse(&mut self, shell: &Shell) -> Result<(), Stop> {
-        // The client asks what commands there are, for its hints; the answer is not printed.
+        // redis-cli fetches the command table for its hints and does not print the reply.
         if self.connect(If::Missing).await
             && let Some(connection) = self.connection
         {
@@ -179,7 +179,7 @@ impl<'a, H: Host> Session<'a, H> {
         format!("{place}{database}{transaction}> ")
     }
 
-    /// Does what a typed line says.
+    /// Executes one line of REPL input.
     async fn obey(&mut self, line: &[u8]) -> Result<(), Stop> {
         let Some(words) = split_args(line) else {
             self.print("Invalid argument(s)\n");
@@ -187,7 +187,7 @@ impl<'a, H: Host> Session<'a, H> {
         };
         let Some(first) = words.first() else { return Ok(()) };
         let first = String::from_utf8_lossy(first).to_ascii_lowercase();
-        // A number in front of a command says how often it is sent.
+        // A leading number is a repeat count.
         let (repeat, command) = match strtol(&first) {
             (count, "") if words.len() > 1 => (count, &words[1..]),
             _ => (1, &words[..]),
@@ -222,7 +222,7 @@ impl<'a, H: Host> Session<'a, H> {
         }
     }
 
-    /// Sends a typed command and prints how long it took, if that was long (cli §18.4).
+    /// Sends a REPL command and prints the elapsed time if it was slow (cli §18.4).
     async fn issue_timed(&mut self, words: &[Vec<u8>], repeat: i64) -> Result<(), Stop> {
         let start = self.host.now().millis();
         self.issue(words, repeat).await?;
@@ -234,14 +234,14 @@ impl<'a, H: Host> Session<'a, H> {
     }
 }
 
-/// Standard input, line by line.
+/// A line reader for stdin.
 #[derive(Default)]
 struct LineInput {
     read: Vec<u8>,
 }
 
 impl LineInput {
-    /// The next line without its end; `None` at the end of input.
+    /// Returns the next line without its newline, or `None` at EOF.
     async fn next_line<H: Host>(&mut self, host: &mut H) -> Option<Vec<u8>> {
         loop {
             if let Some(end) = self.read.iter().position(|&byte| byte == b'\n') {
@@ -260,7 +260,7 @@ impl LineInput {
     }
 }
 
-/// The single word that a quoted text stands for.
+/// Unquotes an argument, returning `None` unless it parses as exactly one word.
 fn unquote(word: &[u8]) -> Option<Vec<u8>> {
     let mut words = split_args(word)?;
     if words.len() == 1 { words.pop() } else { None }

@@ -1,14 +1,15 @@
-//! Time for tools alone, in a world without a [`Stage`](crate::stage::Stage).
+//! Running tools without a [`Stage`](crate::stage::Stage).
 //!
-//! Worlds of other programs than Redis have no stage, and older programs know none.
+//! This is needed for worlds that run a program other than Redis, and for callers that predate
+//! `Stage`.
 
 use crate::admin::tools::{Status, ToolNo, Tools};
 use crate::world::{BudgetSpent, Program, World};
 use sim_store::time::Time;
 
 impl Tools {
-    /// Lets the next thing happen, and everything that the tools do because of it. Says whether there was anything
-    /// until `limit`; if not, it is `limit` now.
+    /// Processes the next event and resumes any tools it unblocks. If nothing is due by `limit`,
+    /// advances the clock to `limit` and returns false.
     fn step<P: Program>(&mut self, world: &mut World<P>, limit: Time) -> Result<bool, BudgetSpent> {
         let wake = self.next_wake().filter(|wake| *wake <= limit);
         let happened = world.step_or_pass(wake.unwrap_or(limit))?;
@@ -19,17 +20,17 @@ impl Tools {
         Ok(happened || wake.is_some())
     }
 
-    /// Lets time pass for the world and all tools.
+    /// Runs the world and all tools until `time`.
     ///
     /// # Errors
-    /// When the world's budget of events is used up.
+    /// Returns an error if the event budget is exhausted.
     #[doc(hidden)]
     pub fn run_until<P: Program>(
         &mut self,
         world: &mut World<P>,
         time: Time,
     ) -> Result<(), BudgetSpent> {
-        // Nothing that happens concerns tools that are over.
+        // With no running tools, there is no need to step event by event.
         if !self.are_at_work() {
             return world.run_until(time);
         }
@@ -37,10 +38,10 @@ impl Tools {
         Ok(())
     }
 
-    /// Lets time pass until a tool is over or waits for input, but not beyond `limit`. Says where it stands then.
+    /// Runs until a tool terminates or waits for input, or until `limit`, and returns its status.
     ///
     /// # Errors
-    /// When the world's budget of events is used up.
+    /// Returns an error if the event budget is exhausted.
     #[doc(hidden)]
     pub fn run_tool<P: Program>(
         &mut self,

@@ -1,8 +1,8 @@
-//! The desk between a tool and the host that runs it.
+//! The mailbox between a tool's future and the code that drives it.
 //!
-//! A tool never touches the world. It puts a request on its desk and is suspended; the host carries the request out,
-//! puts the answer there, and lets the tool go on. So a tool may die between any two of its steps, and any number of
-//! tools can be under way at once.
+//! A tool never accesses the world directly. It posts a request and suspends; the driver executes
+//! the request, posts the response and resumes it. This lets many tools run concurrently and lets
+//! any of them be killed between two requests.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -20,7 +20,7 @@ use sim_store::rng::{Purpose, Seed, Stream};
 use sim_store::rules::version::Release;
 use sim_store::time::{Span, Time, Wall};
 
-/// What a tool waits for.
+/// A blocking operation requested by a tool.
 #[derive(Debug)]
 pub(super) enum Request {
     Connect(Address),
@@ -29,7 +29,7 @@ pub(super) enum Request {
     Read { limit: usize, echo: Echo },
 }
 
-/// What has become of a request.
+/// The result of a `Request`.
 #[derive(Debug)]
 pub(super) enum RequestFate {
     Connected(Result<Connection, String>),
@@ -40,10 +40,9 @@ pub(super) enum RequestFate {
     Read(InputPiece),
 }
 
-/// What a tool and its runner share.
+/// The state shared between a tool and its driver.
 #[derive(Debug)]
 pub(super) struct Desk {
-    /// The release of the tool.
     release: Release,
     now: Time,
     wall: Wall,
@@ -52,7 +51,8 @@ pub(super) struct Desk {
     pub(super) printed: Vec<Printed>,
     pub(super) stdin: Stdin,
     pub(super) files: BTreeMap<String, Vec<u8>>,
-    /// How connections were lost that the other side has not closed.
+    /// The reason for each lost connection. Connections that the peer closed normally have no
+    /// entry.
     pub(super) losses: BTreeMap<Connection, ConnectionLoss>,
     /// Connections that the tool has closed.
     closed: Vec<Connection>,
@@ -78,12 +78,12 @@ impl Desk {
         }
     }
 
-    /// What the tool finds when it goes on.
+    /// Sets the time and the response that the tool will see when it resumes.
     pub(super) fn admit(&mut self, now: Time, wall: Wall, answer: Option<RequestFate>) {
         (self.now, self.wall, self.answer) = (now, wall, answer);
     }
 
-    /// What the tool has left on its desk: connections to close, and what it waits for.
+    /// Takes the connections that the tool has closed and its pending request.
     pub(super) fn collect(&mut self) -> (Vec<Connection>, Option<Request>) {
         (std::mem::take(&mut self.closed), self.request.take())
     }
@@ -96,7 +96,7 @@ impl Desk {
         }
     }
 
-    /// Whether a line was printed, and since then nothing that begins with `next`.
+    /// Returns true if `line` has been printed and `next` has not been printed since.
     pub(super) fn is_behind(&self, line: &str, next: &str) -> bool {
         let pieces =
             self.printed.iter().rev().map(|printed| String::from_utf8_lossy(&printed.text));
@@ -111,7 +111,8 @@ impl Desk {
         false
     }
 
-    /// What stands on the line that the tool has begun: the question, if it waits for an answer.
+    /// Returns the output after the last newline, which is the prompt if the tool is waiting for
+    /// input.
     pub(super) fn unfinished_line(&self) -> String {
         let mut line = Vec::new();
         for printed in self.printed.iter().rev() {
@@ -125,7 +126,7 @@ impl Desk {
     }
 }
 
-/// The tool's side of the desk.
+/// A `Host` that forwards requests through the mailbox.
 #[derive(Debug)]
 pub(super) struct DeskHost(pub(super) Rc<RefCell<Desk>>);
 
@@ -148,7 +149,7 @@ impl Host for DeskHost {
     async fn connect(&mut self, to: &Address) -> Result<Connection, String> {
         match self.ask(Request::Connect(to.clone())).await {
             RequestFate::Connected(outcome) => outcome,
-            other => unreachable!("a connection was asked for, not {other:?}"),
+            other => unreachable!("expected a connection, got {other:?}"),
         }
     }
 
@@ -156,7 +157,7 @@ impl Host for DeskHost {
         match self.ask(Request::Call(connection, command)).await {
             RequestFate::Replied(outcome) => outcome,
             RequestFate::RepliedTyped(reply) => Ok(reply.into_resp2()),
-            other => unreachable!("a reply was asked for, not {other:?}"),
+            other => unreachable!("expected a reply, got {other:?}"),
         }
     }
 
@@ -168,7 +169,7 @@ impl Host for DeskHost {
         match self.ask(Request::Call(connection, command)).await {
             RequestFate::Replied(outcome) => outcome.map(Into::into),
             RequestFate::RepliedTyped(reply) => Ok(reply),
-            other => unreachable!("a reply was asked for, not {other:?}"),
+            other => unreachable!("expected a reply, got {other:?}"),
         }
     }
 
@@ -204,7 +205,7 @@ impl Host for DeskHost {
                 }
                 piece.bytes
             }
-            other => unreachable!("input was asked for, not {other:?}"),
+            other => unreachable!("expected input, got {other:?}"),
         }
     }
 

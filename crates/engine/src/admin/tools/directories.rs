@@ -1,17 +1,16 @@
-//! Which directories there are on the machine where redis-cli runs: those of any Unix in which people keep files. No
-//! others can be made.
+//! The directory tree on the machine that runs redis-cli. It is a fixed set of standard Unix
+//! directories.
 
-/// They, sorted. The root is not listed.
+/// The existing directories in sorted order, excluding the root.
 const DIRECTORIES: [&str; 9] =
     ["/home", "/media", "/mnt", "/opt", "/root", "/srv", "/tmp", "/var", "/var/tmp"];
 
-/// The one that the tool is started in.
 const WORKING_DIRECTORY: &str = "/root";
 
-/// Why a file cannot be created, in the words of the operating system.
+/// Checks that a file can be created at `path`, returning the OS error message if not.
 pub(super) fn create(path: &str) -> Result<(), String> {
     let (directory, name) = path.rsplit_once('/').map_or((".", path), |(directory, name)| {
-        // What stands before the slash of `/name` is the root.
+        // The parent of `/name` is the root.
         (if directory.is_empty() { "/" } else { directory }, name)
     });
     if path.is_empty() || !exists(directory) {
@@ -24,7 +23,7 @@ pub(super) fn create(path: &str) -> Result<(), String> {
     }
 }
 
-/// Whether a path leads to a directory, over directories alone.
+/// Returns true if every component of `path` is an existing directory.
 fn exists(path: &str) -> bool {
     let mut at = if path.starts_with('/') { String::new() } else { WORKING_DIRECTORY.to_owned() };
     for name in path.split('/') {

@@ -1,8 +1,8 @@
-//! What the kernel under a tool does to find out whether the other machine is still there.
+//! TCP keepalive for redis-cli's connections.
 //!
-//! redis-cli asks for a keepalive of 15 s on each connection. Linux then probes a connection on which
-//! nothing was heard for 15 s, every 5 s, and gives it up 5 s after the third probe without an answer.
-//! While something sent was not acknowledged, it is sent again instead, with growing pauses.
+//! redis-cli enables a 15 s keepalive on each connection. Linux probes after 15 s of idle time,
+//! repeats every 5 s, and drops the connection 5 s after the third unanswered probe. While data is
+//! unacknowledged, it retransmits with exponential backoff instead.
 
 use crate::admin::host::ConnectionLoss;
 use crate::network::Probe;
@@ -13,40 +13,38 @@ const IDLE: Span = Span::secs(15);
 const PAUSE: Span = Span::secs(5);
 const PROBES: u32 = 3;
 
-/// How long Linux goes on sending something again that is never acknowledged: 15 times
-/// (`tcp_retries2`).
+/// How long Linux retransmits unacknowledged data with the default `tcp_retries2` of 15.
 const RETRANSMITS_FOR: Span = Span::millis(924_600);
 
-/// When a request of `sent` that was not acknowledged is sent again at or after `now`.
+/// Returns the first retransmission time at or after `now` for data first sent at `sent`.
 fn sends_again(sent: Time, now: Time) -> Time {
     let (wheel, segments) = (TimerWheel::default(), Segments::One);
     Resending { wheel, back_off: true, segments }.next(sent, now)
 }
 
-/// How one connection is watched over.
+/// The keepalive timer of one connection.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Keepalive {
     next: Time,
     silence: KeepaliveState,
-    /// How the connection was lost.
     lost: Option<ConnectionLoss>,
 }
 
 #[derive(Debug, Clone, Copy)]
 enum KeepaliveState {
-    /// So many probes were not answered.
+    /// The number of consecutive unanswered probes.
     Probes(u32),
-    /// What was sent then was not acknowledged.
+    /// Data sent at this time is still unacknowledged.
     Request(Time),
 }
 
 impl Keepalive {
-    /// Something came from the other side.
+    /// Returns the state of a connection that has just received data.
     pub(super) fn heard(now: Time) -> Keepalive {
         Keepalive { next: now + IDLE, silence: KeepaliveState::Probes(0), lost: None }
     }
 
-    /// Something is sent, which gets there or not.
+    /// Records outgoing data, starting the retransmission timer if it is not acknowledged.
     pub(super) fn sent(&mut self, now: Time, probe: Probe) {
         if probe != Probe::Answered && self.lost.is_none() {
             self.silence = KeepaliveState::Request(now);
@@ -54,7 +52,7 @@ impl Keepalive {
         }
     }
 
-    /// When the kernel sends something of its own accord.
+    /// Returns the time of the next probe or retransmission.
     pub(super) fn next(&self) -> Time {
         self.next
     }
@@ -63,8 +61,8 @@ impl Keepalive {
         self.lost
     }
 
-    /// The kernel sends something of its own accord, and this becomes of it. `awaits_reply` says
-    /// whether the tool reads meanwhile.
+    /// Records the result of a probe or retransmission. `awaits_reply` selects the error that a
+    /// timeout reports.
     pub(super) fn probed(&mut self, now: Time, probe: Probe, awaits_reply: bool) {
         let timed_out =
             if awaits_reply { ConnectionLoss::NoReply } else { ConnectionLoss::TimedOut };
@@ -92,7 +90,7 @@ impl Keepalive {
 mod tests {
     use super::*;
 
-    /// When a connection is given up on which nothing is heard any more from `silent` on.
+    /// Returns when and how a connection is lost if the peer stops responding at `silent`.
     fn given_up(mut watch: Keepalive, silent: Time) -> (Time, ConnectionLoss) {
         loop {
             let now = watch.next();

@@ -1,8 +1,8 @@
-//! `redis-cli` at work on a virtual cluster: any number of runs at the same time.
+//! Concurrent `redis-cli` processes running against a simulated cluster.
 //!
-//! A tool itself takes no time; what takes time are its requests and its sleeps. Like clients, tools live outside
-//! the simulated machines. A [`Stage`](crate::stage::Stage) lets time pass for them and the world, and tells them what
-//! their clients experience.
+//! Only a tool's requests and sleeps take virtual time. Like other clients, tools run outside the
+//! simulated machines. A [`Stage`](crate::stage::Stage) advances them together with the world and
+//! delivers their connection events.
 
 mod alone;
 mod desk;
@@ -31,101 +31,93 @@ use sim_store::time::Time;
 use tool::Tool;
 pub use tool::resolve;
 
-/// How `redis-cli` is started.
+/// The arguments and environment for starting `redis-cli`.
 #[derive(Debug, Clone, Default)]
 pub struct Invocation {
-    /// The words behind the program's name.
+    /// The arguments, excluding the program name.
     pub words: Vec<String>,
-    /// What it finds around it.
     pub shell: Shell,
-    /// What is typed, or waits in the pipe, from the start.
+    /// The lines that are already available on stdin at startup.
     pub typed: Vec<String>,
-    /// The tool is killed (SIGKILL) as soon as it has sent its request of this number. It reads no
-    /// reply to it; the server still gets it, and behind it the end of the connection, as of every
-    /// other connection that was open. What counts is what recordings of the wire list: every
-    /// command, and neither connections nor sleeps.
+    /// Kills the process with SIGKILL right after it sends this many commands. The server still
+    /// receives the last command, and then sees all of the process's connections close. Connects
+    /// and sleeps are not counted, matching wire captures.
     pub dies_after: Option<NonZeroU32>,
 }
 
-/// A piece of what can be seen at a tool's terminal.
+/// A chunk of terminal output.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Printed {
-    /// When it appeared.
     pub at: Time,
-    /// Where it came from.
     pub source: TextSource,
-    /// The bytes.
     pub text: Vec<u8>,
 }
 
-/// Where text at a terminal comes from.
+/// The origin of a chunk of terminal output.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum TextSource {
-    /// The tool's standard output.
     Stdout,
-    /// The tool's standard error.
     Stderr,
-    /// The person in front of it.
+    /// Echoed user input.
     Typed,
 }
 
-/// Where a tool stands.
+/// The state of a `redis-cli` process.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Status {
-    /// It waits for a server or sleeps.
+    /// The process is waiting for a server or sleeping.
     Running,
-    /// It waits for a line to be typed.
+    /// The process is waiting for input.
     Asks {
-        /// The question, or the prompt.
         question: String,
     },
-    /// It ended by itself.
+    /// The process exited.
     Ended(ExitCode),
-    /// It was interrupted, or killed after as many requests as it was to send.
+    /// The process was interrupted, or killed on reaching its request limit.
     Interrupted,
-    /// It has got to something that cannot be simulated.
+    /// The process reached behaviour that is not simulated.
     Stuck(Stuck),
 }
 
 impl Status {
-    /// Whether anything may still come of it.
+    /// Returns true if the process has not terminated.
     #[must_use]
     pub fn is_alive(&self) -> bool {
         matches!(self, Status::Running | Status::Asks { .. })
     }
 }
 
-/// What keeps a running tool from going on.
+/// The operation that a running tool is blocked on.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Awaited {
-    /// A server has not accepted its connection.
+    /// Connecting to a server.
     Connection(Address),
-    /// This was not answered.
+    /// Waiting for the reply to a request.
     Reply(SentRequest),
-    /// The nodes of a cluster have not found each other.
+    /// Waiting for the nodes of a new cluster to join.
     Join,
 }
 
-/// All tools that were started and not forgotten.
+/// The set of simulated `redis-cli` processes.
 #[derive(Debug)]
 pub struct Tools {
     seed: Seed,
-    /// The release of the tools, if they do not have that of the servers.
+    /// The release to use for new tools, or `None` to match the server.
     release: Option<Release>,
     started: usize,
     tools: BTreeMap<ToolNo, Tool>,
-    /// Those that are not over, in the order of their start: nothing that happens concerns the others.
+    /// The tools that are still running, in start order.
     at_work: Vec<ToolNo>,
 }
 
 impl Tools {
-    /// No tools yet. The seed decides what the tools leave to chance.
+    /// Creates an empty set. The seed drives redis-cli's random choices.
     #[must_use]
     pub fn new(seed: Seed) -> Tools {
         Tools { seed, release: None, started: 0, tools: BTreeMap::new(), at_work: Vec::new() }
     }
 
-    /// From now on, tools have this release and not that of the server which they talk to first.
+    /// Sets the release for new tools. By default, a tool matches the first server it connects to.
     pub fn install(&mut self, release: Release) {
         self.release = Some(release);
     }
@@ -134,7 +126,7 @@ impl Tools {
         &self.tools[&tool]
     }
 
-    /// Lets something happen to a tool, which may be over then.
+    /// Applies a function to a tool, and removes it from the running list if it has terminated.
     fn touch(&mut self, no: ToolNo, what: impl FnOnce(&mut Tool)) {
         let Some(tool) = self.tools.get_mut(&no) else { return };
         what(tool);
@@ -143,12 +135,12 @@ impl Tools {
         }
     }
 
-    /// Starts a tool.
     pub fn start<P: Program>(&mut self, world: &mut World<P>, invocation: Invocation) -> ToolNo {
         self.start_at(world, Site::Clients, invocation)
     }
 
-    /// Starts a tool at a place. Beside a node, what cuts the node off cuts it off, too.
+    /// Starts a tool at the given site. A tool on a node's machine is affected by the same
+    /// partitions as that node.
     pub fn start_at<P: Program>(
         &mut self,
         world: &mut World<P>,
@@ -164,49 +156,45 @@ impl Tools {
         no
     }
 
-    /// Forgets a tool that is over, with all that it has printed. One that is not is killed. Its
-    /// number means nothing from now on.
+    /// Kills a tool if it is still running and discards its output. Its number becomes invalid.
     pub fn forget<P: Program>(&mut self, world: &mut World<P>, tool: ToolNo) {
         self.interrupt(world, tool);
         self.tools.remove(&tool);
     }
 
-    /// Where a tool stands.
     #[must_use]
     pub fn status(&self, tool: ToolNo) -> Status {
         self.tool(tool).status()
     }
 
-    /// What can be seen at a tool's terminal, from its start.
+    /// Calls `look` with all of a tool's terminal output so far.
     pub fn printed<T>(&self, tool: ToolNo, look: impl FnOnce(&[Printed]) -> T) -> T {
         look(&self.tool(tool).desk().printed)
     }
 
-    /// How many requests a tool has sent.
     #[must_use]
     pub fn requests(&self, tool: ToolNo) -> u32 {
         self.tool(tool).requests()
     }
 
-    /// What a tool has sent last.
     #[must_use]
     pub fn last_sent(&self, tool: ToolNo) -> Option<&SentRequest> {
         self.tool(tool).last_sent()
     }
 
-    /// What a tool waits for, unless it is over or only takes a pause.
+    /// Returns the operation that a tool is blocked on, or `None` if it is sleeping or has
+    /// terminated.
     #[must_use]
     pub fn awaited(&self, tool: ToolNo) -> Option<Awaited> {
         self.tool(tool).awaited()
     }
 
-    /// The files that a tool has written.
     #[must_use]
     pub fn files(&self, tool: ToolNo) -> BTreeMap<String, Vec<u8>> {
         self.tool(tool).desk().files.clone()
     }
 
-    /// Types a line at a tool's terminal, or writes one into its pipe.
+    /// Writes a line to a tool's stdin.
     pub fn type_line<P: Program>(&mut self, world: &mut World<P>, tool: ToolNo, line: &str) {
         self.touch(tool, |tool| {
             tool.desk().stdin.push_line(line);
@@ -214,7 +202,7 @@ impl Tools {
         });
     }
 
-    /// Nothing more will be typed: `^D`, or the pipe is closed.
+    /// Closes a tool's stdin.
     pub fn end_input<P: Program>(&mut self, world: &mut World<P>, tool: ToolNo) {
         self.touch(tool, |tool| {
             tool.desk().stdin.end();
@@ -222,38 +210,36 @@ impl Tools {
         });
     }
 
-    /// Kills a tool where it stands. Its connections are closed.
+    /// Kills a tool and closes its connections.
     pub fn interrupt<P: Program>(&mut self, world: &mut World<P>, tool: ToolNo) {
         self.touch(tool, |tool| tool.interrupt(world));
     }
 
-    /// Whether any tool is not over.
     #[must_use]
     pub fn are_at_work(&self) -> bool {
         !self.at_work.is_empty()
     }
 
-    /// Whether each tool that is not over waits until the nodes of a cluster have found each other.
+    /// Returns true if every running tool is waiting for a cluster to join.
     #[must_use]
     pub(crate) fn only_await_joins(&self) -> bool {
         self.at_work.iter().all(|&tool| self.awaited(tool) == Some(Awaited::Join))
     }
 
-    /// When the first tool goes on, whatever else happens.
+    /// Returns the earliest time at which a tool's timer fires.
     #[must_use]
     pub fn next_wake(&self) -> Option<Time> {
         self.at_work.iter().filter_map(|&tool| self.tool(tool).wakes_at()).min()
     }
 
-    /// Tells a tool what a client of it has experienced. It acts on that as soon as the tools
-    /// [go on](Tools::advance).
+    /// Delivers a connection event to a tool, which handles it on the next [`Tools::advance`].
     pub(crate) fn hear(&mut self, tool: ToolNo, news: News) {
         if let Some(tool) = self.tools.get_mut(&tool) {
             tool.hear(news);
         }
     }
 
-    /// Lets those tools go on that have what they wait for, in the order of their start.
+    /// Resumes every tool that is ready, in start order.
     pub(crate) fn advance<P: Program>(&mut self, world: &mut World<P>) {
         let Tools { tools, at_work, .. } = self;
         at_work.retain(|no| {
@@ -265,7 +251,7 @@ impl Tools {
     }
 }
 
-/// The release of the server that a tool talks to first, or of the first server if it talks to none.
+/// Returns the release of the first server that a tool connects to, falling back to node 0.
 fn release_beside<P: Program>(world: &World<P>, words: &[String]) -> Release {
     let contact = contacts(words).first().and_then(|contact| resolve(contact).ok());
     let contact = contact.map(SocketAddr::from);

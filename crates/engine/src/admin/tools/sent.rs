@@ -1,22 +1,18 @@
-//! Requests as recordings of the wire show them: `127.0.0.1:7000 <- CLUSTER NODES`.
+//! Formatting of requests in the style of wire captures, such as `127.0.0.1:7000 <- CLUSTER NODES`.
 
 use std::fmt;
 
 use crate::admin::host::Address;
 use sim_store::resp::Args;
 
-/// A request that a tool has sent.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SentRequest {
-    /// The receiver.
     pub to: Address,
-    /// What.
     pub command: Args,
 }
 
-/// A command of more words than this is cut off if it is too long.
+/// A command is truncated if it exceeds both this many arguments and `CHARS_MAX` characters.
 const WORDS_MAX: usize = 16;
-/// A command of more characters than this is too long.
 const CHARS_MAX: usize = 110;
 
 impl fmt::Display for SentRequest {

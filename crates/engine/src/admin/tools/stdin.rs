@@ -1,30 +1,30 @@
-//! Standard input: lines that are typed, or bytes in a pipe (cli §2.9).
+//! Simulated stdin, backed by a terminal or a pipe (cli §2.9).
 
 use std::collections::VecDeque;
 
 use crate::admin::host::Echo;
 
-/// What a tool can read, and what it has not read yet.
+/// A tool's buffered stdin.
 #[derive(Debug)]
 pub(super) struct Stdin {
     kind: InputKind,
-    /// Nothing more will come.
+    /// Whether the input has been closed.
     ended: bool,
 }
 
 #[derive(Debug)]
 enum InputKind {
-    /// A read gets at most one line. The rest of a line stays for the next read.
+    /// A read returns at most one line, and leaves any unread part of it for the next read.
     Terminal { lines: VecDeque<Vec<u8>>, rest: Vec<u8> },
-    /// A read gets what is there.
+    /// A read returns all available bytes, up to its limit.
     Pipe(Vec<u8>),
 }
 
-/// What a read brings.
+/// The result of one read.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct InputPiece {
     pub(super) bytes: Vec<u8>,
-    /// What the terminal shows, because this was typed just now.
+    /// The bytes that the terminal echoes for this read.
     pub(super) shown: Vec<u8>,
 }
 
@@ -38,7 +38,7 @@ impl Stdin {
         Stdin { kind, ended: false }
     }
 
-    /// A line is typed, or written into the pipe.
+    /// Appends a line and its newline to the input.
     pub(super) fn push_line(&mut self, line: &str) {
         let line = [line.as_bytes(), b"\n"].concat();
         match &mut self.kind {
@@ -47,12 +47,12 @@ impl Stdin {
         }
     }
 
-    /// Nothing more comes: `^D`, or the pipe is closed.
+    /// Closes the input, so that reads return EOF once the buffer is empty.
     pub(super) fn end(&mut self) {
         self.ended = true;
     }
 
-    /// One read; `None` if it has to wait.
+    /// Reads up to `limit` bytes, or returns `None` if the read would block.
     pub(super) fn read(&mut self, limit: usize, echo: Echo) -> Option<InputPiece> {
         let mut shown = Vec::new();
         let source = match &mut self.kind {

@@ -1,4 +1,4 @@
-//! Tools on a world of servers that answer as they are told.
+//! Tests that run redis-cli against stub servers.
 
 use super::*;
 use crate::network::NodeNo;
@@ -10,8 +10,8 @@ use sim_store::keys::keyspace::Keyspace;
 use sim_store::resp::Reply;
 use sim_store::time::Span;
 
-/// Replies with what it is sent; `moved …` redirects, `hang-up` hangs up, `silence` is not
-/// answered.
+/// A server that echoes each command. `moved …` returns a redirection, `hang-up` closes the
+/// connection and `silence` gets no reply.
 struct Parrot;
 
 impl Program for Parrot {
@@ -57,7 +57,7 @@ const TERMINAL: Shell = Shell {
 };
 
 impl Stage {
-    /// Servers on ports 7000 and 7001.
+    /// Starts servers on ports 7000 and 7001.
     fn new() -> Stage {
         let config = Config { port: 7000, ..Config::default() };
         let setup = Setup::cluster(Seed(1), 2, 0, &config);
@@ -76,7 +76,7 @@ impl Stage {
         self.tools.start(&mut self.world, Invocation { words, shell, typed, dies_after })
     }
 
-    /// Lets a tool run for at most a minute.
+    /// Runs a tool for up to a minute of virtual time.
     fn run(&mut self, tool: ToolNo) -> Status {
         let limit = self.world.now() + Span::secs(60);
         self.tools.run_tool(&mut self.world, tool, limit).unwrap()
@@ -120,7 +120,7 @@ fn a_dialogue_shows_what_is_typed_and_waits_for_more_18_4() {
     let mut stage = Stage::new();
     let tool = stage.start("-c -p 7000", &["moved 1 127.0.0.1:7001"], None);
     let question = "127.0.0.1:7000> ".to_owned();
-    // The server at the new place redirects to itself for ever, which takes time but no typing.
+    // The second server redirects to itself, so the client loops forever without prompting.
     assert_eq!(stage.run(tool), Status::Running);
     stage.tools.interrupt(&mut stage.world, tool);
     assert_eq!(stage.tools.status(tool), Status::Interrupted);
@@ -131,7 +131,7 @@ fn a_dialogue_shows_what_is_typed_and_waits_for_more_18_4() {
     assert_eq!(stage.run(tool), Status::Asks { question });
     stage.tools.end_input(&mut stage.world, tool);
     assert_eq!(stage.run(tool), Status::Ended(ExitCode(0)));
-    // A command that is never answered is sent once more, and then the client gives up.
+    // The client retries once after a lost connection and then gives up.
     assert_eq!(
         stage.text(tool),
         "127.0.0.1:7000> hello\n\"hello\"\n127.0.0.1:7000> hang-up\n\
@@ -162,7 +162,7 @@ fn a_killed_tool_reads_no_reply_to_its_last_request_but_the_server_gets_it() {
     assert_eq!(stage.tools.requests(tool), 3);
     let last = stage.tools.last_sent(tool).unwrap().to_string();
     assert_eq!(last, "127.0.0.1:7000 <- hello");
-    // It is dead at the moment of sending; the request is still under way.
+    // The tool is killed as it sends, so the last request is still in flight.
     assert_eq!(stage.world.stats().commands, 2);
     stage.world.run_until(stage.world.now() + Span::secs(1)).unwrap();
     assert_eq!(stage.world.stats().commands, 3);
@@ -250,7 +250,8 @@ fn mistakes_and_lost_servers_go_to_stderr_and_findings_to_stdout_2_7() {
     }
 }
 
-/// What is left to do for a tool whose server does not answer, and what it prints then.
+/// Powers off the server under a running tool, and returns the time at which the tool stops and its
+/// output.
 fn after_a_power_failure(words: &str, typed: &[&str], back_after: Option<Span>) -> (Time, String) {
     let mut stage = Stage::new();
     let tool = stage.start(words, typed, None);
@@ -271,7 +272,7 @@ fn who_waits_for_a_machine_without_power_gives_up_after_half_a_minute_18_5() {
     assert_eq!(text, "Error: recv timeout\n");
     let waited = at.since(Time::ZERO + Span::secs(2));
     assert!((29_000..29_010).contains(&waited.as_millis()), "{waited:?}");
-    // A person in front of it is left without it, too.
+    // The REPL exits on a timeout too.
     let (_, text) = after_a_power_failure("-p 7000", &["silence"], None);
     assert_eq!(text, "127.0.0.1:7000> silence\nError: recv timeout\n");
 }
@@ -281,7 +282,7 @@ fn a_machine_that_is_up_again_knows_nothing_of_old_connections_18_5() {
     let back = Some(Span::secs(5));
     let (at, text) = after_a_power_failure("-p 7000 silence", &[], back);
     assert_eq!(text, "Error: Connection reset by peer\n");
-    assert_eq!(at.since(Time::ZERO).as_millis() / 1_000, 16, "at the first probe");
+    assert_eq!(at.since(Time::ZERO).as_millis() / 1_000, 16, "the first keepalive probe should detect the reset");
     let cluster = "--cluster call 127.0.0.1:7000 silence";
     let (at, _) = after_a_power_failure(cluster, &[], back);
     assert!(at <= Time::ZERO + Span::secs(17), "{at:?}");
@@ -293,7 +294,7 @@ fn nothing_is_kept_of_tools_that_are_forgotten() {
     for _ in 0..100 {
         let tool = stage.start("-p 7000 hello", &[], None);
         assert_eq!(stage.run(tool), Status::Ended(ExitCode(0)));
-        assert!(!stage.tools.are_at_work(), "nobody looks at it any more");
+        assert!(!stage.tools.are_at_work(), "an exited tool should not count as running");
         stage.tools.forget(&mut stage.world, tool);
     }
     assert!(stage.tools.tools.is_empty());
@@ -316,10 +317,10 @@ fn what_became_of_an_idle_connection_shows_at_the_next_command_18_5() {
         let text = stage.text(tool);
         (status, text.strip_prefix("127.0.0.1:7000> hello\n\"hello\"\n").unwrap().to_owned())
     };
-    // The server closed it, so that it is opened again without a word.
+    // The server closed the connection, so the client reconnects silently.
     let (_, text) = session(|world| world.kill(NodeNo(0)).unwrap());
     assert_eq!(text, "127.0.0.1:7000> again\n\"again\"\n127.0.0.1:7000> ");
-    // No answer came, and the kernel has given it up.
+    // The keepalive probes went unanswered, so the kernel dropped the connection.
     let (status, text) = session(|world| world.power_off(NodeNo(0)).unwrap());
     assert_eq!(text, "127.0.0.1:7000> again\nError: Connection timed out\n");
     assert_eq!(status, Status::Ended(ExitCode(1)));

@@ -1,4 +1,5 @@
-//! One run of `redis-cli`: carries out its requests and lets it go on when they are answered.
+//! The driver for one `redis-cli` process, which executes its requests and resumes it with the
+//! results.
 
 use std::cell::{RefCell, RefMut};
 use std::collections::BTreeMap;
@@ -21,35 +22,34 @@ use sim_store::rng::Seed;
 use sim_store::rules::version::Release;
 use sim_store::time::{EventId, Span, Time};
 
-/// A connection without an answer is given up after this long: six doublings of a second.
+/// The connect timeout, which is the sum of seven SYN timeouts that double from one second.
 const CONNECT_PATIENCE: Span = Span::secs(127);
 
 const NEVER: Time = Time(u64::MAX);
 
-/// A tool and its desk.
+/// A `redis-cli` process.
 pub(super) struct Tool {
     no: ToolNo,
-    /// The program, until it is over.
+    /// The process's future, or `None` once it has terminated.
     task: Option<Task<'static, Result<ExitCode, Stuck>>>,
     desk: Rc<RefCell<Desk>>,
     waiting: Suspension,
     end: Option<Status>,
-    /// The open connections. The tool's numbers are the world's.
+    /// The open connections. Each handle has the same number as the world's `ClientNo`.
     open: BTreeMap<Connection, OpenConnection>,
-    /// What its clients have experienced and it has not read yet.
+    /// Connection events that the process has not consumed yet.
     unread: Vec<News>,
-    /// Before this time no kernel sends anything on them of its own accord.
+    /// A lower bound on the time of the next keepalive probe or retransmission.
     next_probe: Time,
-    /// How many requests were sent, and the last of them.
+    /// The number of commands sent so far.
     requests: u32,
     last_sent: Option<SentRequest>,
     dies_after: Option<NonZeroU32>,
     site: Site,
-    /// The event during which it heard what it acts on.
+    /// The event recorded as the cause of the tool's next action.
     reason: EventId,
 }
 
-/// An open connection.
 #[derive(Debug)]
 struct OpenConnection {
     client: ClientNo,
@@ -57,15 +57,15 @@ struct OpenConnection {
     watch: Keepalive,
 }
 
-/// What a tool's program is suspended at.
+/// The operation that a tool is suspended on.
 #[derive(Debug)]
 enum Suspension {
-    /// It is not: it was not started yet, or is running.
+    /// The tool is not suspended, because it is running or has not started.
     Nothing,
-    /// A connection, dialled at this time.
+    /// A connect that started at the given time.
     Connect(ClientNo, Address, Time),
     Reply(Connection, ClientNo),
-    /// A reply on a connection that was given up.
+    /// A reply on a connection that the kernel has dropped.
     Nobody,
     Sleep(Time),
     Input(usize, Echo),
@@ -144,7 +144,7 @@ impl Tool {
         })
     }
 
-    /// When it goes on, or a kernel looks after its connections, whatever else happens.
+    /// Returns the time at which the tool's sleep ends or its next keepalive timer fires.
     pub(super) fn wakes_at(&self) -> Option<Time> {
         let sleeps_until = match self.waiting {
             Suspension::Sleep(until) => until,
@@ -154,21 +154,20 @@ impl Tool {
         (self.end.is_none() && wakes_at != NEVER).then_some(wakes_at)
     }
 
-    /// Starts the program.
     pub(super) fn launch<P: Program>(&mut self, world: &mut World<P>) {
         world.react_to(self.reason);
         let answer = self.resume(world, None);
         self.go_on(world, answer);
     }
 
-    /// Keeps what a client of it has experienced until the program reads that.
+    /// Queues a connection event for the process to consume.
     pub(super) fn hear(&mut self, news: News) {
         if self.end.is_none() {
             self.unread.push(news);
         }
     }
 
-    /// Goes on if what the program waits for is there.
+    /// Fires any due keepalive timers and resumes the process if it is ready.
     pub(super) fn advance<P: Program>(&mut self, world: &mut World<P>) {
         world.react_to(self.reason);
         if self.next_probe <= world.now() {
@@ -177,7 +176,7 @@ impl Tool {
         self.go_on(world, None);
     }
 
-    /// Lets the kernel look after the connections on which nothing was heard for long.
+    /// Sends the keepalive probes that are due, and drops the connections that have failed.
     fn probe<P: Program>(&mut self, world: &mut World<P>) {
         let now = world.now();
         let awaited = match self.waiting {
@@ -213,7 +212,7 @@ impl Tool {
         self.reason = world.reason();
     }
 
-    /// What the program waits for, if it is there.
+    /// Returns the response to the pending request, if it is available.
     fn take_answer<P: Program>(&mut self, world: &mut World<P>) -> Option<RequestFate> {
         Some(match self.waiting {
             Suspension::Nothing => return None,
@@ -270,8 +269,8 @@ impl Tool {
         })
     }
 
-    /// Lets the program run to its next request, and begins to carry that out. The answer is there
-    /// already if it takes no time.
+    /// Runs the process until its next request and starts that request. Returns the response if it
+    /// is available immediately.
     fn resume<P: Program>(
         &mut self,
         world: &mut World<P>,
@@ -290,7 +289,7 @@ impl Tool {
             (Some(Ok(code)), _) => self.finish(world, Status::Ended(code)),
             (Some(Err(stuck)), _) => self.finish(world, Status::Stuck(stuck)),
             (None, Some(request)) => return self.begin(world, request),
-            (None, None) => unreachable!("a tool waits for nothing but its requests"),
+            (None, None) => unreachable!("tool suspended without posting a request"),
         }
         None
     }
@@ -335,7 +334,7 @@ impl Tool {
         }
     }
 
-    /// The process is gone; the system closes what it had open.
+    /// Terminates the process and closes its connections.
     fn finish<P: Program>(&mut self, world: &mut World<P>, end: Status) {
         self.task = None;
         self.end = Some(end);
@@ -349,7 +348,7 @@ impl Tool {
     }
 }
 
-/// Takes out the first thing that a client has experienced. What is done now is because of that.
+/// Removes the oldest queued event for a client and records it as the cause of subsequent actions.
 fn read<P: Program>(
     unread: &mut Vec<News>,
     client: ClientNo,
@@ -360,7 +359,8 @@ fn read<P: Program>(
     Some(news.event)
 }
 
-/// Where an address leads, or what the resolver says. The only name that is known is localhost.
+/// Resolves an address, returning a `getaddrinfo` error message on failure. The only known host
+/// name is `localhost`.
 pub fn resolve(address: &Address) -> Result<(IpAddr, u16), &'static str> {
     let ip = match address.host.as_str() {
         "localhost" => IpAddr::V4(Ipv4Addr::LOCALHOST),

@@ -1,6 +1,7 @@
-//! What servers since Redis 7.0 say of themselves behind the gossip: names, the shard, nodes that they have forgotten.
+//! The ping extensions added in Redis 7.0: host names, the shard ID and forgotten nodes.
 //!
-//! A server reads them only if its version knows them. Each says so in every packet: see [`takes_extensions`].
+//! Extensions follow the gossip section. A node advertises support for them with a flag in every
+//! packet (see [`takes_extensions`]).
 
 use std::sync::Arc;
 
@@ -8,11 +9,11 @@ use crate::codec::bus::{FieldReader, FieldWriter, NAME_BYTES, WireError};
 use sim_node::wire::section::{Extensions, GivenNames};
 use sim_store::id::{Ids, NodeId};
 
-/// The bit of the first message flag that says that the sender knows extensions.
+/// The `CLUSTERMSG_FLAG0_EXT_DATA` bit, which advertises support for extensions.
 pub(super) const TAKES_EXTENSIONS: u8 = 4;
-/// Where that flag stands in a packet.
+/// The offset of `mflags[0]` in a packet.
 const FLAG_AT: usize = 2_253;
-/// Length, type, and two bytes that are not used.
+/// The size of an extension header: the length, the type and two unused bytes.
 const HEAD_BYTES: usize = 8;
 
 const HOST_NAME: u16 = 0;
@@ -20,13 +21,13 @@ const HUMAN_NAME: u16 = 1;
 const FORGOTTEN: u16 = 2;
 const SHARD: u16 = 3;
 
-/// Whether the sender of a packet reads extensions.
+/// Returns true if the sender of a packet supports extensions.
 #[must_use]
 pub fn takes_extensions(packet: &[u8]) -> bool {
     packet.get(FLAG_AT).is_some_and(|flags| flags & TAKES_EXTENSIONS != 0)
 }
 
-/// How many extensions there are, and their bytes.
+/// Encodes the extensions, returning their count and their bytes.
 pub(super) fn write(extensions: &Extensions, ids: &Ids) -> (u16, Vec<u8>) {
     let mut out = (0, FieldWriter(Vec::new()));
     if let Some(names) = &extensions.names {
@@ -46,7 +47,7 @@ pub(super) fn write(extensions: &Extensions, ids: &Ids) -> (u16, Vec<u8>) {
     (out.0, out.1.0)
 }
 
-/// Appends one. Each begins at a multiple of eight bytes.
+/// Appends one extension, padded to a multiple of eight bytes.
 fn push((count, out): &mut (u16, FieldWriter), kind: u16, content: &[u8]) {
     let length = (HEAD_BYTES + content.len()).next_multiple_of(8);
     let end = out.0.len() + length;
@@ -58,7 +59,7 @@ fn push((count, out): &mut (u16, FieldWriter), kind: u16, content: &[u8]) {
     *count += 1;
 }
 
-/// Reads so many extensions. Those that are not known are passed over, as a server does.
+/// Reads `count` extensions, skipping unknown types as Redis does.
 pub(super) fn read(
     input: &mut FieldReader<'_>,
     count: u16,
@@ -91,7 +92,7 @@ pub(super) fn read(
     Ok(found)
 }
 
-/// A text that ends with a zero.
+/// Decodes a NUL-terminated string.
 fn text(bytes: &[u8]) -> String {
     let end = bytes.iter().position(|&byte| byte == 0).unwrap_or(bytes.len());
     String::from_utf8_lossy(&bytes[..end]).into_owned()

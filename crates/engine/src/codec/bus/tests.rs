@@ -1,5 +1,4 @@
-//! A virtual node's packets hold all that a real node's hold: they can be written as the bytes of
-//! the bus and read back (§4.2).
+//! Round-trip and layout tests for the bus wire format (§4.2).
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -172,16 +171,16 @@ fn extensions_survive_the_wire() {
         names: Some(Arc::new(names)),
     };
     let plain = encode(&packet, &ids);
-    assert_eq!(plain.len(), packet.wire_bytes() as usize, "old servers know none");
+    assert_eq!(plain.len(), packet.wire_bytes() as usize, "plain encoding should omit extensions");
     assert!(takes_extensions(&plain));
     let bytes = encode_extended(&packet, &ids);
     assert_eq!(&bytes[2_214..2_216], &3_u16.to_be_bytes());
-    // A host name of nine letters and its zero take 24 bytes with the head.
+    // The header, a nine-byte host name and its NUL are padded to 24 bytes.
     assert_eq!(&bytes[2_256..2_264], &[0, 0, 0, 24, 0, 0, 0, 0]);
     let back = decode(&bytes, &mut ids).unwrap();
     assert_eq!(format!("{back:?}"), format!("{packet:?}"));
     packet.kind = MessageType::AuthRequest;
-    assert_eq!(encode_extended(&packet, &ids).len(), plain.len(), "only heartbeats have them");
+    assert_eq!(encode_extended(&packet, &ids).len(), plain.len(), "only heartbeats should carry extensions");
 }
 
 #[test]

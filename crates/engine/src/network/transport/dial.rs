@@ -1,4 +1,4 @@
-//! Dialling: the record of a new connection, and its SYNs.
+//! Connection setup: creating the connection state and sending SYNs.
 
 use std::net::IpAddr;
 
@@ -15,12 +15,12 @@ use sim_node::effect::LinkId;
 use sim_store::time::{Span, Time};
 
 impl Network {
-    /// A node has this address from now on.
+    /// Changes a node's IP address.
     pub(crate) fn set_address(&mut self, node: NodeNo, ip: IpAddr) {
         self.node_addresses[node.index()] = self.addresses.number(ip);
     }
 
-    /// The address that connections come from at a place.
+    /// Returns the source address for connections opened at a site.
     #[inline]
     fn address_of(&self, site: Site) -> AddressIx {
         match site {
@@ -29,7 +29,7 @@ impl Network {
         }
     }
 
-    /// Makes the record of a new connection. Nothing has been sent yet.
+    /// Creates the state for a new connection without sending anything.
     pub(crate) fn dial(&mut self, now: Time, dial: Dial) {
         let dialled = self.ports.index(dial.to_ip, dial.to_port);
         let (from, to) = (Some(dial.from), self.ports.get(dialled).owner.map(Site::Node));
@@ -51,14 +51,14 @@ impl Network {
         match self.connections.get_mut(at) {
             None => self.connections.push(connection),
             Some(place) => {
-                assert!(place.retired, "a connection's number is used again when it is over");
+                assert!(place.retired, "connection ID reused while still in use");
                 *place = connection;
             }
         }
         self.look_at_paths(dial.link);
     }
 
-    /// Sends a SYN, for the `attempt`-th time after the first.
+    /// Sends a SYN. `attempt` is zero for the first one.
     pub(crate) fn attempt(&mut self, now: Time, link: LinkId, attempt: u32) -> Attempt {
         let undisturbed = self.paths.all_intact() && self.without_power.is_empty();
         if undisturbed || self.gets_through(now, link) {
@@ -74,7 +74,7 @@ impl Network {
         if attempt + 1 < attempts { Attempt::RetryAt(next) } else { Attempt::FailsAt(next) }
     }
 
-    /// Whether a SYN and the answer to it are not lost.
+    /// Returns true if both the SYN and its reply are delivered.
     fn gets_through(&mut self, now: Time, link: LinkId) -> bool {
         let (way, back) = (self.path(link), self.path(link.other()));
         self.note_hit(now, link, way);
@@ -91,7 +91,7 @@ impl Network {
             || fate::lost(back, &mut draws))
     }
 
-    /// A SYN gets to the other host.
+    /// Computes the outcome of a SYN that reaches the remote host.
     #[inline]
     fn syn_arrives(&mut self, now: Time, link: LinkId) -> Attempt {
         let (ways, latencies) = ((&self.paths, &self.config), &mut self.latencies);
@@ -103,13 +103,13 @@ impl Network {
         }
     }
 
-    /// When an answer to a SYN gets to the opener.
+    /// Returns the time at which the SYN-ACK or RST reaches the connecting side.
     pub(crate) fn answer_arrives(&mut self, now: Time, opener: LinkId) -> Time {
         let connection = &mut self.connections[opener.connection()];
         shake((&self.paths, &self.config), &mut self.latencies, connection, opener.other(), now)
     }
 
-    /// When a message that is neither held nor lost gets from an end to the other one.
+    /// Returns the arrival time of a message that is neither buffered nor lost.
     pub(crate) fn hop(&mut self, now: Time, from: LinkId) -> Time {
         let connection = &mut self.connections[from.connection()];
         let path = path_of(&self.paths, connection, from);
@@ -119,7 +119,7 @@ impl Network {
     }
 }
 
-/// When a segment of a handshake gets from an end to the other one.
+/// Returns the arrival time of a handshake segment.
 #[inline(always)]
 fn shake(
     (paths, config): (&Paths, &NetworkConfig),

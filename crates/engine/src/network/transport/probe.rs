@@ -1,4 +1,4 @@
-//! Whether the machine at the other end of a connection answers.
+//! TCP keepalive probes.
 
 use crate::network::connection::EndState;
 use crate::network::transport::{Network, lacks_power};
@@ -7,8 +7,8 @@ use sim_node::effect::LinkId;
 use sim_store::time::Time;
 
 impl Network {
-    /// What would come of a segment that the kernel at an open end sends now. Where the path loses
-    /// some of them, it sends them again.
+    /// Returns the outcome of a probe sent now. Partial packet loss is ignored, because the kernel
+    /// would retransmit.
     pub(crate) fn probe(&self, now: Time, from: LinkId) -> Probe {
         if self.is_closed_either_way(from) {
             return Probe::Unanswered;
@@ -21,7 +21,7 @@ impl Network {
                 Probe::Unanswered
             }
             EndState::Connecting | EndState::Open => Probe::Answered,
-            // What its kernel has to tell of the end is still on its way.
+            // The peer's FIN is still in flight.
             EndState::Closed if is_told => Probe::Answered,
             EndState::Absent | EndState::Closed | EndState::Vanished => Probe::Reset,
         }

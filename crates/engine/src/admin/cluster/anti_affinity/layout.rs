@@ -1,29 +1,29 @@
-//! What it costs that nodes share a host with their master, or with its other replicas (cli §5.5).
+//! The anti-affinity cost of a replica assignment (cli §5.5).
 //!
-//! Nodes and ids are numbers here, and only what a swap changes is worked out again.
+//! Nodes and node IDs are interned as integers, and a swap only recomputes the groups it touches.
 
 use std::collections::BTreeMap;
 
 use crate::admin::cluster::hash_order::{HashOrder, hash};
 use crate::admin::cluster::model::NodeName;
 
-/// What a replica at the host of its master costs.
+/// The cost of a replica that shares a host with its master.
 pub(super) const SAME_AS_MASTER: usize = 10_000;
 
-/// Which node replicates which, and where they are.
+/// The assignment of replicas to masters and of nodes to hosts.
 #[derive(Debug)]
 pub(super) struct Layout {
     names: Vec<NodeName>,
-    /// By the number of the name.
+    /// The hash of each entry in `names`.
     hashes: Vec<u64>,
     nodes: Vec<PlacedNode>,
-    /// All replicas, ascending.
+    /// The indices of all replicas, in ascending order.
     replicas: Vec<usize>,
     hosts: Vec<HostLoad>,
     cost: usize,
 }
 
-/// A node, as numbers: of its host, of its own name, and of its master's.
+/// A node, represented by the indices of its host, its ID and its master's ID.
 #[derive(Debug, Clone, Copy)]
 struct PlacedNode {
     host: usize,
@@ -32,7 +32,7 @@ struct PlacedNode {
 }
 
 impl PlacedNode {
-    /// The master whose group it belongs to: its own, or itself.
+    /// Returns the ID index of this node's master, or of the node itself if it is a master.
     fn group(self) -> usize {
         self.master.unwrap_or(self.name)
     }
@@ -41,14 +41,13 @@ impl PlacedNode {
 #[derive(Debug)]
 struct HostLoad {
     nodes: Vec<usize>,
-    /// By the name of the master.
+    /// The groups on this host, keyed by the master's ID index.
     groups: BTreeMap<usize, Group>,
-    /// The groups that have an offender, in the order of the tool's hash table; `None` if that is to be
-    /// worked out.
+    /// The offending groups in redis-cli's hash table order, or `None` if the cache is stale.
     offending: Option<Vec<usize>>,
 }
 
-/// The nodes of a master at one host, ascending.
+/// The nodes of one shard on one host, in ascending order.
 #[derive(Debug, Default)]
 struct Group {
     masters: Vec<usize>,
@@ -68,8 +67,8 @@ impl Group {
         self.cost() > 0 && !self.replicas.is_empty()
     }
 
-    /// What the list of offending groups follows from: the node with which the group comes up, and
-    /// whether it offends.
+    /// Returns the group's first node and whether the group has an offender. The cached list of
+    /// offending groups depends only on these two values.
     fn mark(&self) -> (Option<usize>, bool) {
         let first = self.masters.first().into_iter().chain(self.replicas.first()).min();
         (first.copied(), self.has_offender())
@@ -77,7 +76,7 @@ impl Group {
 }
 
 impl Layout {
-    /// The nodes of each host, and the name and the master of each node.
+    /// Creates a layout from the nodes on each host and the ID and master of each node.
     pub(super) fn new<'a>(
         hosts: Vec<Vec<usize>>,
         nodes: impl Iterator<Item = (&'a NodeName, Option<&'a NodeName>)>,
@@ -110,34 +109,31 @@ impl Layout {
         layout
     }
 
-    /// What all of it costs.
     pub(super) fn cost(&self) -> usize {
         self.cost
     }
 
-    /// The master that a node replicates.
     pub(super) fn master(&self, node: usize) -> Option<NodeName> {
         self.nodes[node].master.map(|master| self.names[master].clone())
     }
 
-    /// All replicas, ascending.
     pub(super) fn replicas(&self) -> &[usize] {
         &self.replicas
     }
 
-    /// The replica with this number among those that are not `first`.
+    /// Returns the replica at index `number`, skipping over `first`.
     pub(super) fn other_replica(&self, first: usize, number: usize) -> usize {
         let skipped = self.replicas.partition_point(|&node| node < first) <= number;
         self.replicas[number + usize::from(skipped)]
     }
 
-    /// How many groups have an offender: cost anything, and have a replica here.
+    /// Returns the number of groups that contain a replica and have a non-zero cost.
     pub(super) fn count_offenders(&mut self) -> usize {
         let Layout { hosts, nodes, hashes, .. } = self;
         hosts.iter_mut().map(|host| host.offending(nodes, hashes).len()).sum()
     }
 
-    /// The first replica of the offending group with this number, host by host.
+    /// Returns the first replica of the offending group at index `number`, counting host by host.
     pub(super) fn offender(&mut self, mut number: usize) -> usize {
         let Layout { hosts, nodes, hashes, .. } = self;
         for host in hosts {
@@ -148,10 +144,10 @@ impl Layout {
             }
             number -= count;
         }
-        unreachable!("there are as many offenders as were counted")
+        unreachable!("offender index out of range")
     }
 
-    /// Swaps the masters of two replicas, unless it costs more then.
+    /// Swaps the masters of two replicas, and undoes the swap if it raises the cost.
     pub(super) fn swap_unless_worse(&mut self, first: usize, second: usize) {
         let before = self.cost;
         let outdated = self.swap(first, second);
@@ -163,7 +159,7 @@ impl Layout {
         }
     }
 
-    /// Swaps the masters of two replicas. Gives back the lists of offending groups that are outdated.
+    /// Swaps the masters of two replicas and returns the cache entries that the swap invalidated.
     fn swap(&mut self, first: usize, second: usize) -> [Option<(usize, Option<Vec<usize>>)>; 2] {
         let nodes = [first, second];
         let groups = nodes.map(|node| self.nodes[node].group());
@@ -184,7 +180,6 @@ impl Layout {
         })
     }
 
-    /// Puts a node into its group.
     fn join(&mut self, node: usize) {
         self.change(node, |members| {
             let place = members.partition_point(|&other| other < node);
@@ -192,7 +187,6 @@ impl Layout {
         });
     }
 
-    /// Takes a node out of its group.
     fn leave(&mut self, node: usize) {
         self.change(node, |members| members.retain(|&other| other != node));
     }
@@ -207,8 +201,9 @@ impl Layout {
 }
 
 impl HostLoad {
-    /// The groups that have an offender. The order of the hash table follows from when each group came
-    /// up while the nodes were gone through, with a look-up and an insertion for each.
+    /// Returns the groups that have an offender, in redis-cli's hash table order.
+    ///
+    /// The order is reproduced by replaying one lookup and one insertion per node.
     fn offending(&mut self, nodes: &[PlacedNode], hashes: &[u64]) -> &[usize] {
         let HostLoad { nodes: members, groups, offending } = self;
         offending.get_or_insert_with(|| {
@@ -235,7 +230,7 @@ mod tests {
     use crate::admin::cluster::hash_order::HashOrdered;
     use proptest::prelude::*;
 
-    /// Nodes by host and by the master that they replicate. There are ten masters in front.
+    /// Builds a layout with ten masters followed by replicas given as `(host, master)` pairs.
     fn layout(replicas: &[(usize, usize)], hosts: usize) -> Layout {
         let name = |node: usize| NodeName::new(format!("{node:040x}"));
         let masters = (0..10).map(|node| (node, None));
@@ -256,12 +251,12 @@ mod tests {
             let first = layout.offender(number % 10);
             let second = layout.other_replica(first, number % 299);
             layout.swap_unless_worse(first, second);
-            assert!(layout.hosts[0].offending.is_some(), "the order is still known");
+            assert!(layout.hosts[0].offending.is_some(), "the cached order should still be valid");
         }
         assert_eq!(layout.cost(), 300 * SAME_AS_MASTER);
     }
 
-    /// The cost and the offenders as cli §5.5 describes them, with nothing clever.
+    /// A naive reference implementation of the cost and the offenders (cli §5.5).
     fn looked_at_anew(layout: &Layout) -> (usize, Vec<usize>) {
         let (mut cost, mut offenders) = (0, Vec::new());
         for host in &layout.hosts {
