@@ -62,6 +62,7 @@ pub enum Trouble {
     HeldBack(Vec<NodeId>),
     /// The queried node has lost the address of this node (`noaddr`).
     LostAddress(NodeId),
+    /// These slots have no owner.
     Unowned(SlotSet),
     /// A node flags peers as PFAIL, and no other listing shows whether they are up.
     Suspected {
