@@ -1,12 +1,11 @@
-//! How a node touches the rest of the world: [`Input`] comes in, [`Effect`]s go out.
+//! The interface between a node and the engine: an [`Input`] goes in and [`Effect`]s come out.
 //!
-//! A node has no other way to learn or to change anything. The engine calls
-//! [`Node::handle`](crate::Node::handle) with one input at a time and then carries out the
-//! effects in the order in which they were produced. Everything an effect sends leaves the process
-//! after the config file that the same input made it write (§0.1.2).
+//! A node has no other access to the outside world. The engine calls
+//! [`Node::handle`](crate::Node::handle) with one input at a time, then executes the effects in
+//! order. If an input causes a config save, its outgoing messages leave only after the save
+//! (§0.1.2).
 //!
-//! What is decided here: what can happen to a process, and what it can do. What must not be known here:
-//! why it does it.
+//! This module defines the inputs and effects but contains no protocol logic.
 
 pub mod end;
 pub mod memory;
@@ -31,180 +30,170 @@ pub use crate::wire::link::{LinkEnd, LinkId, LinkLoss};
 pub use end::Exit;
 pub use notice::Notice;
 
-/// What can happen to a process.
+/// An event that the engine delivers to a node.
 #[derive(Debug)]
 pub enum Input<'a> {
-    /// The next stage of starting up is due (asked for with [`Effect::BootStepIn`]).
+    /// The next startup stage is due, as requested by [`Effect::BootStepIn`].
     BootStep,
     /// `serverCron` is due (§0.1.4).
     Tick,
-    /// Nothing more is to be read in this pass after all.
+    /// The event loop iteration has no more input, so any postponed `beforeSleep` work must run.
     PassEnds,
-    /// A bus link that I opened is established (§3.2).
+    /// An outbound bus link has been established (§3.2).
     LinkUp(LinkEnd),
-    /// A bus link could not be opened or was closed by the other side (§3.2, §3.6).
+    /// A bus link failed to connect or was closed by the peer (§3.2, §3.6).
     LinkLost(LinkEnd, LinkLoss),
-    /// A peer opened a bus link to me (§3.3).
+    /// An inbound bus link has been accepted (§3.3).
     Accepted(LinkEnd),
-    /// A packet came in on a bus link.
+    /// A packet arrived on a bus link.
     Packet(LinkEnd, &'a Packet),
-    /// The connection to my master's client port is established (A.7).
+    /// The connection to the master's client port has been established (A.7).
     ReplUp(LinkEnd),
-    /// A replication link could not be opened or was closed by the other side; the links that I
-    /// accepted, too.
+    /// An inbound or outbound replication link failed to connect or was closed by the peer.
     ReplLost(LinkEnd, LinkLoss),
-    /// A node that may become my replica opened a connection to my client port.
+    /// A prospective replica connected to the client port.
     ReplAccepted(LinkEnd),
-    /// A message came in on a replication link.
+    /// A message arrived on a replication link.
     ReplMessage(LinkEnd, ReplMessage),
-    /// The child with this process id has ended ([`Effect::Fork`]).
+    /// The child process with this PID has exited ([`Effect::Fork`]).
     ChildExit(u32),
-    /// The part of a data set of this number is written to its connections ([`Effect::Transfer`]).
+    /// The dataset transfer with this number has finished ([`Effect::Transfer`]).
     TransferDone(u32),
-    /// Go on loading: what has come in since the last step is served ([`Effect::LoadFor`]).
+    /// The current loading interval is over and pending events have been served
+    /// ([`Effect::LoadFor`]).
     LoadStep,
-    /// Nothing came in time on the connection that the process reads from
-    /// ([`Effect::ReadFrom`]).
+    /// A blocking read timed out ([`Effect::ReadFrom`]).
     ReadTimeout,
-    /// A client that is about to be accepted has this port.
+    /// The source port of a client that is about to be accepted.
     ClientPort(LinkId, u16),
-    /// A client opened a connection to me.
+    /// A client connected.
     ClientAccepted(LinkId),
-    /// A client sent a command. Clients are known by the accepting end of their connection.
+    /// A client sent a command. Clients are identified by the server's end of their connection.
     Command(LinkId, Arc<Args>),
     /// A client closed its connection.
     ClientGone(LinkId),
-    /// The synchronous call that the process waited for ([`Effect::Call`]) has ended.
+    /// The synchronous call started by [`Effect::Call`] has finished.
     CallDone(CallResult),
-    /// SIGTERM arrived (Appendix B.1).
+    /// The process received SIGTERM (Appendix B.1).
     Terminate,
 }
 
-/// What has come of a synchronous call to another server.
+/// The result of a synchronous call to another server.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CallResult {
-    /// The replies that came, in the order of the requests.
+    /// The replies received, in request order.
     pub replies: Vec<Reply>,
-    /// Why there is not one for each request, if that is so.
+    /// The error that ended the call before all replies had arrived, if any.
     pub error: Option<CallError>,
 }
 
-/// Why a synchronous call to another server failed.
+/// The reason why a synchronous call to another server failed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum CallError {
-    /// No process listens there.
+    /// The connection was refused.
     Refused,
-    /// The connection could not be opened in time, and nothing be written in the same time again.
+    /// The connection attempt timed out, and so did the subsequent write.
     Connect,
-    /// A reply did not come in time.
+    /// A reply timed out.
     Timeout,
-    /// The connection was lost.
     Lost,
 }
 
-/// What a process does to the world outside.
+/// An action that a node asks the engine to perform.
 #[derive(Debug, Clone)]
 pub enum Effect {
-    /// Ask for an [`Input::BootStep`] after this much time.
+    /// Schedule an [`Input::BootStep`] after this delay.
     BootStepIn(Span),
-    /// Open the ports: from now on connections are accepted and `serverCron` ticks.
+    /// Start listening for connections and running `serverCron`.
     Listen,
-    /// Open a bus link to an address; the answer is [`Input::LinkUp`] or [`Input::LinkLost`].
+    /// Open a bus link. The result is [`Input::LinkUp`] or [`Input::LinkLost`].
     Connect {
-        /// The end that the opener holds from now on.
+        /// The connecting side's end of the new link.
         link: LinkId,
-        /// The peer that it is for; comes back in each [`LinkEnd`].
+        /// The peer to associate with the link. It is passed back in every [`LinkEnd`].
         peer: PeerIx,
-        /// The address; its `cport` is dialled.
+        /// The address to connect to, using its bus port.
         to: Endpoint,
     },
-    /// Append a packet to a link's output.
+    /// Queue a packet on a bus link.
     Send(LinkId, Box<Packet>),
-    /// Close a link.
     Close(LinkId),
-    /// Close a link, and drop what it has not delivered yet.
+    /// Close a bus link and discard any undelivered data.
     Abandon(LinkId),
-    /// Open a replication link; the answer is [`Input::ReplUp`] or [`Input::ReplLost`].
+    /// Open a replication link. The result is [`Input::ReplUp`] or [`Input::ReplLost`].
     ReplConnect {
-        /// The end that the opener holds from now on.
+        /// The connecting side's end of the new link.
         link: LinkId,
-        /// The address; its `port` is dialled.
+        /// The address to connect to, using its client port.
         to: Endpoint,
     },
-    /// Append a message to a replication link's output.
+    /// Queue a message on a replication link.
     ReplSend(LinkId, ReplMessage),
     /// Close a replication link.
     ReplClose(LinkId),
-    /// Start a child process that runs for some time; its end is [`Input::ChildExit`].
+    /// Fork a child process that exits after `runs`, which triggers [`Input::ChildExit`].
     Fork {
-        /// Its process id.
         pid: u32,
-        /// How long it runs.
         runs: Span,
     },
-    /// Write a part of a data set to connections, which takes some time; the end of it is
-    /// [`Input::TransferDone`].
+    /// Start sending part of a dataset. Completion is signalled by [`Input::TransferDone`].
     Transfer {
-        /// A number that the process has given to no other.
+        /// A transfer number that is unique within the process.
         number: u32,
-        /// How long it takes.
         takes: Span,
     },
     /// Send a reply or an out-of-band message to a client.
     Frame(LinkId, Frame),
-    /// Answer a client in RESP2. A node's frames take this form unless [`Outbox::frames`] is set.
+    /// Send a RESP2 reply to a client. Frames are converted to this form unless [`Outbox::frames`]
+    /// is set.
     Reply(LinkId, Reply),
-    /// Close a client's connection after what was sent to it.
+    /// Close a client connection after flushing its output.
     CloseClient(LinkId),
     /// Write a log line.
     Log {
-        /// How important it is.
         level: Level,
-        /// The letter before the date (§13.1).
+        /// The role character that precedes the timestamp (§13.1).
         role: Role,
-        /// The message.
         text: String,
     },
-    /// Replace the contents of nodes.conf (§12.2).
+    /// Replace the contents of `nodes.conf` (§12.2).
     SaveConfig {
-        /// The whole new text.
         text: FileText,
-        /// Whether it must be on disk before anything else happens.
+        /// If true, the process blocks until the file has been synced.
         fsync: bool,
     },
-    /// This pass of the event loop ends, and another one begins at once: what is sent from now on is
-    /// written to the sockets by itself.
+    /// End this event loop iteration and start another immediately, so that later output goes out
+    /// in a separate socket write.
     PassEnds,
-    /// Sync the append-only file: nothing leaves the process before that is done (`appendfsync always`).
+    /// Fsync the append-only file before any output leaves the process (`appendfsync always`).
     SyncKeys,
-    /// Block the process for some time (DEBUG SLEEP): it does nothing else meanwhile.
+    /// Block the process for the given time (`DEBUG SLEEP`).
     Sleep(Span),
-    /// Block the process for some time while it loads a part of a data set. Then what has come in
-    /// meanwhile is served, and [`Input::LoadStep`] lets it go on; no cron runs in between.
+    /// Block the process while it loads part of a dataset. Pending events are then served, without
+    /// running the cron, and [`Input::LoadStep`] resumes the load.
     LoadFor(Span),
-    /// Block the process until something comes in on this connection, and that alone is handed to
-    /// it. Nothing within the time limit is [`Input::ReadTimeout`].
+    /// Block the process until data arrives on this connection, without serving any other. On
+    /// timeout, the node receives [`Input::ReadTimeout`].
     ReadFrom(LinkId, Span),
-    /// Connect to another server as a client, send these commands, and block until all are answered
-    /// or the time is up (MIGRATE, §11.16). The result is [`Input::CallDone`].
+    /// Connect to another server, send commands and block until all replies arrive or a timeout
+    /// expires (`MIGRATE`, §11.16). The result is [`Input::CallDone`].
     Call {
-        /// The address; its `port` is dialled.
+        /// The address to connect to, using its client port.
         to: Endpoint,
-        /// The commands.
         requests: Vec<Args>,
-        /// The time limit for connecting and for each answer.
+        /// The timeout for the connection attempt and for each reply.
         timeout: Span,
     },
-    /// Something that an observer may want to know, with the reasons.
+    /// Report a decision or a view change to observers.
     Notice(Notice),
-    /// An atomic migration of slots has got into this state, at which the process may be told to die.
+    /// Report that an atomic slot migration has reached a state at which a scenario can inject a
+    /// crash.
     Milestone(Milestone),
-    /// End the process.
     Exit(Exit),
 }
 
 impl Effect {
-    /// Whether others get to know of it.
+    /// Returns true if the effect sends data to another node or a client.
     #[must_use]
     pub fn leaves_the_process(&self) -> bool {
         matches!(
@@ -214,43 +203,45 @@ impl Effect {
     }
 }
 
-/// Where a node puts what it does, and the pools it takes from.
+/// Collects a node's effects, and holds the pools and scratch buffers shared by all nodes.
 #[derive(Debug, Default)]
 pub struct Outbox {
-    /// What was done, in order.
+    /// The effects produced so far, in order.
     pub effects: Vec<Effect>,
     /// Whether the host accepts [`Effect::Frame`].
     pub frames: bool,
-    /// Packets to reuse.
+    /// Recycled packets.
     pub packets: PacketPool,
-    /// Connection numbers that are free again.
+    /// Connection numbers available for reuse.
     pub free_connections: Vec<u32>,
-    /// The first connection number never used.
+    /// The lowest connection number that has never been used.
     pub next_connection: u32,
-    /// Working memory for choosing gossip, shared by all nodes because it holds nothing in between.
+    /// Scratch space for gossip selection. It holds no state between calls, so all nodes share it.
     pub drawn: Drawn,
-    /// Working memory for the cron: the peers that it looks at.
+    /// Scratch space for the peers that the cron has to check.
     pub silent: Vec<PeerIx>,
-    /// Which log lines are wanted; others are not even formatted.
+    /// The lowest log level that an observer wants. Lines below it are never formatted.
     pub log_level: Option<Level>,
-    /// Whether an observer wants to hear of turns.
+    /// True if an observer wants event notices.
     pub notices: bool,
-    /// Whether an observer wants to hear of beliefs.
+    /// True if an observer wants view notices.
     pub beliefs: bool,
-    /// How many have begun to listen to beliefs: each must be told everything first.
+    /// The number of view observers attached so far. When it changes, each node publishes its whole
+    /// view again.
     pub audience: u32,
-    /// Whether the node that handles something has told anything since this was last asked.
+    /// True if the current node has emitted a notice since this flag was last cleared.
     pub has_told: bool,
-    /// Whether the process has more to read in this pass of its event loop: what it does before it
-    /// sleeps can wait (§0.1.1).
+    /// True if more input is pending in this event loop iteration, so that the `beforeSleep` work
+    /// can be postponed (§0.1.1).
     pub reads_on: bool,
-    /// Whether it has put that off.
+    /// True if the node has postponed its `beforeSleep` work.
     pub owes_rest: bool,
     /// The memory budget that all nodes share.
     pub memory: memory::MemoryLedger,
 }
 
-/// A copy knows which connection numbers are taken. Nothing was done in it yet, and it has no observers.
+/// A clone keeps the connection numbers and the memory ledger, but has no pending effects and no
+/// observers.
 impl Clone for Outbox {
     fn clone(&self) -> Outbox {
         Outbox {
@@ -266,34 +257,35 @@ impl Clone for Outbox {
 }
 
 impl Outbox {
-    /// The opener's end of a new connection.
+    /// Allocates a connection and returns the connecting side's end.
     ///
     /// # Panics
-    /// With more than two billion connections open at once.
+    /// Panics if more than 2^31 connections are open at once.
     pub fn new_link(&mut self) -> LinkId {
         let connection = self.free_connections.pop().unwrap_or_else(|| {
             let fresh = self.next_connection;
             self.next_connection += 1;
             fresh
         });
-        // Numbers are used again, so this counts connections that are open, which all have a record.
-        LinkId(connection.checked_mul(2).expect("fewer than 2^31 connections"))
+        // Numbers are reused, so an overflow would need 2^31 connections to be open at the same
+        // time.
+        LinkId(connection.checked_mul(2).expect("too many open connections"))
     }
 
-    /// Whether a log line of this level would be seen.
+    /// Returns true if an observer wants log lines at this level.
     #[must_use]
     pub fn logs(&self, level: Level) -> bool {
         self.log_level.is_some_and(|lowest| level >= lowest)
     }
 
-    /// Reports a turn in the node's life, if there is an observer.
+    /// Emits an event notice if there is an observer.
     pub fn notice(&mut self, notice: Notice) {
         if self.notices {
             self.tell(notice);
         }
     }
 
-    /// Reports what the node has come to believe, if there is an observer.
+    /// Builds and emits a view notice if an observer wants them.
     #[inline]
     pub fn belief(&mut self, belief: impl FnOnce() -> Notice) {
         if self.beliefs {
@@ -307,13 +299,12 @@ impl Outbox {
     }
 }
 
-/// Everything a node may use while it handles an input.
+/// The context in which a node handles an input.
 #[derive(Debug)]
 pub struct Ctx<'a> {
-    /// What its wall clock says.
+    /// The node's wall-clock time.
     pub now: Wall,
-    /// The shared table of ids and addresses.
+    /// The interned node IDs and addresses, shared by all nodes.
     pub ids: &'a mut Ids,
-    /// Where effects go.
     pub out: &'a mut Outbox,
 }

@@ -1,7 +1,7 @@
-//! The owner of each slot in one process's view (§2.7).
+//! The slot ownership map in one node's view (§2.7).
 //!
-//! The map from slot to owner and the set of slots of each owner are kept in step here and nowhere else. Both are
-//! shared between nodes as long as none changes them; a change makes a copy.
+//! Only this module modifies the slot-to-owner map and the per-node slot sets, which keeps the two
+//! consistent. Both are shared copy-on-write between simulated nodes.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -14,30 +14,31 @@ use crate::table::PeerIx;
 use crate::wire::flags::Flags;
 use sim_store::slot::{SLOTS, Slot, SlotSet};
 
-/// The owner of each slot in one process's view, and the slots that are being moved.
+/// The owner of each slot, plus the migrating and importing slots.
 #[derive(Debug, Clone)]
 pub struct SlotMap {
-    /// By slot; `NOBODY` = unassigned. In parts, so that a change copies little of what is shared.
+    /// Owners indexed by slot, with `NOBODY` for unassigned. The array is split into chunks so that
+    /// a write copies only one of them.
     owner: [Arc<OwnerRow>; PARTS],
-    /// The slots that have another owner than the slot before them: a run of slots ends before the next of these.
+    /// The slots whose owner differs from that of the previous slot, which is where ranges start.
     borders: Arc<SlotSet>,
     assigned: u16,
-    /// Counts the changes of owners.
+    /// Incremented on every ownership change.
     changes: u64,
-    /// Slots that I give away, and the nodes that get them (§9.9).
+    /// Migrating slots and their target nodes (§9.9).
     pub migrating: BTreeMap<Slot, PeerIx>,
-    /// Slots that I take over, and the nodes that give them (§9.9).
+    /// Importing slots and their source nodes (§9.9).
     pub importing: BTreeMap<Slot, PeerIx>,
 }
 
-/// The owners of so many slots in a row.
+/// The owners of one chunk of consecutive slots.
 type OwnerRow = [u16; PART_LEN];
 const PARTS: usize = 8;
 const PART_LEN: usize = SLOTS as usize / PARTS;
 
 const NOBODY: u16 = u16::MAX;
 
-/// What all nodes share that know of no owner yet.
+/// An all-unassigned chunk, shared by every new map.
 static UNASSIGNED: LazyLock<Arc<OwnerRow>> = LazyLock::new(|| Arc::new([NOBODY; PART_LEN]));
 static NO_BORDERS: LazyLock<Arc<SlotSet>> = LazyLock::new(Arc::default);
 
@@ -55,7 +56,6 @@ impl Default for SlotMap {
 }
 
 impl SlotMap {
-    /// The owner of a slot.
     #[must_use]
     #[inline]
     pub fn owner(&self, slot: Slot) -> Option<PeerIx> {
@@ -68,7 +68,7 @@ impl SlotMap {
         self.owner[at / PART_LEN][at % PART_LEN]
     }
 
-    /// The maximal runs of slots with the same owner, ascending.
+    /// Iterates over the maximal ranges of slots with the same owner, in ascending order.
     pub fn runs(&self) -> impl Iterator<Item = (Slot, Slot, PeerIx)> {
         self.parts_of(0..usize::from(SLOTS))
             .filter_map(|((first, last), owner)| Some((first, last, owner?)))
@@ -91,7 +91,7 @@ impl SlotMap {
         })
     }
 
-    /// Notes whether the owner of this slot is another one than that of the slot before.
+    /// Updates the boundary set for the slot at index `at`.
     fn note_border(&mut self, at: usize) {
         let Some(slot) = Slot::new(at as u16).filter(|_| at > 0) else { return };
         let is_border = self.owner_at(at) != self.owner_at(at - 1);
@@ -101,19 +101,18 @@ impl SlotMap {
         }
     }
 
-    /// How many slots have an owner.
     #[must_use]
     pub fn assigned(&self) -> u16 {
         self.assigned
     }
 
-    /// Counts the changes of owners: these are the same for as long as this is.
+    /// Returns a counter that is incremented on every ownership change.
     #[must_use]
     pub fn changes(&self) -> u64 {
         self.changes
     }
 
-    /// Forgets that any slot is being moved.
+    /// Clears all migrating and importing states.
     pub fn close_all(&mut self) {
         self.migrating.clear();
         self.importing.clear();
@@ -129,7 +128,7 @@ impl SlotMap {
         self.note_border(slot.index() + 1);
     }
 
-    /// The parts of a run of slots that belong to one owner each.
+    /// Splits a slot range into subranges that each have a single owner.
     pub(crate) fn parts(
         &self,
         (first, last): (Slot, Slot),
@@ -137,7 +136,7 @@ impl SlotMap {
         self.parts_of(first.index()..last.index() + 1)
     }
 
-    /// Gives a run of slots to a node, or takes away its owner.
+    /// Assigns a range of slots to a node, or unassigns it if `to` is `None`.
     pub(super) fn assign_run(&mut self, run: (Slot, Slot), to: Option<PeerIx>) {
         self.changes += 1;
         let (first, last) = run;
@@ -164,7 +163,8 @@ impl SlotMap {
 }
 
 impl Bus {
-    /// Assigns a slot that has no owner. Returns whether it was free (§2.7).
+    /// Assigns an unassigned slot. Returns false if it already has an owner (`clusterAddSlot`,
+    /// §2.7).
     pub fn add_slot(&mut self, slot: Slot, to: PeerIx) -> bool {
         if self.slots.owner(slot).is_some() {
             return false;
@@ -181,7 +181,7 @@ impl Bus {
         true
     }
 
-    /// Takes a slot's owner away. Returns whether it had one (§2.7).
+    /// Unassigns a slot. Returns false if it had no owner (`clusterDelSlot`, §2.7).
     pub fn del_slot(&mut self, slot: Slot) -> bool {
         let Some(owner) = self.slots.owner(slot) else { return false };
         let peer = self.table.peer_mut(owner);
@@ -193,8 +193,8 @@ impl Bus {
         true
     }
 
-    /// Assigns many slots at once, whatever their owners are now: what deleting and adding each of them would come to
-    /// (§2.7).
+    /// Reassigns many slots at once. This is equivalent to calling `del_slot` and `add_slot` for
+    /// each of them (§2.7).
     pub(crate) fn take_slots(&mut self, taken: &SlotSet, to: PeerIx) {
         self.claimed_again(|slot| taken.contains(slot));
         let mut losers: SmallVec<[PeerIx; 4]> = SmallVec::new();
@@ -220,7 +220,8 @@ impl Bus {
         }
     }
 
-    /// Assigns those of many slots that have no owner: what adding each of them would come to (§2.7).
+    /// Assigns the unassigned slots in `wanted`. This is equivalent to calling `add_slot` for each
+    /// slot (§2.7).
     pub(super) fn take_free_slots(&mut self, wanted: &SlotSet, to: PeerIx) {
         let mut free = SlotSet::default();
         for ((first, last), owner) in wanted.runs().flat_map(|run| self.slots.parts(run)) {
@@ -233,7 +234,7 @@ impl Bus {
         }
     }
 
-    /// Unassigns all slots of a node; returns how many they were (§2.7).
+    /// Unassigns all slots of a node and returns their number (§2.7).
     pub fn del_node_slots(&mut self, of: PeerIx) -> u16 {
         let peer = self.table.peer(of);
         let count = peer.slot_count;
@@ -258,7 +259,7 @@ mod tests {
         let (me, other) = (lab.peer(0, 0), lab.peer(0, 1));
         let bus = &mut lab.node(0).bus;
         assert!(!bus.add_slot(slot(0), other));
-        assert!(bus.del_slot(slot(0)), "whoever owns it");
+        assert!(bus.del_slot(slot(0)), "del_slot should work for any owner");
         assert!(!bus.del_slot(slot(0)));
         assert!(bus.add_slot(slot(0), other));
         assert_eq!(bus.slots.owner(slot(0)), Some(other));
@@ -327,7 +328,7 @@ mod tests {
         };
         assert_eq!(shared(&mut lab), PARTS);
         lab.node(0).bus.del_slot(slot(16_000));
-        assert_eq!(shared(&mut lab), PARTS - 1, "no more is copied than is changed");
+        assert_eq!(shared(&mut lab), PARTS - 1, "only the modified chunk should be copied");
         assert_eq!(lab.node(0).bus.slots.owner(slot(16_000)), None);
         assert!(lab.node(1).bus.slots.owner(slot(16_000)).is_some());
     }

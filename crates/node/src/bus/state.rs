@@ -1,4 +1,9 @@
-//! Whether the cluster is ok for me (§6.6).
+//! Computes `cluster_state`, as in `clusterUpdateState` (§6.6).
+//!
+//! The state is `ok` if a majority of the masters with slots is reachable and, with
+//! `cluster-require-full-coverage`, every slot has an owner that is not marked FAIL. A master
+//! delays the switch to `ok` after a restart and after being in a minority, so that it can learn of
+//! a failover before it accepts writes.
 
 use crate::bus::{Bus, BusCtx, BusLine, Todo};
 use crate::config::Config;
@@ -12,16 +17,16 @@ use sim_store::time::Millis;
 
 const LOGS_WHY_DOWN: Since = Since::VALKEY;
 
-/// The masters with slots, as counted for the state (§6.6).
+/// Counts of the masters that own slots (§6.6).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 struct Masters {
     all: u32,
     reachable: u32,
-    /// Whether a node in FAIL, of whatever role, owns slots.
+    /// True if any slot is owned by a node marked FAIL, whatever its role.
     slots_failing: bool,
 }
 
-/// What was last seen of the masters, and in which topology.
+/// Cached master counts, keyed by the table's topology counter.
 #[derive(Debug, Clone, Default)]
 pub struct MastersSeen {
     topology: Option<u64>,
@@ -29,7 +34,8 @@ pub struct MastersSeen {
 }
 
 impl Bus {
-    /// The majority of the masters with slots, as of the last evaluation (§6.3).
+    /// Returns `size / 2 + 1`, a majority of the masters with slots as of the last state update
+    /// (§6.3).
     #[must_use]
     pub fn quorum(&self) -> u32 {
         if self.rules.defects.has(Defect::HalfIsAMajority) {
@@ -38,7 +44,7 @@ impl Bus {
         majority(self.size)
     }
 
-    /// The masters with slots; counted again only after something has changed.
+    /// Returns the master counts, recomputing them only after a topology change.
     fn masters(&mut self) -> Masters {
         let topology = Some(self.table.topology());
         if self.masters.topology != topology {
@@ -48,7 +54,7 @@ impl Bus {
         self.masters.masters
     }
 
-    /// Whether I do not know yet which masters there are.
+    /// Returns true if this node does not have a complete view of the masters yet.
     pub(super) fn is_new_here(&self) -> bool {
         self.masters.topology.is_none()
             || self.slots.assigned() < SLOTS
@@ -68,7 +74,8 @@ impl Bus {
         masters
     }
 
-    /// Whether most masters with slots have answered me lately (`owners-are-not-forgotten`, `moves-need-a-majority`).
+    /// Returns true if a majority of the masters with slots has responded recently
+    /// (`owners-are-not-forgotten`, `moves-need-a-majority`).
     pub(crate) fn hears_most_masters(&self, now: Millis, node_timeout: Millis) -> bool {
         let table = &self.table;
         let masters = || {
@@ -83,7 +90,7 @@ impl Bus {
         masters().filter(answers).count() >= majority(masters().count())
     }
 
-    /// Why the state is what it should be, as of its last evaluation.
+    /// Returns the reason for the cluster state, as of the last update.
     pub(super) fn coverage(&self) -> Coverage {
         let Masters { all, reachable, .. } = self.masters.masters;
         let table = &self.table;
@@ -100,7 +107,8 @@ impl Bus {
         }
     }
 
-    /// What the state should be now; refreshes the size and the memory of minorities (§6.6).
+    /// Returns true if the state should be `ok`. Also updates `size` and the last time in a
+    /// minority (§6.6).
     fn wanted_state(&mut self, config: &Config, now: Millis) -> bool {
         let masters = self.masters();
         self.size = masters.all;
@@ -113,7 +121,7 @@ impl Bus {
         may_serve && (covered || !config.require_full_coverage)
     }
 
-    /// Evaluates the cluster's state (§6.6).
+    /// Recomputes the cluster state and logs any change (§6.6).
     pub(super) fn update_state(&mut self, ctx: &mut BusCtx<'_>) {
         let (now, timing) = (ctx.now.millis(), ctx.config.timing());
         self.todo.clear(Todo::UPDATE);

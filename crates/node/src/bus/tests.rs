@@ -1,5 +1,4 @@
-//! How the bus begins, and the subtle traps around failovers (§15), each as a test with its number. What
-//! belongs to one file is tested there.
+//! Tests that span several bus modules: the initial state and the corner cases of failover (§15).
 
 use std::sync::Arc;
 
@@ -12,7 +11,7 @@ fn flags(lab: &mut Lab, node: usize, about: usize) -> Flags {
     lab.node(node).bus.table.flags(peer)
 }
 
-/// A node tells all others that one has failed, whether or not it is true.
+/// Makes `node` broadcast a FAIL message about `about`, whether or not it has failed.
 fn cry(lab: &mut Lab, node: usize, about: usize) {
     let peer = lab.peer(node, about);
     lab.act(node, |node, ctx| {
@@ -38,10 +37,10 @@ fn a_cluster_begins_down_with_a_size_of_one_and_nothing_counted_2_6() {
 fn a_fail_message_is_believed_from_anybody_and_a_pong_clears_it_15_9() {
     let mut lab = Lab::formed(3, 3, 1_000);
     lab.run(4_000);
-    // A replica says so about another replica and about a master. Both are well.
+    // A replica sends FAIL about another replica and a master, both of which are healthy.
     cry(&mut lab, 4, 5);
     cry(&mut lab, 4, 0);
-    assert!(flags(&mut lab, 1, 5).any(Flags::FAIL), "believed at once");
+    assert!(flags(&mut lab, 1, 5).any(Flags::FAIL), "FAIL should be set immediately");
     assert!(flags(&mut lab, 1, 0).any(Flags::FAIL));
     lab.run(1_500);
     assert!(!flags(&mut lab, 1, 5).any(Flags::FAIL), "a replica is cleared by its next pong");
@@ -54,21 +53,21 @@ fn a_fail_message_is_believed_from_anybody_and_a_pong_clears_it_15_9() {
     lab.run(1_900);
     assert!(flags(&mut lab, 1, 0).any(Flags::FAIL), "a master with slots has to wait");
     lab.run(1_000);
-    assert!(!flags(&mut lab, 1, 0).any(Flags::FAIL), "for more than two timeouts");
+    assert!(!flags(&mut lab, 1, 0).any(Flags::FAIL), "FAIL should clear after two timeouts");
 }
 
 #[test]
 fn masters_wait_before_they_say_ok_and_replicas_do_not_15_10() {
     let mut lab = Lab::formed(3, 3, 1_000);
     lab.run(500);
-    assert!(lab.node(3).bus.state_ok, "a replica says ok at its first look");
+    assert!(lab.node(3).bus.state_ok, "a replica should be ok after its first state update");
     assert!(!lab.node(0).bus.state_ok);
-    assert_eq!(lab.node(0).bus.size, 1, "a master has not even counted yet");
+    assert_eq!(lab.node(0).bus.size, 1, "a master should not have computed the size yet");
     assert_eq!(lab.node(3).bus.size, 3);
     lab.run_until(3_000, |lab| lab.node(0).bus.state_ok);
     let since_boot = lab.now.0 / 1_000 - OPENING.0 / 1_000;
     assert!((2_000..=2_250).contains(&since_boot), "{since_boot}");
-    // In a minority, and back: a master waits for the rejoin delay.
+    // After leaving a minority partition, a master waits for the rejoin delay.
     let mut lab = Lab::formed(3, 0, 1_000);
     lab.run(4_000);
     lab.isolate(0);
@@ -84,7 +83,7 @@ fn masters_wait_before_they_say_ok_and_replicas_do_not_15_10() {
 fn slots_of_an_ex_master_are_nobodys_until_its_successor_claims_them_15_15() {
     let mut lab = Lab::formed(3, 3, 1_000);
     lab.run(4_000);
-    // The successor's claim does not get through to node 1; what the old master says does.
+    // Node 1 receives the old master's packets but not the new master's claim.
     lab.cut.insert((3, 1));
     let from = lab.lines.len();
     lab.act(3, |node, ctx| {
@@ -146,10 +145,10 @@ fn a_fellow_replica_follows_the_winner_5_8_5() {
     let other = 9 - winner;
     assert_eq!(lab.node(other).bus.my_master(), lab.find(other, winner));
     let start = "Successful partial resynchronization with master.";
-    assert!(lab.logged(other, start), "both had the same history");
+    assert!(lab.logged(other, start), "both replicas should share a replication history");
 }
 
-/// A master dies at different moments; how long until another one suspects it?
+/// Kills a master at various moments and measures the time until a peer flags it as PFAIL.
 #[test]
 fn detection_takes_one_to_one_and_a_half_timeouts_6_2_1() {
     let times: Vec<u64> = (0..10)
@@ -180,7 +179,7 @@ fn an_old_master_that_comes_back_as_a_replica_is_cleared_before_its_new_role_is_
     let said = |text: String| lab.lines.iter().any(|line| line.text.starts_with(&text));
     assert!(said(cleared("master without slots")));
     assert!(!said(cleared("replica")));
-    assert_eq!(flags(&mut lab, 1, 0), Flags::REPLICA, "the role comes from the same message");
+    assert_eq!(flags(&mut lab, 1, 0), Flags::REPLICA, "the same packet should update the role");
 }
 
 #[test]
@@ -189,7 +188,7 @@ fn what_the_protocol_times_is_timed_by_a_fresh_clock_0_3_1() {
     lab.run(3_050);
     let peer = lab.peer(0, 1);
     let now = lab.now.millis();
-    assert!(lab.node(0).process.cached_time < now, "the other clock is that of the last cron");
+    assert!(lab.node(0).process.cached_time < now, "the cached clock should date from the last cron run");
     lab.node(0).bus.table.set_ping_sent(peer, now);
     let pong = lab.message(1, MessageType::Pong);
     lab.hear_on_own_link(0, 1, &pong);

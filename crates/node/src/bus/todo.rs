@@ -1,36 +1,33 @@
-//! What must be done before the process sleeps again (§0.4).
+//! Flags for the work deferred to `clusterBeforeSleep` (§0.4).
 
-/// The before-sleep to-do set (§0.4).
+/// A set of deferred tasks, equivalent to `todo_before_sleep` in Redis (§0.4).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Todo(u8);
 
 impl Todo {
-    /// Nothing.
     pub const NOTHING: Todo = Todo(0);
     /// Run the failover step.
     pub const FAILOVER: Todo = Todo(1);
-    /// Evaluate the cluster state.
+    /// Update the cluster state.
     pub const UPDATE: Todo = Todo(2);
-    /// Write nodes.conf.
+    /// Save `nodes.conf`.
     pub const SAVE: Todo = Todo(4);
-    /// … and have it on disk before going on.
+    /// Fsync `nodes.conf` when saving it. This has no effect without `SAVE`.
     pub const FSYNC: Todo = Todo(8);
     /// Run the manual failover step.
     pub const MANUAL_FAILOVER: Todo = Todo(16);
-    /// Send a PONG to all nodes, after nodes.conf was written.
+    /// Broadcast a PONG after `nodes.conf` has been saved.
     pub const TELL_ALL: Todo = Todo(32);
 
-    /// Adds to the set.
     pub fn add(&mut self, more: Todo) {
         self.0 |= more.0;
     }
 
-    /// Takes from the set.
     pub fn clear(&mut self, done: Todo) {
         self.0 &= !done.0;
     }
 
-    /// Whether any of `some` is in the set.
+    /// Returns true if any flag in `some` is set.
     #[must_use]
     pub fn any(self, some: Todo) -> bool {
         self.0 & some.0 != 0

@@ -1,5 +1,23 @@
-//! A master's vote: one in each epoch, and not twice about the same master within two node timeouts
-//! (§8.4, §5.10).
+//! The master's side of an election, as in `clusterSendFailoverAuthIfNeeded` (§8.4, §5.10).
+//!
+//! Only masters that own slots vote. Any other node ignores the request silently. `may_vote` then
+//! refuses the vote for the first of these reasons that applies:
+//!
+//! 1. The request's epoch is lower than the voter's `currentEpoch`, so the election is stale.
+//! 2. The voter has just restarted and its cluster state is not `ok` yet (Valkey 9.1).
+//! 3. The voter has already voted in this epoch. One vote per epoch means that at most one replica
+//!    can reach a majority.
+//! 4. The requester is a master, or the voter does not know its master.
+//! 5. The voter has not marked that master as FAIL, and the request lacks the FORCEACK flag of a
+//!    manual failover.
+//! 6. The voter voted for a replica of the same master less than two node timeouts ago, and that
+//!    replica may still be taking over. Valkey 8 and later skip this check.
+//! 7. A requested slot is owned by a node with a higher config epoch than the request's, so the
+//!    replica's view is stale.
+//!
+//! A refusal is logged but not sent, so the replica's election simply times out. A granted vote is
+//! saved to `nodes.conf` before the ACK leaves, which prevents a second vote in the same epoch
+//! after a restart.
 
 use crate::bus::{Bus, BusCtx, BusLine, Todo};
 use crate::effect::Notice;
@@ -11,15 +29,16 @@ use sim_store::id::NodeId;
 use sim_store::rules::{Defect, Rule};
 
 impl Bus {
-    /// Whether the master whose place I was told to take may still vote itself, in versions in which that matters
-    /// (`takeovers-have-no-vote`).
+    /// Returns true if the master that this node replaced by a takeover may still be voting for the
+    /// same shard (`takeovers-have-no-vote`).
     fn may_have_a_double(&self) -> bool {
         let follows_me = |old| self.table.peer(old).replica_of() == Some(self.myself);
         self.rules.version.has(Rule::TakeoversHaveNoVote)
             && self.taken_from.is_some_and(|old| !follows_me(old))
     }
 
-    /// Gives a replica my vote, or says why not (§8.4). A node without a vote says nothing.
+    /// Handles FAILOVER_AUTH_REQUEST by granting the vote or logging the reason for refusing it
+    /// (§8.4).
     pub(super) fn vote(&mut self, ctx: &mut BusCtx<'_>, from: PeerIx, request: &Packet) {
         let to = self.table.node(from);
         let replica = ctx.ids.id(to);
@@ -61,8 +80,8 @@ impl Bus {
         ctx.out.notice(Notice::Vote { to, epoch });
     }
 
-    /// The master that the requester would replace, if it may have my vote. The order of the tests
-    /// shows in the log (§8.4).
+    /// Checks a vote request and returns the master that the requester would replace. The checks
+    /// run in the same order as in Redis, because only the first failure is logged (§8.4).
     fn may_vote(&self, ctx: &BusCtx<'_>, from: PeerIx, request: &Packet) -> Result<PeerIx, Denial> {
         let table = &self.table;
         if request.current_epoch < self.current_epoch {
@@ -118,7 +137,8 @@ impl Bus {
         self.log(ctx, line);
     }
 
-    /// A master voted for me, or for the replica that I was when I last asked: that is not checked (§5.10, 15.11).
+    /// Handles FAILOVER_AUTH_ACK. As in Redis, there is no check for duplicate votes or for a
+    /// running election (§5.10, 15.11).
     pub(super) fn vote_received(&mut self, ctx: &mut BusCtx<'_>, from: PeerIx, ack: &Packet) {
         let table = &self.table;
         let has_vote = table.flags(from).is_master() && table.peer(from).slot_count > 0;
@@ -143,7 +163,8 @@ mod tests {
     use sim_store::rules::Version;
     use sim_store::time::{Millis, Span};
 
-    /// A cluster in which master 0 is in FAIL for all nodes, and the request that its replica 3 would send.
+    /// Returns a cluster in which all other nodes have marked master 0 as FAIL, and a vote request
+    /// from its replica 3.
     fn ballot() -> (Lab, Packet) {
         let mut lab = Lab::formed(3, 3, 1_000);
         lab.run(4_000);
@@ -181,7 +202,7 @@ mod tests {
             format!("Failover auth granted to {} for epoch 9", id(3))
         );
         assert_eq!(lab.count(1, 3, MessageType::AuthAck), 1);
-        assert!(lab.saves[saves..].contains(&(1, true)), "with fsync");
+        assert!(lab.saves[saves..].contains(&(1, true)), "the vote should be saved with fsync");
         assert!(lab.saved[1].as_ref().unwrap().ends_with("lastVoteEpoch 9\n"));
         let now = lab.now.millis();
         assert_eq!(lab.node(1).bus.table.history(master).voted_time, now);
@@ -205,7 +226,7 @@ mod tests {
         let (mut lab, request) = ballot();
         let (replica, master) = (lab.peer(1, 3), lab.peer(1, 0));
         let now = lab.now.millis();
-        // Everything is wrong at once; each repair brings up the next reason.
+        // Start with every check failing, then fix them one at a time to expose the next reason.
         let node = lab.node(1);
         node.bus.current_epoch = Epoch(10);
         node.bus.last_vote_epoch = Epoch(9);
@@ -252,7 +273,7 @@ mod tests {
         let from = lab.peer(4, 3);
         let lines = lab.lines.len();
         lab.on_bus(4, |bus, ctx| bus.vote(ctx, from, &request));
-        assert_eq!(lab.lines.len(), lines, "replicas have no vote either");
+        assert_eq!(lab.lines.len(), lines, "a replica should not vote either");
         assert_eq!(lab.count(4, 3, MessageType::AuthAck), 0);
     }
 
@@ -296,7 +317,7 @@ mod tests {
             (Version::default(), false),
             (Version::default().with(Rule::RequestsAreRepeated), true),
         ] {
-            // Of the other masters only one votes.
+            // Only one of the other masters votes.
             let (mut lab, _) = ballot();
             lab.follow_version(version);
             lab.on_bus(3, |bus, ctx| bus.ask_for_votes(ctx));
@@ -351,8 +372,8 @@ mod tests {
         lab.kill(1);
         lab.boot(1);
         let master = lab.peer(1, 0);
-        assert_eq!(lab.node(1).bus.last_vote_epoch, Epoch(9), "this is remembered");
-        assert_eq!(lab.node(1).bus.table.history(master).voted_time, Millis::NEVER, "this is not");
+        assert_eq!(lab.node(1).bus.last_vote_epoch, Epoch(9), "lastVoteEpoch should be persisted");
+        assert_eq!(lab.node(1).bus.table.history(master).voted_time, Millis::NEVER, "voted_time should not be persisted");
         request.current_epoch = Epoch(9);
         lab.node(1).bus.current_epoch = Epoch(9);
         assert_eq!(ask(&mut lab, &request), denied("already voted for epoch 9"));

@@ -1,52 +1,50 @@
-//! What a directive is: its names, what it accepts, and where its value lives.
+//! The description of a directive: its names, valid values and storage.
 
 use crate::config::Config;
 use crate::config::setting::{Setting, SettingKind};
 
-/// One directive of redis.conf.
+/// A `redis.conf` directive.
 #[derive(Debug)]
 pub struct Directive {
-    /// Its name.
     pub name: &'static str,
-    /// Its older name.
+    /// The legacy name, such as the `slave` spelling.
     pub alias: Option<&'static str>,
-    /// What it accepts.
     pub kind: SettingKind,
-    /// Whether CONFIG SET refuses to change it.
+    /// True if `CONFIG SET` cannot change the directive.
     pub fixed: bool,
-    /// Whether CONFIG GET does not show it.
+    /// True if `CONFIG GET` omits the directive.
     pub hidden: bool,
     pub(super) place: ValuePlace,
 }
 
-/// Where a directive's value lives.
+/// The place where a directive's value is stored.
 #[derive(Debug)]
 pub(super) enum ValuePlace {
-    /// As text in [`Config::kept`], with this default.
+    /// Stored as text in [`Config::kept`], with this default.
     Kept(&'static str),
-    /// In a field that the node acts on.
+    /// Stored in a typed field of [`Config`].
     Field {
-        /// Its value as CONFIG GET shows it.
+        /// Formats the value for `CONFIG GET`.
         get: fn(&Config) -> String,
-        /// Takes a value that was parsed by the directive's [`SettingKind`].
+        /// Stores a value parsed by the directive's [`SettingKind`].
         set: fn(&mut Config, Setting<'_>),
     },
 }
 
 impl Directive {
-    /// Whether it goes by this name.
+    /// Returns true if `name` is the directive's name or alias, ignoring case.
     #[must_use]
     pub fn is_called(&self, name: &str) -> bool {
         let is_it = |own: &str| own.eq_ignore_ascii_case(name);
         is_it(self.name) || self.alias.is_some_and(is_it)
     }
 
-    /// Its name and its alias.
+    /// Iterates over the name and the alias, if any.
     pub fn names(&self) -> impl Iterator<Item = &'static str> {
         std::iter::once(self.name).chain(self.alias)
     }
 
-    /// Whether a virtual node does anything else depending on its value.
+    /// Returns true if the directive affects the simulation.
     #[must_use]
     pub const fn is_acted_on(&self) -> bool {
         matches!(self.place, ValuePlace::Field { .. })

@@ -1,5 +1,5 @@
-//! Directives that came after Redis 6.2, with the defaults that CONFIG GET shows on later servers. Virtual nodes keep
-//! their text, and act on very few of them.
+//! Directives added after Redis 6.2, with the defaults that `CONFIG GET` shows on real servers.
+//! Their values are stored as text, and only a few affect the simulation.
 
 use crate::config::setting::SettingKind;
 use sim_store::rules::Since;
@@ -7,19 +7,17 @@ use sim_store::rules::version::Release;
 
 const SELECTS_SLOT_STATS: Since = Since::redis(8, 4);
 
-/// A directive that Redis 6.2 does not know.
+/// A directive added after Redis 6.2.
 #[derive(Debug, PartialEq, Eq)]
 pub struct LaterDirective {
-    /// Its name.
     pub name: &'static str,
-    /// Its value if it is not set.
     pub default: &'static str,
-    /// The first releases that know it.
+    /// The releases that introduced the directive.
     pub since: Since,
 }
 
 impl LaterDirective {
-    /// What it accepts in a release, as its default shows.
+    /// Infers the kind of value from the directive's default.
     pub(super) fn kind(&self, release: Release) -> SettingKind {
         if self.name == "cluster-slot-stats-enabled" && SELECTS_SLOT_STATS.is_in(release) {
             return SettingKind::Choice(&["no", "yes", "cpu", "net", "cpu net", "net cpu"]);
@@ -161,13 +159,13 @@ later! {
     }
 }
 
-/// The later directive of this name, in any case.
+/// Looks up a post-6.2 directive by name, ignoring case.
 #[must_use]
 pub fn later(name: &str) -> Option<&'static LaterDirective> {
     ALL.iter().find(|later| later.name.eq_ignore_ascii_case(name))
 }
 
-/// Those that a release knows.
+/// Iterates over the post-6.2 directives that `release` supports.
 pub(super) fn known_to(release: Release) -> impl Iterator<Item = &'static LaterDirective> {
     ALL.iter().filter(move |later| later.since.is_in(release))
 }
@@ -200,6 +198,6 @@ mod tests {
         new.set("Cluster-Port", "7100").unwrap();
         assert_eq!(new.matching(b"cluster-port"), [("cluster-port", "7100".to_owned())]);
         assert!(new.set("cluster-port", "near").is_err());
-        assert!(new.set("cluster-databases", "16").is_err(), "only Valkey knows it");
+        assert!(new.set("cluster-databases", "16").is_err(), "only Valkey has this directive");
     }
 }

@@ -1,11 +1,11 @@
-//! The directives of redis.conf that a node knows (§1.2).
+//! The `redis.conf` directives that a node accepts (§1.2).
 //!
-//! What is decided here: which directives there are, what they accept, and what a file looks like after
-//! CONFIG REWRITE. What must not be known here: what a directive brings about.
+//! This module defines the directives, their valid values and the output of `CONFIG REWRITE`. It
+//! knows nothing about their effects.
 //!
-//! What a virtual node acts on is a typed field of [`Config`]. Everything else that a 6.2 node accepts
-//! is accepted, too, and kept as text ([`Config::kept`]); a directive that Redis does not know is an
-//! error. [`Config::set`] is the one way in, for scenario files and for CONFIG SET.
+//! Directives that affect the simulation are typed fields of [`Config`]. All others that Redis 6.2
+//! accepts are stored as text in [`Config::kept`], and unknown ones are an error. Scenario files
+//! and `CONFIG SET` both go through [`Config::set`].
 
 mod directive;
 mod later;
@@ -30,88 +30,71 @@ const DEFAULT_BACKLOG_SIZE: ByRelease<u64> = ByRelease(1 << 20, &[(Since::VALKEY
 const DROPS_GOPHER: Since = Since::redis(7, 0);
 const SHOWS_CLUSTER_CONFIG_FILE: Since = Since::redis(7, 0);
 
-/// A node's configuration, with Redis's defaults.
+/// A node's configuration. The defaults match Redis, except that cluster mode is enabled.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Config {
-    /// `port`
     pub port: u16,
-    /// `cluster-enabled`
+    /// Set by `cluster-enabled`.
     pub mode: Mode,
-    /// `cluster-node-timeout`, NT in the rules, in milliseconds.
+    /// `cluster-node-timeout`, abbreviated NT in the protocol rules.
     pub node_timeout: Millis,
-    /// `cluster-replica-validity-factor`; 0 disables the data age test.
+    /// `cluster-replica-validity-factor`. Zero disables the data age check.
     pub replica_validity_factor: i64,
-    /// `cluster-migration-barrier`
     pub migration_barrier: u32,
-    /// `cluster-allow-replica-migration`
     pub allow_replica_migration: bool,
-    /// `cluster-require-full-coverage`
     pub require_full_coverage: bool,
-    /// `cluster-replica-no-failover`
     pub replica_no_failover: bool,
-    /// `cluster-allow-reads-when-down`
     pub allow_reads_when_down: bool,
-    /// `cluster-announce-ip`
     pub announce_ip: Option<IpAddr>,
-    /// `cluster-announce-port`; 0 = unset
+    /// `cluster-announce-port`, or 0 if unset.
     pub announce_port: u16,
-    /// `cluster-announce-bus-port`; 0 = unset
+    /// `cluster-announce-bus-port`, or 0 if unset.
     pub announce_bus_port: u16,
-    /// `appendonly`
     pub appendonly: bool,
-    /// `appendfsync`
     pub append_fsync: AppendFsync,
-    /// `save`: when an RDB file is written. With none, not even SHUTDOWN writes one.
+    /// RDB save points. If there are none, `SHUTDOWN` does not save either.
     pub save: Vec<SavePoint>,
-    /// `repl-ping-replica-period`, in seconds
+    /// `repl-ping-replica-period`, in seconds.
     pub repl_ping_replica_period: i64,
-    /// `repl-timeout`, in seconds
+    /// `repl-timeout`, in seconds.
     pub repl_timeout: i64,
-    /// `repl-backlog-size`, in bytes
+    /// `repl-backlog-size`, in bytes.
     pub repl_backlog_size: u64,
-    /// `repl-backlog-ttl`, in seconds
+    /// `repl-backlog-ttl`, in seconds.
     pub repl_backlog_ttl: i64,
-    /// `repl-diskless-sync`: a child writes the data set straight to replicas.
+    /// If true, the child process streams the RDB directly to the replicas.
     pub repl_diskless_sync: bool,
-    /// `repl-diskless-sync-delay`: for how long more replicas are waited for, in seconds
+    /// The number of seconds to wait for more replicas before a diskless sync.
     pub repl_diskless_sync_delay: i64,
-    /// `repl-diskless-load`
     pub repl_diskless_load: DisklessLoad,
-    /// `rdb-key-save-delay`: how long each key takes to be written, in microseconds
+    /// The artificial delay for saving each key, in microseconds.
     pub rdb_key_save_delay: i64,
-    /// `key-load-delay`: how long each key takes to be loaded, in microseconds
+    /// The artificial delay for loading each key, in microseconds.
     pub key_load_delay: i64,
-    /// `replica-serve-stale-data`
     pub replica_serve_stale_data: bool,
-    /// `replica-read-only`
     pub replica_read_only: bool,
-    /// `min-replicas-to-write`
     pub min_replicas_to_write: u32,
-    /// `min-replicas-max-lag`, in seconds
+    /// `min-replicas-max-lag`, in seconds.
     pub min_replicas_max_lag: i64,
-    /// `replica-priority`
     pub replica_priority: u32,
-    /// `replica-announce-ip`: what masters shall call this replica; empty = its address
+    /// The address that this replica reports to its master. If empty, the master uses the
+    /// connection's address.
     pub replica_announce_ip: String,
-    /// `replica-announce-port`; 0 = `port`
+    /// The port that this replica reports to its master, or 0 to use `port`.
     pub replica_announce_port: u16,
-    /// `maxclients`
     pub maxclients: u32,
-    /// `slowlog-log-slower-than`, in microseconds; negative = never
+    /// The slow log threshold in microseconds. A negative value disables the slow log.
     pub slowlog_log_slower_than: i64,
-    /// `slowlog-max-len`
     pub slowlog_max_len: u64,
-    /// `hz`
     pub hz: u32,
-    /// `loglevel`: less important lines are not written.
     pub loglevel: Level,
-    /// Directives that a virtual node does not act on, as they were set.
+    /// The values of directives that have no typed field, stored as text.
     pub kept: BTreeMap<&'static str, String>,
-    /// The lines of the file that it was read from, or that CONFIG REWRITE has written.
+    /// The lines of the config file, as last read or rewritten.
     pub lines: Vec<String>,
-    /// Which server it is. No directive says so.
+    /// The simulated server version. This is not a directive.
     pub version: Version,
-    /// Wrong rules of the protocol that it follows. No directive says so.
+    /// The injected defects. This is not a directive.
     pub defects: Defects,
 }
 
@@ -166,17 +149,16 @@ impl Default for Config {
     }
 }
 
-/// What a server is: `cluster-enabled`, which is `yes` here unless it is said otherwise.
+/// The server mode, set by `cluster-enabled`. Unlike Redis, the simulator defaults to `yes`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Mode {
-    /// A node of a cluster.
     Cluster,
-    /// A plain server: it has no bus, no nodes.conf and no slots, and redirects no client.
+    /// A standalone server, with no cluster bus, `nodes.conf`, slots or redirections.
     Standalone,
 }
 
 impl Mode {
-    /// What the server calls it, in its log and in INFO.
+    /// Returns the name used in the log and in `INFO`.
     #[must_use]
     pub const fn word(self) -> &'static str {
         match self {
@@ -186,40 +168,39 @@ impl Mode {
     }
 }
 
-/// Whether a replica loads what its master sends without a file in between.
+/// The `repl-diskless-load` setting: when a replica loads the RDB directly from the socket.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum DisklessLoad {
-    /// Never.
     Disabled,
-    /// If it has no keys.
+    /// Only when the replica has no keys.
     OnEmptyDb,
-    /// Always, and it keeps its old keys until it has loaded all.
+    /// Always. The old keys are kept until the load completes.
     SwapDb,
 }
 
-/// A directive that cannot be set.
+/// An error in setting a `redis.conf` directive.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ConfigError {
-    /// Redis does not know it.
-    #[error("there is no directive `{0}`")]
+    /// The simulated Redis version has no such directive.
+    #[error("unknown directive `{0}`")]
     Unknown(String),
-    /// Redis knows it, in files only, and what it asks for is not modelled.
+    /// The directive is valid in a real config file, but the simulator does not model its effect.
     #[error("the directive `{0}` is not modelled")]
     NotModelled(&'static str),
-    /// Its value is of the wrong kind.
-    #[error("`{name}` cannot be `{value}`: {mismatch}")]
+    /// The value is invalid for this directive.
+    #[error("invalid value `{value}` for `{name}`: {mismatch}")]
     Value {
-        /// The directive.
+        /// The name of the directive.
         name: &'static str,
-        /// The value.
+        /// The rejected value.
         value: String,
-        /// What is wrong with it.
+        /// The reason why the value was rejected.
         mismatch: Mismatch,
     },
 }
 
 impl Config {
-    /// What a server of this version does that has an empty redis.conf.
+    /// Returns the default configuration of `version`.
     #[must_use]
     pub fn of(version: Version) -> Config {
         let mut config = Config::default();
@@ -227,7 +208,8 @@ impl Config {
         config
     }
 
-    /// Another program reads the same redis.conf: what that does not say is as this version has it.
+    /// Switches to another version, and applies that version's defaults to directives that the
+    /// config file does not set.
     pub fn upgrade(&mut self, version: Version) {
         self.version = version;
         let is_said =
@@ -241,22 +223,22 @@ impl Config {
         }
     }
 
-    /// How long things take with this configuration.
+    /// Returns the protocol delays and timeouts derived from this configuration.
     #[must_use]
     pub const fn timing(&self) -> Timing {
         Timing::new(self.version, self.node_timeout)
     }
 
-    /// The rules that a node with this configuration follows.
+    /// Returns the version rules and injected defects.
     #[must_use]
     pub const fn rules(&self) -> Rules {
         Rules { version: self.version, defects: self.defects }
     }
 
-    /// Sets a directive as a line of redis.conf would: by its name or alias, in any case.
+    /// Sets a directive by its name or alias, ignoring case.
     ///
     /// # Errors
-    /// If Redis does not know the directive, or the value is of the wrong kind.
+    /// Returns an error if the directive is unknown or not modelled, or the value is invalid.
     pub fn set(&mut self, name: &str, value: &str) -> Result<(), ConfigError> {
         let refused =
             |name, mismatch| ConfigError::Value { name, value: value.to_owned(), mismatch };
@@ -273,17 +255,18 @@ impl Config {
         Ok(())
     }
 
-    /// The directive of this name, if it came after Redis 6.2 and this version has it.
+    /// Looks up a directive that was added after Redis 6.2, if this version has it.
     fn later(&self, name: &str) -> Option<&'static LaterDirective> {
         later(name).filter(|later| later.since.is_in(self.version.release()))
     }
 
-    /// Whether later versions refuse a directive of Redis 6.2. They take all others, though without effect.
+    /// Returns true if this version rejects a Redis 6.2 directive. Other obsolete directives are
+    /// still accepted and ignored.
     fn is_gone(&self, directive: &Directive) -> bool {
         directive.name == "gopher-enabled" && DROPS_GOPHER.is_in(self.version.release())
     }
 
-    /// The value of a directive, as CONFIG GET shows it.
+    /// Returns the value of a directive as `CONFIG GET` shows it.
     #[must_use]
     pub fn get(&self, name: &str) -> Option<String> {
         let later = || self.later(name).map(|later| self.text_of(later));
@@ -294,7 +277,8 @@ impl Config {
         self.kept.get(later.name).map_or(later.default, String::as_str).to_owned()
     }
 
-    /// The names that match a glob pattern, and their values, in CONFIG GET's order.
+    /// Returns the names and values of the directives that match a glob pattern, in `CONFIG GET`
+    /// order.
     #[must_use]
     pub fn matching(&self, pattern: &[u8]) -> Vec<(&'static str, String)> {
         let is_asked = |name: &str| glob::matches_ignoring_case(pattern, name.as_bytes());
@@ -313,10 +297,10 @@ impl Config {
     }
 }
 
-/// The directive of this name or alias.
+/// Looks up a Redis 6.2 directive by name or alias, ignoring case.
 #[must_use]
 pub fn find(name: &str) -> Option<&'static Directive> {
-    /// Each start of a node asks for some.
+    /// An index, because every node looks up several directives at startup.
     static BY_NAME: LazyLock<BTreeMap<&str, &Directive>> = LazyLock::new(|| {
         let named =
             |directive: &'static Directive| directive.names().map(move |name| (name, directive));
@@ -325,7 +309,7 @@ pub fn find(name: &str) -> Option<&'static Directive> {
     BY_NAME.get(name.to_ascii_lowercase().as_str()).copied()
 }
 
-/// Why a directive of this name cannot be set.
+/// Returns the error for a name that is not in the directive table.
 fn missing(name: &str) -> ConfigError {
     match table::NOT_MODELLED.iter().find(|known| known.eq_ignore_ascii_case(name)) {
         Some(&known) => ConfigError::NotModelled(known),
@@ -333,7 +317,7 @@ fn missing(name: &str) -> ConfigError {
     }
 }
 
-/// All directives.
+/// Iterates over all Redis 6.2 directives.
 pub fn directives() -> impl Iterator<Item = &'static Directive> {
     table::DIRECTIVES.iter()
 }
@@ -386,18 +370,18 @@ mod tests {
     fn an_error_says_what_was_expected() {
         let mut config = Config::default();
         let said = |error: Result<(), ConfigError>| error.unwrap_err().to_string();
-        assert_eq!(said(config.set("clutser", "1")), "there is no directive `clutser`");
+        assert_eq!(said(config.set("clutser", "1")), "unknown directive `clutser`");
         assert_eq!(
             said(config.set("cluster-enabled", "maybe")),
-            "`cluster-enabled` cannot be `maybe`: argument must be 'yes' or 'no'"
+            "invalid value `maybe` for `cluster-enabled`: argument must be 'yes' or 'no'"
         );
         assert_eq!(
             said(config.set("repl-timeout", "0")),
-            "`repl-timeout` cannot be `0`: argument must be between 1 and 2147483647 inclusive"
+            "invalid value `0` for `repl-timeout`: argument must be between 1 and 2147483647 inclusive"
         );
         assert_eq!(
             said(config.set("save", "60")),
-            "`save` cannot be `60`: argument must be pairs of seconds (1 or more) and changes"
+            "invalid value `60` for `save`: argument must be pairs of seconds (1 or more) and changes"
         );
     }
 
@@ -409,7 +393,7 @@ mod tests {
             assert!(matches!(error, ConfigError::NotModelled(_)), "{error}");
         }
         config.set("list-max-ziplist-entries", "512").unwrap();
-        assert_eq!(config.matching(b"list-max-ziplist-e*"), [], "dead since Redis 3.2");
+        assert_eq!(config.matching(b"list-max-ziplist-e*"), [], "the directive is obsolete since Redis 3.2");
     }
 
     #[test]

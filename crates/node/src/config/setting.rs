@@ -1,80 +1,74 @@
-//! The kinds of values that directives take, and what is said when a value is not of its kind.
+//! Parsing and validation of directive values.
 
 use std::fmt;
 use std::net::IpAddr;
 
 use sim_store::text::number;
 
-/// What a directive accepts.
+/// The kind of value that a directive accepts.
 #[derive(Debug, Clone, Copy)]
 pub enum SettingKind {
-    /// `yes` or `no`
     YesNo,
-    /// Only `no`: the other choice needs something that a virtual node does not have.
+    /// Only `no`, because `yes` needs a feature that the simulated build lacks.
     No,
-    /// An integer between two bounds.
+    /// An integer in an inclusive range.
     Integer(i64, i64),
-    /// A number of bytes between two bounds, with a unit if one likes.
+    /// A byte count in an inclusive range, with an optional unit.
     Bytes(i64, i64),
-    /// One of some words.
+    /// One of a fixed set of words.
     Choice(&'static [&'static str]),
-    /// Any text.
     Text,
-    /// A directory that exists; a virtual node has no other than the one it starts in.
+    /// A directory path, which is always assumed to exist.
     Directory,
     /// A file name without a directory.
     FileName,
-    /// An IP address or nothing.
+    /// An IP address or the empty string.
     Address,
     /// Pairs of seconds and changes.
     SavePoints,
-    /// Groups of a client class, two sizes and seconds.
+    /// Groups of a client class, a hard limit, a soft limit and a number of seconds.
     OutputLimits,
-    /// Letters of keyspace events.
+    /// Keyspace notification flags.
     Events,
-    /// Nothing: a cluster node's master is not configured.
+    /// Only the empty string, because `replicaof` is not allowed in cluster mode.
     NoMaster,
 }
 
-/// A value of the right kind.
+/// A parsed directive value.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Setting<'a> {
-    /// Yes or no.
     Flag(bool),
-    /// A number.
     Number(i64),
-    /// A text.
     Text(&'a str),
-    /// Save points.
     SavePoints(Vec<SavePoint>),
 }
 
-/// A `save` point: an RDB file is written after so many seconds with so many changes.
+/// A `save` point: an RDB file is written once both thresholds are reached.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct SavePoint {
-    /// How many seconds since the last save.
+    /// The number of seconds since the last save.
     pub seconds: i64,
-    /// How many changes since the last save.
+    /// The number of changes since the last save.
     pub changes: u64,
 }
 
-/// `appendfsync`: when the append-only file is synced.
+/// The `appendfsync` policy for the append-only file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum AppendFsync {
-    /// `always`: before any reply.
+    /// Fsync before sending any reply.
     Always,
-    /// `everysec`: when a new second has begun.
+    /// Fsync once per second.
     EverySecond,
-    /// `no`: that is left to the kernel.
+    /// Leave flushing to the kernel.
     No,
 }
 
-/// Why a value is not of the kind that a directive takes. Shown, it says what would be.
+/// The reason why a value is invalid for a directive.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Mismatch {
-    /// Said in the words of Redis.
+    /// A reason that Redis includes in its error reply.
     Said(String),
-    /// Redis says nothing more than that the value is wrong.
+    /// The simulator's own explanation, for cases in which Redis gives no reason.
     Unsaid(&'static str),
 }
 
@@ -87,7 +81,7 @@ impl fmt::Display for Mismatch {
     }
 }
 
-/// `yes` or `no`.
+/// Formats a boolean as `yes` or `no`.
 #[must_use]
 pub const fn yes_no(on: bool) -> &'static str {
     if on { "yes" } else { "no" }
@@ -109,10 +103,10 @@ impl fmt::Display for Setting<'_> {
 }
 
 impl SettingKind {
-    /// Reads a value of this kind.
+    /// Parses a value of this kind.
     ///
     /// # Errors
-    /// If it is not of this kind.
+    /// Returns an error if the value is malformed or out of range.
     pub fn parse(self, text: &str) -> Result<Setting<'_>, Mismatch> {
         match self {
             SettingKind::YesNo | SettingKind::No => self.parse_flag(text),
@@ -167,7 +161,7 @@ impl SettingKind {
                 "argument must be groups of: normal|replica|pubsub hard-limit soft-limit seconds"
             }
             SettingKind::Events if !text.chars().all(|c| "KEg$lshzxetmdA".contains(c)) => {
-                "argument must be letters out of KEg$lshzxetmdA"
+                "argument must contain only the characters KEg$lshzxetmdA"
             }
             SettingKind::NoMaster if !text.is_empty() => {
                 "argument must be empty: use CLUSTER REPLICATE in a cluster"
@@ -215,7 +209,7 @@ fn is_output_limits(text: &str) -> bool {
         })
 }
 
-/// Where a path leads that begins in this directory, from the root.
+/// Resolves `path` against the directory `from` and returns a normalised absolute path.
 pub(super) fn absolute(from: &str, path: &str) -> String {
     let mut names: Vec<&str> = Vec::new();
     let start = if path.starts_with('/') { "" } else { from };
@@ -231,7 +225,8 @@ pub(super) fn absolute(from: &str, path: &str) -> String {
     format!("/{}", names.join("/"))
 }
 
-/// Limits for each class of clients, of which some are said anew.
+/// Merges new output buffer limits into the existing ones. Classes that are not mentioned keep
+/// their limits.
 pub(super) fn merge_limits(before: &str, said: &str) -> String {
     let class = |word: &str| if word == "replica" { "slave" } else { word }.to_owned();
     let bytes = |word: &str| number::parse_bytes(word).unwrap_or_default();

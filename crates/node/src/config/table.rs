@@ -1,8 +1,8 @@
-//! All directives of redis.conf that a 6.2 node knows, in the order in which CONFIG GET shows them.
+//! The Redis 6.2 directives, in the order in which `CONFIG GET` lists them.
 //!
-//! Names, defaults and ranges are Redis's. A directive that a virtual node acts on is bound to a field
-//! of [`Config`]; the others keep their text, so that files written for a real node are accepted and
-//! CONFIG GET answers as a real node would.
+//! Names, defaults and ranges match Redis. Directives that affect the simulation are bound to
+//! fields of [`Config`]. The others are stored as text, so that real config files are accepted and
+//! `CONFIG GET` returns realistic values.
 
 use crate::config::directive::{Directive, ValuePlace};
 use crate::config::setting::{AppendFsync, Setting, SettingKind, absolute, merge_limits, yes_no};
@@ -14,7 +14,7 @@ const INT_MAX: i64 = i32::MAX as i64;
 const INT_MIN: i64 = i32::MIN as i64;
 const UINT_MAX: i64 = u32::MAX as i64;
 
-/// A directive whose text is kept.
+/// Defines a directive that is stored as text.
 const fn kept(
     name: &'static str,
     alias: Option<&'static str>,
@@ -24,7 +24,7 @@ const fn kept(
     Directive { name, alias, kind, fixed: false, hidden: false, place: ValuePlace::Kept(default) }
 }
 
-/// A directive whose text is kept and that CONFIG SET cannot change.
+/// Defines a directive that is stored as text and cannot be changed by `CONFIG SET`.
 const fn fixed(
     name: &'static str,
     alias: Option<&'static str>,
@@ -34,7 +34,7 @@ const fn fixed(
     Directive { fixed: true, ..kept(name, alias, kind, default) }
 }
 
-/// A directive bound to a `bool` field.
+/// Defines a directive bound to a `bool` field.
 macro_rules! flag {
     ($name:literal, $alias:expr, $field:ident) => {
         Directive {
@@ -53,14 +53,14 @@ macro_rules! flag {
     };
 }
 
-/// A directive bound to an integer field. Its range fits the field's type.
+/// Defines a directive bound to an integer field. The range must fit the field's type.
 macro_rules! number {
     ($name:literal, $alias:expr, $kind:expr, $field:ident $(. $part:tt)?) => {
         Directive {
             alias: $alias,
             ..special($name, $kind, |config| config.$field $(. $part)?.to_string(), |config, setting| {
                 if let Setting::Number(number) = setting {
-                    // The range of the kind keeps the number within the type of the field.
+                    // The value has been range-checked, so the cast cannot truncate.
                     config.$field $(. $part)? = number as _;
                 }
             })
@@ -95,7 +95,7 @@ const ANNOUNCE_IP: Directive = special(
     },
 );
 
-/// A directive that is one of some words, each of which stands for a value of a field.
+/// Defines a directive whose keywords map to the variants of an enum field.
 macro_rules! choice {
     ($name:literal, $field:ident, [$($word:literal => $value:path),+ $(,)?]) => {
         special(
@@ -131,7 +131,7 @@ const LOG_LEVEL: Directive = choice!("loglevel", loglevel, [
     "warning" => Level::Warning,
 ]);
 
-/// CONFIG SET cannot change what a server is.
+/// `CONFIG SET` cannot switch cluster mode on or off.
 const CLUSTER_ENABLED: Directive = Directive {
     fixed: true,
     ..special(
@@ -146,7 +146,7 @@ const CLUSTER_ENABLED: Directive = Directive {
     )
 };
 
-/// Out of range it is brought into range, not refused.
+/// As in Redis, `hz` is clamped to between 1 and 500 instead of being rejected.
 const HZ: Directive = special(
     "hz",
     SettingKind::Integer(0, INT_MAX),
@@ -169,7 +169,7 @@ const SAVE: Directive = special(
     },
 );
 
-/// What is not said of a class of clients stays as it is.
+/// Client classes that a new value omits keep their current limits.
 const OUTPUT_LIMITS: Directive = special(
     "client-output-buffer-limit",
     SettingKind::OutputLimits,
@@ -189,7 +189,7 @@ fn output_limits(config: &Config) -> String {
     }
 }
 
-/// The process goes there, so a relative path begins where it is.
+/// Redis calls `chdir`, so a relative path is resolved against the current directory.
 const DIRECTORY: Directive =
     special("dir", SettingKind::Directory, directory, |config, setting| {
         if let Setting::Text(said) = setting {
@@ -216,13 +216,13 @@ const REPLICA_ANNOUNCE_IP: Directive = Directive {
     )
 };
 
-/// Known to configuration files only.
+/// Defines a directive that is valid only in config files.
 const fn in_files(name: &'static str, default: &'static str) -> Directive {
     Directive { hidden: true, ..fixed(name, None, SettingKind::Text, default) }
 }
 
-/// Directives that CONFIG does not know, and what they ask for is not modelled: those of files, and those
-/// of a server that is built with TLS.
+/// Directives that real servers accept but the simulator does not model: some file-only directives
+/// and all TLS options.
 pub(super) const NOT_MODELLED: [&str; 25] = [
     "include",
     "loadmodule",
@@ -251,7 +251,6 @@ pub(super) const NOT_MODELLED: [&str; 25] = [
     "tls-session-caching",
 ];
 
-/// The directives.
 #[rustfmt::skip]
 pub(super) static DIRECTIVES: &[Directive] = &[
     fixed("rdbchecksum", None, SettingKind::YesNo, "yes"),
@@ -391,7 +390,7 @@ pub(super) static DIRECTIVES: &[Directive] = &[
     kept("bind", None, SettingKind::Text, ""),
     kept("oom-score-adj-values", None, SettingKind::Text, "0 200 800"),
     in_files("cluster-config-file", "nodes.conf"),
-    // Without effect since Redis 3.2.
+    // Redis has ignored these since 3.2.
     in_files("list-max-ziplist-entries", ""),
     in_files("list-max-ziplist-value", ""),
 ];

@@ -1,41 +1,41 @@
-//! How a process ends: by its own doing, of a bug, or from outside (Appendix B).
+//! The ways in which a process can terminate (Appendix B).
 
 use std::borrow::Cow;
 
 use sim_store::time::Wall;
 
-/// How a process ends by its own doing.
+/// A termination initiated by the process itself.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Exit {
-    /// SHUTDOWN or SIGTERM: status 0.
+    /// `SHUTDOWN` or SIGTERM, with exit status 0.
     Shutdown,
-    /// A fatal error: status 1.
+    /// A fatal error, with exit status 1.
     Fatal,
-    /// It crashed (DEBUG SEGFAULT): the process writes its report, then dies.
+    /// A crash, such as `DEBUG SEGFAULT`. The process logs a crash report first.
     Crash,
 }
 
-/// A bug of Redis that a process dies of. Places in the source are those of 6.2.3.
+/// A Redis bug that crashes the process. Source locations refer to Redis 6.2.3.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Bug {
-    /// `serverAssert`: this condition does not hold, at this place.
+    /// A failed `serverAssert`, with its condition and source location.
     #[error("==> {1} '{0}' is not true")]
     Assertion(&'static str, &'static str),
-    /// `serverPanic`: this message, at this place.
+    /// A `serverPanic`, with its message and source location.
     #[error("Guru Meditation: {0} #{1}")]
     Panic(Cow<'static, str>, &'static str),
-    /// Signal 11: nothing is at this address.
+    /// A segmentation fault at this address.
     #[error("Accessing address: {0:#x}")]
     Segfault(u64),
 }
 
-/// How a process ends (Appendix B).
+/// The cause of a process's termination, which determines what survives on disk (Appendix B).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Death {
-    /// SHUTDOWN or SIGTERM: it saves what it is configured to save.
+    /// A clean shutdown, which saves according to the configuration.
     Shutdown,
-    /// SIGKILL, a crash: what was written to files before is there, nothing else.
+    /// SIGKILL or a crash. Data already written to files survives.
     Killed,
-    /// The machine has lost its power, at this time of its clock: only what was synced is there.
+    /// A power failure at this wall-clock time. Only synced data survives.
     PowerFailure(Wall),
 }

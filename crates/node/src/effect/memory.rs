@@ -1,18 +1,19 @@
-//! The memory budget that all nodes of a run share.
+//! The memory budget shared by all nodes in a run.
 //!
-//! Exact bookkeeping would slow down every write. Instead the ledger keeps an upper bound: the result of the last
-//! census, which walks all data, plus estimates of everything allocated since. Frees are found by the next census. A
-//! census is rare unless the bound approaches the limit.
+//! Exact accounting would slow down every write, so the ledger keeps an upper bound instead. The
+//! bound is the result of the last census, which walks all data, plus an estimate of everything
+//! allocated since. Freed memory is only noticed by the next census, which is rare unless the bound
+//! approaches the limit.
 
 use std::fmt;
 
 use crate::effect::Effect;
 use sim_store::keys::footprint::{Footprint, MemoryTally};
 
-/// The default budget. It holds two strings of Redis's maximum size.
+/// The default budget, which is enough for two strings of the maximum Redis size.
 pub const DEFAULT_MEMORY_BUDGET: u64 = 1536 << 20;
 
-/// A size in the notation of redis.conf, in the largest unit that divides it.
+/// A byte count that is displayed in `redis.conf` notation, using the largest unit that divides it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ByteSize(pub u64);
 
@@ -26,11 +27,10 @@ impl fmt::Display for ByteSize {
     }
 }
 
-/// An allocation does not fit into the memory budget.
+/// The error for an allocation that exceeds the memory budget.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("the simulated nodes need more memory than their budget of {budget}")]
 pub struct MemoryExceeded {
-    /// The budget.
     pub budget: ByteSize,
 }
 
@@ -41,25 +41,26 @@ impl MemoryExceeded {
     }
 }
 
-/// The accounts of the memory budget.
+/// Tracks estimated memory use against the budget.
 #[derive(Debug, Clone)]
 pub struct MemoryLedger {
     limit: u64,
     /// The result of the last census.
     counted: MemoryTally,
-    /// The estimated allocations since then.
+    /// The estimated bytes allocated since the last census.
     charged: u64,
     work: u64,
     /// The number of commands since the last census.
     commands: u64,
-    /// The next command is preceded by a census.
+    /// True if a census must run before the next command.
     wants_census: bool,
-    /// An allocation was refused since the last census, or that census exceeded the limit.
+    /// True if an allocation has been refused since the last census, or that census exceeded the
+    /// limit.
     is_tight: bool,
     refusals: u64,
-    /// The heap of the running script, which no census can see.
+    /// The heap size of the running script, which a census does not cover.
     pub(crate) script_heap: u64,
-    /// The replies of the running transaction, which no census can see.
+    /// The size of the running transaction's replies, which a census does not cover.
     pub(crate) transaction_replies: u64,
 }
 
@@ -98,8 +99,8 @@ impl MemoryLedger {
         self.limit.saturating_sub(self.used())
     }
 
-    /// The amount by which small allocations may overshoot the limit. Without it, a nearly full budget would need a
-    /// census for each command.
+    /// Returns the amount by which small allocations may exceed the limit. Without this slack, a
+    /// nearly full budget would need a census for every command.
     #[inline]
     pub fn slack(&self) -> u64 {
         self.limit / 32
@@ -125,7 +126,8 @@ impl MemoryLedger {
         self.work = self.work.wrapping_add(bytes);
     }
 
-    /// Returns the wrapping sum of all charges and other work. Scripts pay for its growth.
+    /// Returns the wrapping sum of all charges and other work. Its growth counts towards a script's
+    /// cost.
     #[cfg(feature = "scripts")]
     pub(crate) fn work(&self) -> u64 {
         self.work
@@ -170,7 +172,7 @@ impl MemoryLedger {
     /// Counts a command, and returns true if a census should precede it.
     #[inline]
     pub fn begin_command(&mut self) -> bool {
-        /// The amortized cost of a census for each command, in objects.
+        /// The amortised census cost allowed per command, in objects.
         const OBJECTS_PER_COMMAND: u64 = 4;
         self.commands += 1;
         self.wants_census

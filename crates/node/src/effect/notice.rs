@@ -1,9 +1,13 @@
-//! What a node does and believes that leaves no line in its log, or a line without the reasons.
+//! Structured notices through which observers see what a node decided and why.
 //!
-//! Notices are for observers: they say what was decided, and the evidence on which it was decided, in the numbers
-//! that the node compared. There are two kinds. *Turns* are rare, and people measure them. *Beliefs* are what a node
-//! has come to think of the others and of itself: roles, owners of slots, epochs, and reports of failures. Of these a
-//! large cluster has very many. Neither is even put together when there is no observer.
+//! A notice carries the evidence behind a decision, which Redis's log often omits. There are two
+//! kinds:
+//!
+//! - *Event notices* mark rare occurrences such as failures, elections and promotions.
+//! - *View notices* report changes in a node's view: roles, slot owners, epochs and failure
+//!   reports. A large cluster produces very many of them.
+//!
+//! Notices are emitted only if an observer is attached.
 
 use crate::config::Config;
 use crate::wire::packet::Epoch;
@@ -12,215 +16,188 @@ use sim_store::rules::Version;
 use sim_store::slot::Slot;
 use sim_store::time::{Millis, Span};
 
-/// Something that a node has decided, or has come to believe.
+/// A decision by a node, or a change in its view. Each variant is from the perspective of the
+/// emitting node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Notice {
-    /// I suspect this node (§6.1).
+    /// A peer was flagged as PFAIL (§6.1).
     Pfail {
-        /// The node.
         about: NodeIx,
-        /// Why.
         why: Suspicion,
     },
-    /// It answers again before the majority knew.
+    /// A PFAIL peer replied before it was marked as FAIL.
     PfailCleared(NodeIx),
-    /// It is in FAIL for me now (§6.3, §5.10).
+    /// A peer was marked as FAIL (§6.3, §5.10).
     Fail {
-        /// The node.
         about: NodeIx,
-        /// By whose word.
         by: FailEvidence,
     },
-    /// It is in FAIL no more (§6.5).
+    /// A peer's FAIL flag was cleared (§6.5).
     FailCleared(NodeIx),
-    /// `Cluster state changed` (§6.6).
+    /// The cluster state changed (§6.6).
     State {
-        /// Whether the cluster is ok for me now.
+        /// True if the new state is `ok`.
         ok: bool,
-        /// Why.
         why: Coverage,
     },
-    /// My master has failed, or I was told to take its place: I shall ask for votes after this delay, if no other
-    /// replica has been elected by then (§8.2.4, §8.2.5).
+    /// This replica scheduled or postponed an election (§8.2.4, §8.2.5).
     Candidate {
-        /// How long I wait from now on.
+        /// The time remaining until the election starts.
         delay: Millis,
-        /// How many other replicas know more, as far as I know.
+        /// The number of sibling replicas known to have a higher offset.
         rank: u32,
-        /// How much I know of my master's stream.
+        /// This replica's replication offset.
         offset: u64,
     },
-    /// I do not ask for votes, as my data is too old (§8.2.2).
+    /// This replica cannot start an election because its data is too old (§8.2.2).
     DataTooOld {
-        /// How old it is, as it is compared.
+        /// The data age, less one node timeout.
         age: Millis,
-        /// How old it may be.
+        /// The maximum age allowed by the validity factor.
         allowed: Millis,
     },
-    /// I ask for votes (§8.2.8).
+    /// This replica started an election and requested votes (§8.2.8).
     Election {
-        /// In this epoch.
         epoch: Epoch,
-        /// How many other replicas know more, as far as I know.
+        /// The number of sibling replicas known to have a higher offset.
         rank: u32,
-        /// How long I have waited for it.
+        /// The delay that preceded the election.
         delay: Millis,
-        /// How much I know of my master's stream.
+        /// This replica's replication offset.
         offset: u64,
     },
-    /// Too few have voted for me in time (§8.3b).
+    /// The election timed out without a majority (§8.3b).
     ElectionExpired {
-        /// The epoch in which I asked.
         epoch: Epoch,
-        /// How many have voted for me.
+        /// The number of votes received.
         votes: u32,
-        /// How many would have been enough.
+        /// The quorum.
         needed: u32,
     },
-    /// I vote for this replica (§8.4).
+    /// This master granted its vote to a replica (§8.4).
     Vote {
-        /// The replica.
         to: NodeIx,
-        /// The epoch, in which I vote for no other replica.
         epoch: Epoch,
     },
-    /// I do not vote for this replica (§8.4).
+    /// This master refused its vote to a replica (§8.4).
     VoteRefused {
-        /// The replica.
         to: NodeIx,
-        /// The epoch of its request.
+        /// The epoch of the request.
         epoch: Epoch,
-        /// Why not.
         why: Denial,
     },
-    /// This master has voted for me (§5.10).
+    /// This replica received a vote (§5.10).
     VoteReceived {
-        /// The master.
         from: NodeIx,
-        /// The epoch in which it has voted.
         epoch: Epoch,
-        /// How many have.
+        /// The number of votes received so far.
         votes: u32,
-        /// How many are enough.
+        /// The quorum.
         needed: u32,
     },
-    /// I was a replica and have taken over what my master had (§8.6).
+    /// This replica was promoted and took over its master's slots (§8.6).
     Promoted {
-        /// My master.
+        /// The replaced master.
         over: NodeIx,
-        /// The epoch from which on the slots are mine.
+        /// The new master's config epoch.
         epoch: Epoch,
-        /// With whose consent.
         by: Mandate,
     },
-    /// My replica is to take my place: I hold back writes until it has all of them (§8.5.4).
+    /// This master paused writes for a manual failover by the given replica (§8.5.4).
     Yields(NodeIx),
-    /// My master can spare me: I go to one that has no replica left (§8.7).
+    /// This replica migrated to an orphaned master (§8.7).
     Migrated {
-        /// My master.
+        /// The previous master.
         from: NodeIx,
-        /// My new master.
+        /// The new master.
         to: NodeIx,
     },
-    /// Slots are to go from one master to another with all their keys at once, and I am one of the two. That they have
-    /// gone is told as a belief.
+    /// An atomic slot migration involving this node started or failed. Success shows up as a
+    /// [`Notice::Slots`] change.
     SlotMigration {
-        /// Their owner.
+        /// The source node.
         from: NodeIx,
-        /// The node that is to get them.
+        /// The target node.
         to: NodeIx,
-        /// How many they are.
+        /// The number of slots.
         slots: u16,
-        /// Whether that begins. Otherwise it has failed.
+        /// True if the migration started, or false if it failed.
         begins: bool,
     },
-    /// Slots are mine from now on, with all the keys that another node has sent me.
+    /// This node took ownership of a slot range through an atomic migration.
     Imported {
-        /// The other node.
+        /// The source node.
         from: NodeIx,
-        /// The first slot.
         first: Slot,
-        /// The last one.
         last: Slot,
     },
-    /// My data set was dropped for my master's (A.9).
+    /// The dataset was replaced with the master's in a full resync (A.9).
     Loaded,
-    /// My process has loaded its data and takes commands.
+    /// The process finished loading and now accepts commands.
     Serving,
     /// All my keys were deleted at once.
     Flushed,
-    /// This is my name: I have just started, or have got a new one (§9.21.5).
+    /// This node's own ID, emitted at startup and after a hard reset (§9.21.5).
     Myself(NodeIx),
-    /// A node whose name I do not know yet stands in my table under this one (§3.8).
+    /// A node in handshake was added under this temporary ID (§3.8).
     Stranger(NodeIx),
-    /// This node stands in my table under its real name.
+    /// A node was added to the table under its real ID.
     Known(NodeIx),
-    /// It stands in my table no more (§2.5).
+    /// A node was removed from the table (§2.5).
     Forgotten(NodeIx),
-    /// Belief: a master says that this node fails, and had not said so (§6.4).
+    /// The master `by` filed a new failure report about a node (§6.4).
     Reported {
-        /// The node.
         about: NodeIx,
-        /// The master.
         by: NodeIx,
     },
-    /// Belief: a master's report about this node does not count any more. It was taken back, or is too
-    /// old (§6.4).
+    /// A failure report was withdrawn or expired (§6.4).
     ReportOver {
-        /// The node.
         about: NodeIx,
-        /// The master.
         by: NodeIx,
     },
-    /// Belief: this is what a node does in the cluster.
+    /// A node's role changed.
     Role {
-        /// The node; it may be myself.
+        /// The node, which may be the emitting node itself.
         of: NodeIx,
-        /// What it does.
         role: NodeRole,
     },
-    /// Belief: these slots, from the first to the last, have another owner.
+    /// The owner of an inclusive slot range changed.
     Slots {
-        /// The first.
         first: Slot,
-        /// The last.
         last: Slot,
-        /// Their owner before, if they had one.
+        /// The previous owner, or `None` if the slots were unassigned.
         from: Option<NodeIx>,
-        /// Their owner now, if they have one.
+        /// The new owner, or `None` if the slots are now unassigned.
         to: Option<NodeIx>,
     },
-    /// Belief: a node's configEpoch (§2.8).
+    /// A node's config epoch changed (§2.8).
     ConfigEpoch {
-        /// The node; it may be myself.
+        /// The node, which may be the emitting node itself.
         of: NodeIx,
-        /// Its epoch.
         epoch: Epoch,
     },
-    /// Belief: the greatest epoch that I have heard of (§2.8).
+    /// `currentEpoch` changed (§2.8).
     CurrentEpoch(Epoch),
-    /// Belief: my master's stream reaches me (`master_link_status:up`, A.1), or does no more.
+    /// The replication link to the master went up or down (`master_link_status`, A.1).
     MasterLink {
-        /// Whether it does.
         up: bool,
     },
-    /// Belief: this is what my configuration says.
+    /// The cluster-related configuration changed.
     Settings(Settings),
-    /// Belief: I have done nothing for this long, as my process was stopped or waited for something.
+    /// The process was stopped or blocked for this long.
     Stalled(Millis),
-    /// Belief: a client has told me to do nothing for this long (DEBUG SLEEP).
+    /// The process is about to block for this long because of `DEBUG SLEEP`.
     Asleep(Span),
-    /// Belief: an administrator has told me to do this, and what I say next comes of it.
+    /// The node received an administrative command. The notices that follow are its consequences.
     Ordered(Order),
-    /// Belief: I have said that I have done it.
+    /// The administrative command succeeded.
     Obeyed(Order),
-    /// Belief: that is all that has changed with what I have just handled. Until then, what I have told of
-    /// my view may not fit together.
+    /// Ends a batch of notices. The published view may be inconsistent before this point.
     AllTold,
 }
 
 impl Notice {
-    /// Whether it is a belief, not a turn.
+    /// Returns true for a view notice, and false for an event notice.
     #[must_use]
     pub const fn is_belief(&self) -> bool {
         matches!(
@@ -242,59 +219,45 @@ impl Notice {
     }
 }
 
-/// What an administrator tells a node to do with its view of the cluster, or with its place there (§9).
+/// An administrative `CLUSTER` command that changes a node's view or role (§9).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Order {
-    /// CLUSTER MEET
     Meet,
-    /// CLUSTER FORGET
     Forget(NodeIx),
-    /// CLUSTER RESET
     Reset,
-    /// CLUSTER REPLICATE
     Replicate,
-    /// CLUSTER FAILOVER
     FailOver,
-    /// CLUSTER FAILOVER FORCE
     ForceFailOver,
-    /// CLUSTER FAILOVER TAKEOVER
     TakeOver,
-    /// CLUSTER ADDSLOTS, DELSLOTS or FLUSHSLOTS
+    /// `CLUSTER ADDSLOTS`, `DELSLOTS` or `FLUSHSLOTS`.
     ChangeSlots,
-    /// CLUSTER SETSLOT IMPORTING
+    /// `CLUSTER SETSLOT <slot> IMPORTING`.
     Import(Slot),
-    /// CLUSTER SETSLOT MIGRATING
+    /// `CLUSTER SETSLOT <slot> MIGRATING`.
     Migrate(Slot),
-    /// CLUSTER SETSLOT STABLE
+    /// `CLUSTER SETSLOT <slot> STABLE`.
     Close(Slot),
-    /// CLUSTER SETSLOT NODE
+    /// `CLUSTER SETSLOT <slot> NODE`.
     GiveSlot(Slot, NodeIx),
-    /// CLUSTER BUMPEPOCH or SET-CONFIG-EPOCH
+    /// `CLUSTER BUMPEPOCH` or `SET-CONFIG-EPOCH`.
     ChangeEpoch,
-    /// CLUSTER MIGRATION IMPORT
+    /// `CLUSTER MIGRATION IMPORT`.
     ImportSlots,
-    /// CLUSTER MIGRATESLOTS
+    /// `CLUSTER MIGRATESLOTS`.
     ExportSlots,
-    /// CLUSTER MIGRATION CANCEL or CANCELSLOTMIGRATIONS
+    /// `CLUSTER MIGRATION CANCEL` or `CLUSTER CANCELSLOTMIGRATIONS`.
     CancelMigrations,
 }
 
-/// What a node's configuration says of its part in the cluster.
+/// The configuration values that affect a node's behaviour in the cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Settings {
-    /// The version whose rules it follows.
     pub version: Version,
-    /// `cluster-node-timeout`: others may be silent for this long.
     pub node_timeout: Millis,
-    /// `cluster-replica-validity-factor`
     pub replica_validity_factor: i64,
-    /// `cluster-replica-no-failover`
     pub replica_no_failover: bool,
-    /// `cluster-migration-barrier`
     pub migration_barrier: u32,
-    /// `cluster-allow-replica-migration`
     pub allow_replica_migration: bool,
-    /// `cluster-require-full-coverage`
     pub require_full_coverage: bool,
 }
 
@@ -312,104 +275,98 @@ impl From<&Config> for Settings {
     }
 }
 
-/// Why a node is suspected.
+/// The reason why a node was flagged as PFAIL.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Suspicion {
-    /// It has left a ping unanswered, and has sent nothing else either, for longer than is allowed.
+    /// A ping went unanswered, and no other packet arrived, for longer than the node timeout.
     Silent {
-        /// For how long, by my clock.
+        /// The length of the silence, by the local clock.
         unanswered: Millis,
         /// The node timeout.
         allowed: Millis,
     },
-    /// It was suspected when it came into my table: by the node that told me of it, or by myself when I wrote my
-    /// nodes.conf.
+    /// The node already had the flag when it was added, from gossip or from `nodes.conf`.
     Inherited,
 }
 
-/// By whose word a node is in FAIL.
+/// The reason why a node was marked as FAIL.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum FailEvidence {
-    /// By that of a majority of the masters, which I have counted.
+    /// This node counted failure reports from a majority of masters.
     Majority {
-        /// The masters that could not reach it, myself among them if I am one.
+        /// The reporting masters, including this node if it is a master.
         reporters: GroupIx,
-        /// How many are enough.
+        /// The quorum.
         needed: u32,
     },
-    /// By the FAIL message of this node, which has counted.
+    /// The given node sent a FAIL message.
     Message(NodeIx),
-    /// It was in FAIL when it came into my table: for the node that told me of it, or for myself when I wrote my
-    /// nodes.conf.
+    /// The node already had the flag when it was added, from gossip or from `nodes.conf`.
     Inherited,
 }
 
-/// Why the cluster is ok for a node, or is not.
+/// The reason for a node's cluster state.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Coverage {
-    /// I reach a majority of the masters, and all slots are served that have to be.
+    /// A majority of masters is reachable and the slot coverage requirement is met.
     Served {
-        /// How many masters I reach.
+        /// The number of reachable masters with slots.
         reachable: u32,
-        /// How many there are.
+        /// The total number of masters with slots.
         masters: u32,
     },
-    /// I do not reach a majority of the masters.
+    /// No majority of masters is reachable.
     Minority {
-        /// How many I reach.
         reachable: u32,
-        /// How many there are.
         masters: u32,
     },
-    /// So many slots have no owner.
+    /// This many slots are unassigned.
     Unassigned(u16),
-    /// This node owns slots and is in FAIL.
+    /// The given node owns slots and is marked as FAIL.
     OwnerFailed(NodeIx),
 }
 
-/// With whose consent a replica takes its master's place.
+/// The basis on which a replica was promoted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Mandate {
-    /// With that of a majority of the masters.
+    /// A majority of masters voted for the replica.
     Votes {
-        /// The masters that have voted.
         from: GroupIx,
-        /// How many are enough.
+        /// The quorum.
         needed: u32,
     },
-    /// Without any: CLUSTER FAILOVER TAKEOVER (§9.15).
+    /// `CLUSTER FAILOVER TAKEOVER`, which needs no votes (§9.15).
     Nobody,
 }
 
-/// Why a vote is not given (§8.4).
+/// The reason why a master refused a vote (§8.4).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Denial {
-    /// The request is of this epoch, and I know of a later one.
+    /// The request's epoch, given here, is lower than the voter's `currentEpoch`.
     OldRequest(Epoch),
-    /// I have voted in this epoch.
+    /// The voter has already voted in this epoch.
     AlreadyVoted,
-    /// The sender of the request is a master.
+    /// The requester is a master.
     IsMaster,
-    /// I do not know whose replica it is.
+    /// The voter does not know the requester's master.
     MasterUnknown,
-    /// Its master has not failed.
+    /// The requester's master is not marked as FAIL.
     MasterUp,
-    /// I was just started, and do not serve yet (Valkey 9.1).
+    /// The voter has just started and its cluster state is not `ok` yet (Valkey 9.1).
     JustStarted,
-    /// I have voted for another replica of its master, and may not do so again for so long.
+    /// The voter recently voted for a replica of the same master, and must wait this much longer.
     TooSoon(Millis),
-    /// This slot belongs to a node with this greater epoch.
+    /// A requested slot is owned by a node with this higher config epoch.
     OldSlot(Slot, Epoch),
 }
 
-/// What a node does in the cluster.
+/// A node's role in the cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum NodeRole {
-    /// That is not known yet.
     #[default]
     Unknown,
-    /// It is a master, with slots or without.
+    /// A master, with or without slots.
     Master,
-    /// It is a replica of this master, if that is known.
+    /// A replica, with its master if that is known.
     Replica(Option<NodeIx>),
 }

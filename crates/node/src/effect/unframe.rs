@@ -1,8 +1,10 @@
-//! Converts frames for a host that only knows [`Effect::Reply`], as hosts of the released versions do.
+//! Converts frames for hosts that only support [`Effect::Reply`], such as those written against
+//! earlier releases.
 //!
-//! A RESP2 frame is lowered. A RESP3 frame has types that `resp::Reply` lacks, so each such value becomes an array that
-//! starts with a tag: a status with the type's wire character and a line break. No real status contains a line break, so
-//! no data can be mistaken for a tag. The root package's `Typist` reverses this.
+//! A RESP2 frame converts directly. RESP3 has types that `resp::Reply` lacks, so each such value
+//! becomes an array whose first element is a tag: a status containing the type's wire character and
+//! a newline. A real status never contains a newline, so data cannot be mistaken for a tag.
+//! `Typist` in the root package reverses the conversion.
 
 use crate::effect::Effect;
 use sim_store::resp;

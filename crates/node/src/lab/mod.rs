@@ -1,7 +1,7 @@
-//! A few nodes wired together by hand, for tests: no latency, no loss unless a test asks for it.
+//! A minimal test harness that connects a few nodes without the engine.
 //!
-//! Connections are opened and packets delivered at once, in order. Every node ticks each 100 ms, a
-//! few milliseconds apart from the others.
+//! Connections open and packets arrive instantly and in order, unless a test cuts the link. Every
+//! node ticks every 100 ms, offset from the others by a few milliseconds.
 
 mod wires;
 
@@ -47,7 +47,7 @@ pub(crate) struct LabMessage {
     pub(crate) packet: Packet,
 }
 
-/// The laboratory.
+/// A test cluster that records everything its nodes emit.
 pub(crate) struct Lab {
     pub(crate) ids: Ids,
     pub(crate) out: Outbox,
@@ -59,60 +59,58 @@ pub(crate) struct Lab {
     pub(crate) saved: Vec<Option<FileText>>,
     pub(crate) saves: Vec<(usize, bool)>,
     pub(crate) exits: Vec<(usize, Exit)>,
-    /// What clients were told: by which node, on which connection; nothing when it was closed.
+    /// Client replies as (node, connection, reply). `None` means that the connection was closed.
     pub(crate) replies: Vec<(usize, LinkId, Option<Reply>)>,
-    /// Pairs (from, to) between which nothing passes, silently.
+    /// Directed pairs (from, to) whose traffic is silently dropped.
     pub(crate) cut: BTreeSet<(usize, usize)>,
     listening: Vec<bool>,
-    /// Children and transfers that run: until when, whose, and their numbers.
+    /// Running background jobs as (end time, node, job).
     running: Vec<(Wall, usize, LabJob)>,
     connections: BTreeMap<usize, LabConnection>,
     queue: VecDeque<Delivery>,
     setups: Vec<Boot>,
 }
 
-/// The client that asks if no other is named.
+/// The default client connection.
 pub(crate) const CLIENT: LinkId = LinkId(1_000_001);
-/// The connection by which nodes call each other.
+/// The connection used for synchronous calls between nodes.
 const CALLER: LinkId = LinkId(1_000_003);
 
-/// The moment at which every laboratory opens.
+/// The wall-clock time at which every test starts.
 pub(crate) const OPENING: Wall = Wall(1_700_000_000_000_000);
 
-/// The address of a node.
 pub(crate) fn ip(node: usize) -> IpAddr {
     IpAddr::V4(Ipv4Addr::new(10, 0, 0, node as u8 + 1))
 }
 
-/// What a node announces, with its address.
 pub(crate) fn endpoint(node: usize) -> Endpoint {
     Endpoint { ip: Some(ip(node)), port: 7_000, cport: 17_000, pport: 0 }
 }
 
-/// The id of a node: ids ascend with the number.
+/// Returns the ID of a test node. IDs increase with the node number.
 pub(crate) fn id(node: usize) -> NodeId {
-    format!("{:040x}", 0xa000 + node).parse().expect("forty hexadecimal digits")
+    format!("{:040x}", 0xa000 + node).parse().expect("the ID should be 40 hex digits")
 }
 
-/// An equal share of the slots.
+/// Splits the slots into `parts` equal ranges and returns the range at index `of`.
 pub(crate) fn share(of: usize, parts: usize) -> Arc<SlotSet> {
     let slots = usize::from(SLOTS);
     let range = (of * slots / parts) as u16..((of + 1) * slots / parts) as u16;
     Arc::new(range.filter_map(Slot::new).collect())
 }
 
-/// A slot by its number.
 pub(crate) fn slot(number: u16) -> Slot {
-    Slot::new(number).expect("a number of a slot")
+    Slot::new(number).expect("the slot number should be in range")
 }
 
 impl Lab {
-    /// Nodes that do not know each other yet, started and running.
+    /// Starts `count` nodes that have not met each other.
     pub(crate) fn alone(count: usize) -> Lab {
         Lab::start(count, |_| Disk::default(), Config::default())
     }
 
-    /// A formed cluster: masters with equal shares, then replicas, one for each master in turn.
+    /// Starts a pre-formed cluster. The masters come first and share the slots equally, and the
+    /// replicas are assigned to them round-robin.
     pub(crate) fn formed(masters: usize, replicas: usize, node_timeout: i64) -> Lab {
         let entries = (0..masters + replicas).map(|node| {
             let of = node % masters;
@@ -129,7 +127,7 @@ impl Lab {
         lab.open()
     }
 
-    /// Nodes with these disks, started and running.
+    /// Starts `count` nodes with the given disks.
     pub(crate) fn start(count: usize, disk: impl Fn(usize) -> Disk, config: Config) -> Lab {
         Lab::closed(count, disk, config).open()
     }
@@ -177,12 +175,12 @@ impl Lab {
         }
     }
 
-    /// What a node is started with.
+    /// Returns the boot parameters of a node.
     pub(crate) fn boot_of(&self, node: usize) -> Boot {
         self.setups[node].clone()
     }
 
-    /// A process that has just been started and has read nothing yet.
+    /// Creates a process that has not run any boot step yet.
     pub(crate) fn starting(&mut self, boot: Boot) -> Node {
         let mut ctx = Ctx { now: self.now, ids: &mut self.ids, out: &mut self.out };
         let started = Node::start(boot, &mut ctx);
@@ -190,7 +188,7 @@ impl Lab {
         started
     }
 
-    /// Starts a node's process, with the nodes.conf that an earlier one saved.
+    /// Starts a node's process with the last `nodes.conf` that it saved.
     pub(crate) fn boot(&mut self, node: usize) {
         let mut boot = self.setups[node].clone();
         self.setups[node].incarnation += 1;
@@ -204,12 +202,12 @@ impl Lab {
         self.settle();
     }
 
-    /// Changes the configuration file that a node is started with next.
+    /// Replaces the configuration that a node will use at its next start.
     pub(crate) fn reconfigure(&mut self, node: usize, config: Config) {
         self.setups[node].config = config;
     }
 
-    /// Kills a node's process: its kernel closes the connections.
+    /// Kills a node's process and closes its connections.
     pub(crate) fn kill(&mut self, node: usize) {
         self.nodes[node] = None;
         self.listening[node] = false;
@@ -227,21 +225,21 @@ impl Lab {
         self.settle();
     }
 
-    /// Stops everything between a node and the others, silently.
+    /// Silently drops all traffic between a node and the others.
     pub(crate) fn isolate(&mut self, node: usize) {
         for other in (0..self.nodes.len()).filter(|&other| other != node) {
             self.cut.extend([(node, other), (other, node)]);
         }
     }
 
-    /// Makes all nodes follow some wrong rules, and those that are started later.
+    /// Injects defects into all nodes, including those started later.
     pub(crate) fn mislead(&mut self, defects: impl IntoIterator<Item = Defect>) {
         let defects = defects.into_iter().collect();
         self.setups.iter_mut().for_each(|boot| boot.config.defects = defects);
         self.nodes.iter_mut().flatten().for_each(|node| node.bus.rules.defects = defects);
     }
 
-    /// Makes all nodes follow the rules of a version, and those that are started later.
+    /// Sets the version of all nodes, including those started later.
     pub(crate) fn follow_version(&mut self, version: Version) {
         self.setups.iter_mut().for_each(|boot| boot.config.version = version);
         for node in self.nodes.iter_mut().flatten() {
@@ -251,8 +249,8 @@ impl Lab {
     }
 
     pub(crate) fn node(&mut self, node: usize) -> &mut Node {
-        let node = self.nodes[node].as_mut().expect("the node runs");
-        // The caller may change anything.
+        let node = self.nodes[node].as_mut().expect("the node should be running");
+        // The caller may modify any state, so disable the cron fast path.
         node.disturb(&Input::PassEnds);
         node
     }
@@ -264,9 +262,9 @@ impl Lab {
         }
     }
 
-    /// What a node knows another one as.
+    /// Returns the index of `other` in the table of `node`.
     pub(crate) fn peer(&mut self, node: usize, other: usize) -> PeerIx {
-        self.find(node, other).expect("the node is known")
+        self.find(node, other).expect("the peer should be in the table")
     }
 
     pub(crate) fn find(&mut self, node: usize, other: usize) -> Option<PeerIx> {
@@ -274,21 +272,21 @@ impl Lab {
         self.node(node).bus.table.find(ix)
     }
 
-    /// The nodes that a node is in handshake with.
+    /// Returns the peers that are in handshake with `node`.
     pub(crate) fn handshakes(&mut self, node: usize) -> Vec<PeerIx> {
         let table = &self.node(node).bus.table;
         let strangers = table.order().iter().copied();
         strangers.filter(|&ix| table.flags(ix).any(Flags::HANDSHAKE)).collect()
     }
 
-    /// A message as a node would send it now.
+    /// Builds a message with the header that `from` would send now.
     pub(crate) fn message(&mut self, from: usize, kind: MessageType) -> Box<Packet> {
         let mut ctx = Ctx { now: self.now, ids: &mut self.ids, out: &mut self.out };
-        let node = self.nodes[from].as_mut().expect("the node runs");
+        let node = self.nodes[from].as_mut().expect("the node should be running");
         node.with_bus(&mut ctx, |bus, ctx| bus.message(ctx, kind))
     }
 
-    /// What a sender says of a node.
+    /// Builds a gossip entry about a node.
     pub(crate) fn gossip(&mut self, about: usize, flags: Flags) -> Gossip {
         Gossip {
             node: self.ids.intern(id(about)),
@@ -299,16 +297,16 @@ impl Lab {
         }
     }
 
-    /// Delivers a message on the link that its sender has opened.
+    /// Delivers a packet on the sender's outbound link.
     pub(crate) fn hear(&mut self, to: usize, from: usize, packet: &Packet) {
         let opened = |c: &LabConnection| c.up && c.opener == from && c.acceptor == to;
-        let number = self.connections.iter().find(|(_, c)| opened(c)).expect("they are linked").0;
-        let (_, end) = self.end(LinkId(*number as u32 * 2 + 1)).expect("they are linked");
+        let number = self.connections.iter().find(|(_, c)| opened(c)).expect("the nodes should be connected").0;
+        let (_, end) = self.end(LinkId(*number as u32 * 2 + 1)).expect("the nodes should be connected");
         self.input(to, Input::Packet(end, packet));
         self.settle();
     }
 
-    /// Delivers a message on the receiver's own link to the sender.
+    /// Delivers a packet on the receiver's outbound link, as a reply would arrive.
     pub(crate) fn hear_on_own_link(&mut self, to: usize, from: usize, packet: &Packet) {
         let peer = self.peer(to, from);
         let end = self.outbound(to, peer, from);
@@ -316,13 +314,13 @@ impl Lab {
         self.settle();
     }
 
-    /// A node's line in another one's CLUSTER NODES.
+    /// Returns the line for `about` in the `CLUSTER NODES` output of `node`.
     pub(crate) fn line(&mut self, node: usize, about: usize) -> String {
         let peer = self.peer(node, about);
-        self.nodes[node].as_ref().expect("the node runs").bus.node_line(&self.ids, peer)
+        self.nodes[node].as_ref().expect("the node should be running").bus.node_line(&self.ids, peer)
     }
 
-    /// Forgets what was logged, sent, noticed and saved so far.
+    /// Clears the recorded log lines, packets, notices and saves.
     pub(crate) fn forget_records(&mut self) {
         self.lines.clear();
         self.sent.clear();
@@ -339,14 +337,14 @@ impl Lab {
         self.act(node, |node, ctx| node.with_bus(ctx, action))
     }
 
-    /// Lets a node do something, as if a command had asked for it.
+    /// Runs `action` on a node as if inside a command, then delivers the resulting effects.
     pub(crate) fn act<T>(
         &mut self,
         node: usize,
         action: impl FnOnce(&mut Node, &mut Ctx<'_>) -> T,
     ) -> T {
         let mut ctx = Ctx { now: self.now, ids: &mut self.ids, out: &mut self.out };
-        let acting = self.nodes[node].as_mut().expect("the node runs");
+        let acting = self.nodes[node].as_mut().expect("the node should be running");
         acting.disturb(&Input::PassEnds);
         let result = action(acting, &mut ctx);
         acting.before_sleep(&mut ctx);
@@ -355,22 +353,22 @@ impl Lab {
         result
     }
 
-    /// What a client is told that says these words to a node.
+    /// Sends a space-separated command to a node and returns the reply.
     pub(crate) fn ask(&mut self, node: usize, words: &str) -> Reply {
         self.ask_as(node, CLIENT, args(words.split(' ')))
     }
 
-    /// What a certain client is told that says these words to a node.
+    /// Sends a command on the given client connection and returns the reply.
     pub(crate) fn ask_as(&mut self, node: usize, client: LinkId, words: Args) -> Reply {
         self.replies.clear();
         self.input(node, Input::Command(client, words.into()));
         self.settle();
         let mut own = self.replies.iter().filter(|(by, to, _)| (*by, *to) == (node, client));
-        let (.., reply) = own.next_back().expect("it is answered at once");
-        reply.clone().expect("the connection stays open")
+        let (.., reply) = own.next_back().expect("the command should be answered immediately");
+        reply.clone().expect("the connection should stay open")
     }
 
-    /// A call of one node to another: answered at once, or refused.
+    /// Executes a synchronous call between nodes, which either completes immediately or is refused.
     fn call(&mut self, node: usize, to: Endpoint, requests: Vec<Args>) {
         let target = (0..self.nodes.len()).find(|&other| Some(ip(other)) == to.ip);
         let result = match target.filter(|&target| self.listening[target]) {
@@ -383,14 +381,14 @@ impl Lab {
         self.input(node, Input::CallDone(result));
     }
 
-    /// A client that sends something to a node has connected before.
+    /// Connects a client unless it is already connected.
     fn let_in(&mut self, node: usize, client: LinkId) {
         if self.nodes[node].as_ref().is_some_and(|node| node.clients.get(client).is_none()) {
             self.input(node, Input::ClientAccepted(client));
         }
     }
 
-    /// Gives a node one input and carries out what it does.
+    /// Delivers one input to a node and executes the resulting effects.
     pub(crate) fn input(&mut self, node: usize, input: Input<'_>) {
         if let Input::Command(client, _) = &input {
             self.let_in(node, *client);
@@ -402,7 +400,7 @@ impl Lab {
         }
     }
 
-    /// Lets time pass; each node ticks every 100 ms.
+    /// Advances time by `millis`, ticking each node every 100 ms.
     pub(crate) fn run(&mut self, millis: u64) {
         for _ in 0..millis {
             self.now = Wall(self.now.0 + 1_000);
@@ -434,7 +432,7 @@ impl Lab {
         }
     }
 
-    /// Runs until something holds.
+    /// Runs until `holds` returns true, and returns the elapsed milliseconds. Panics after `limit`.
     pub(crate) fn run_until(&mut self, limit: u64, mut holds: impl FnMut(&mut Lab) -> bool) -> u64 {
         for waited in 0..limit {
             if holds(self) {
@@ -442,10 +440,10 @@ impl Lab {
             }
             self.run(1);
         }
-        panic!("it did not happen within {limit} ms");
+        panic!("the condition was not met within {limit} ms");
     }
 
-    /// Runs until a node has written a line with this text, word for word. Reads each line once.
+    /// Runs until `node` logs exactly this text. Each line is examined only once.
     pub(crate) fn run_until_logged(&mut self, limit: u64, node: usize, text: &str) -> u64 {
         let mut read = 0;
         self.run_until(limit, |lab| {
@@ -454,20 +452,20 @@ impl Lab {
         })
     }
 
-    /// Whether a node wrote a line with this text, word for word.
+    /// Returns true if `node` has logged exactly this text.
     pub(crate) fn logged(&self, node: usize, text: &str) -> bool {
         self.lines.iter().any(|line| line.node == node && line.text == text)
     }
 
-    /// How many messages of a type went from one node to another.
+    /// Returns the number of messages of a type sent from one node to another.
     pub(crate) fn count(&self, from: usize, to: usize, kind: MessageType) -> usize {
         let same = |sent: &&LabMessage| (sent.from, sent.to, sent.packet.kind) == (from, to, kind);
         self.sent.iter().filter(same).count()
     }
 
-    /// My end of a node's link to another one, to make things happen to it by hand.
+    /// Returns the local end of a node's outbound link, so that a test can inject link events.
     pub(crate) fn outbound(&mut self, node: usize, peer: PeerIx, other: usize) -> LinkEnd {
-        let link = self.node(node).bus.table.link(peer).expect("there is a link");
+        let link = self.node(node).bus.table.link(peer).expect("the link should exist");
         LinkEnd {
             id: link,
             peer: Some(peer),

@@ -1,4 +1,4 @@
-//! The laboratory's world: what nodes do is carried out, what they send arrives.
+//! Executes effects and delivers packets for the test harness.
 
 use crate::effect::{Effect, Input, LinkEnd, LinkId, LinkLoss};
 use crate::lab::{Lab, LabLogLine, LabMessage, ip};
@@ -14,11 +14,11 @@ pub(super) struct LabConnection {
     pub(super) peer: PeerIx,
     pub(super) acceptor: usize,
     pub(super) up: bool,
-    /// Whether it is a replication link, not one of the bus.
+    /// True for a replication link, and false for a bus link.
     pub(super) replicates: bool,
 }
 
-/// What takes its time beside a process.
+/// A background job that completes after a delay.
 #[derive(Clone, Copy)]
 pub(super) enum LabJob {
     Child(u32),
@@ -132,7 +132,7 @@ impl Lab {
                 Effect::ReplConnect { link, to } => self.dial(node, link, None, to),
                 Effect::ReplSend(link, message) => self.post_replication(node, link, message),
                 Effect::ReplClose(link) => self.close(node, link),
-                // No process is blocked here.
+                // The harness does not model blocking.
                 Effect::Sleep(_)
                 | Effect::SyncKeys
                 | Effect::ReadFrom(..)
@@ -169,7 +169,7 @@ impl Lab {
         }
     }
 
-    /// Opens a bus link to a peer, or else a replication link.
+    /// Opens a bus link to `peer`, or a replication link if `peer` is `None`.
     fn dial(&mut self, opener: usize, link: LinkId, peer: Option<PeerIx>, to: Endpoint) {
         let replicates = peer.is_none();
         let right_port = if replicates { to.port == 7_000 } else { to.cport == 17_000 };

@@ -1,9 +1,11 @@
-//! When the append-only file is synced, and so what of it is left when the power fails.
+//! Fsync policy for the append-only file, which determines what survives a power failure.
 //!
-//! A write is in the file before any client or replica hears of it, and the kernel keeps the file whatever happens to
-//! the process. Only what was synced outlives a failure of the power, too: with `appendfsync always` everything, with
-//! `everysec` all but what was written since the present second of the clock began, whose first pass of the event
-//! loop syncs, with `no` what the kernel has written back of its own accord.
+//! A write reaches the file before any client or replica sees it, so it always survives a process
+//! crash. Only synced data survives a power failure:
+//!
+//! - `always`: every write is synced.
+//! - `everysec`: the first event loop iteration in each wall-clock second syncs the file.
+//! - `no`: only what the kernel has written back by itself survives.
 
 mod size;
 
@@ -14,20 +16,21 @@ use crate::config::setting::AppendFsync;
 use crate::effect::{Ctx, Effect};
 use sim_store::time::{Span, Wall};
 
-/// What a kernel has held for so long it writes to disk without being asked (Linux's `vm.dirty_expire_centisecs`).
+/// The age at which the kernel writes dirty pages back to disk (`vm.dirty_expire_centisecs` on
+/// Linux).
 pub const WRITE_BACK: Span = Span::secs(30);
 
-/// The syncs of the append-only file.
+/// The fsync state of the append-only file.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Syncs {
-    /// When the file was last synced, in Unix seconds.
+    /// The Unix time of the last fsync, in seconds.
     last: i64,
-    /// When the first write came that the disk does not have yet.
+    /// The time of the oldest write that has not reached the disk.
     dirty_since: Option<Wall>,
 }
 
 impl Node {
-    /// The end of a pass: syncs the append-only file if that is due.
+    /// Syncs the append-only file at the end of an event loop iteration, if the policy requires it.
     #[inline]
     pub(crate) fn flush_append_only_file(&mut self, ctx: &mut Ctx<'_>) {
         match (self.config.appendonly, self.keys.has_journal()) {
@@ -57,13 +60,13 @@ impl Node {
         }
     }
 
-    /// The disk has the whole file.
+    /// Records that the whole file has reached the disk.
     fn is_synced(&mut self, now: Wall) {
         self.server.storage.syncs = Syncs { last: now.secs(), dirty_since: None };
         self.keys.begin_journal();
     }
 
-    /// A child has written the file anew and synced it; it has heard of every write until now.
+    /// Records a completed AOF rewrite. The new file is synced and contains every write so far.
     pub(crate) fn append_only_file_is_rewritten(&mut self, now: Wall) {
         if self.keys.has_journal() && self.process.disk_syncs {
             self.is_synced(now);
@@ -72,7 +75,7 @@ impl Node {
 }
 
 impl Syncs {
-    /// Whether the kernel has long written back what it was given.
+    /// Returns true if the unsynced writes are old enough for the kernel to have written them back.
     pub(crate) fn is_written_back(&self, now: Wall) -> bool {
         self.dirty_since.is_some_and(|since| now.0.saturating_sub(since.0) >= WRITE_BACK.0)
     }
@@ -99,8 +102,8 @@ mod tests {
         lab
     }
 
-    /// The keys that are left when the power fails so many milliseconds after the last write, which came
-    /// so many after the one before.
+    /// Writes two keys `between` ms apart, cuts the power `after` ms later, and returns the keys
+    /// that survive.
     fn left(mut lab: Lab, between: u64, after: u64) -> Vec<String> {
         lab.ask(0, "SET first v");
         lab.run(between);

@@ -1,8 +1,8 @@
-//! Child processes: they write the keys to disk beside the server, one child at a time.
+//! Forked children that save the dataset in the background, one at a time.
 //!
-//! A child has the keys of the moment of its fork. It takes its time; when it ends it says its last
-//! words, and the next `serverCron` notices (§0.1.4). What it saved then goes to the replicas that
-//! wait for it, too (A.9).
+//! A child works on a snapshot taken at the fork. It logs its final lines when it exits, and the
+//! next `serverCron` reaps it (§0.1.4). A saved RDB is then sent to any replicas that are waiting
+//! for it (A.9).
 
 use std::sync::Arc;
 
@@ -28,15 +28,15 @@ const SLOTS_CHILD_MEMORY: ByRelease<&str> = ByRelease(
     &[(Since::VALKEY, "Fork CoW for Slot migration: current 0 MB, peak 0 MB, average 0 MB")],
 );
 
-/// A child process that runs or has just ended.
+/// A child process that is running or has not been reaped yet.
 #[derive(Debug, Clone)]
 pub(crate) struct Child {
     pid: u32,
     pub(crate) task: ChildTask,
-    /// When it was started, in Unix seconds.
+    /// The Unix time of the fork, in seconds.
     pub(crate) started: i64,
     dirty_at_start: u64,
-    /// The keys of the moment of its fork, if it writes them.
+    /// The snapshot that the child is saving, or `None` for an AOF rewrite.
     pub(crate) dump: Option<Arc<Dump>>,
     end: Option<ChildEnd>,
 }
@@ -46,35 +46,34 @@ impl Child {
         self.pid
     }
 
-    /// Whether it has not ended yet.
     pub(crate) fn runs(&self) -> bool {
         self.end.is_none()
     }
 }
 
-/// How a child ended, which its parent has not noticed yet.
+/// The exit status of a child that has not been reaped yet.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum ChildEnd {
-    /// It did what it was started for.
+    /// The child completed its task.
     Done,
-    /// Its parent stopped it.
+    /// The parent killed the child.
     Killed,
 }
 
-/// What a child process does.
+/// The task of a child process.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum ChildTask {
-    /// It writes an RDB file.
+    /// Writes an RDB file.
     Save,
-    /// It writes the same to replicas, without a file.
+    /// Streams an RDB to replicas for a diskless sync.
     Stream,
-    /// It writes the keys of some slots to the node that gets the slots.
+    /// Streams the keys of some slots for an atomic slot migration.
     Slots,
-    /// It rewrites the append-only file.
+    /// Rewrites the append-only file.
     Rewrite,
 }
 
-/// What became of a request to do something in the background.
+/// Whether a background job was started, scheduled or rejected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Started {
     Now,
@@ -82,11 +81,12 @@ pub(crate) enum Started {
     Not,
 }
 
-/// Starting a process, opening and closing a file (observed for an empty data set).
+/// The range of the fixed cost of a background save, as measured with an empty dataset.
 const SAVE_BASE: (Span, Span) = (Span::micros(1_200), Span::micros(2_600));
-/// The same, and 20 ms in which the child waits for the last changes from its parent (observed).
+/// The range of the fixed cost of an AOF rewrite, as measured. It includes the 20 ms that the child
+/// waits for the parent's last changes.
 const REWRITE_BASE: (Span, Span) = (Span::millis(25), Span::millis(30));
-/// How long a child that streams takes to end when it may.
+/// The time that a streaming child takes to exit after it has sent everything.
 const LAST_BREATH: Span = Span::micros(300);
 
 impl Node {
@@ -95,7 +95,7 @@ impl Node {
         self.fork_with(ctx, task, dump).0
     }
 
-    /// Starts a child that writes the keys of some slots. Returns its process id, and how long it takes to start.
+    /// Forks a child for an atomic slot migration. Returns its PID and its startup time.
     pub(crate) fn fork_for_slots(&mut self, ctx: &mut Ctx<'_>, dump: Arc<Dump>) -> (u32, Span) {
         self.fork_with(ctx, ChildTask::Slots, dump)
     }
@@ -128,20 +128,20 @@ impl Node {
                 ctx.out.effects.push(Effect::Fork { pid, runs })
             }
             ChildTask::Stream => self.begin_stream(ctx, base),
-            // The migration says what it writes, and when.
+            // The slot migration schedules the child's output itself.
             ChildTask::Slots => {}
         }
         (pid, base)
     }
 
-    /// Writes the data set to replicas by a child process.
+    /// Forks a child that streams the dataset to replicas.
     pub(crate) fn stream_in_background(&mut self, ctx: &mut Ctx<'_>) {
         let pid = self.fork(ctx, ChildTask::Stream);
         let way = STREAM_TARGET.get(self.config.version.release());
         notice!(self, ctx, "Background RDB transfer started by pid {pid}{way}");
     }
 
-    /// The child has written all to replicas and may end.
+    /// Lets the streaming child exit once it has sent the whole dataset.
     pub(crate) fn release_stream(&mut self, ctx: &mut Ctx<'_>) {
         let Some(child) = self.server.storage.child.as_ref() else { return };
         let pid = child.pid;
@@ -154,7 +154,7 @@ impl Node {
         ctx.out.effects.push(Effect::Fork { pid, runs: LAST_BREATH });
     }
 
-    /// The child has written all keys of the slots and may end.
+    /// Lets the slot migration child exit once it has sent all keys.
     pub(crate) fn release_slots_child(&mut self, ctx: &mut Ctx<'_>) {
         let Some(child) = self.server.storage.child.as_ref() else { return };
         let pid = child.pid;
@@ -162,8 +162,8 @@ impl Node {
         ctx.out.effects.push(Effect::Fork { pid, runs: LAST_BREATH });
     }
 
-    /// Writes the RDB file by a child process (BGSAVE), or later if another child is at work and
-    /// `schedule` is said.
+    /// Starts a `BGSAVE`. If another child is running, the save is queued when `schedule` is set
+    /// and rejected otherwise.
     pub(crate) fn save_in_background(&mut self, ctx: &mut Ctx<'_>, schedule: bool) -> Started {
         if self.server.storage.child.is_some() {
             self.server.storage.save_scheduled |= schedule;
@@ -174,7 +174,7 @@ impl Node {
         Started::Now
     }
 
-    /// Rewrites the append-only file by a child process (BGREWRITEAOF).
+    /// Starts a `BGREWRITEAOF`, or schedules it if a save is running.
     pub(crate) fn rewrite_append_only_file(&mut self, ctx: &mut Ctx<'_>) -> Started {
         match self.server.storage.child.as_ref().map(|child| child.task) {
             Some(ChildTask::Rewrite) => return Started::Not,
@@ -189,7 +189,7 @@ impl Node {
         Started::Now
     }
 
-    /// A child has ended: its file is on disk, and it has said its last words.
+    /// Handles a child's exit by committing its file and writing its final log lines.
     pub(crate) fn child_exit(&mut self, ctx: &mut Ctx<'_>, pid: u32) {
         let child = self.server.storage.child.as_mut();
         let runs = |child: &&mut Child| child.pid == pid && child.end.is_none();
@@ -201,7 +201,7 @@ impl Node {
                 self.child_log(ctx, pid, "DB saved on disk");
                 self.child_log(ctx, pid, "RDB: 0 MB of memory used by copy-on-write");
             }
-            // It said its last words when it had written all.
+            // These children already logged their final lines when they finished sending.
             ChildTask::Stream | ChildTask::Slots => {}
             ChildTask::Rewrite => {
                 self.server.storage.rewritten_at = Some(child.started);
@@ -225,7 +225,7 @@ impl Node {
         }
     }
 
-    /// Notices that a child has ended, and starts at once what had to wait for that.
+    /// Reaps a child that has exited, and starts any save that was waiting for it.
     pub(crate) fn reap_child(&mut self, ctx: &mut Ctx<'_>) {
         let ended = |child: &mut Child| child.end.is_some();
         let Some(child) = self.server.storage.child.take_if(ended) else { return };
@@ -277,8 +277,8 @@ impl Node {
         }
     }
 
-    /// Stops a child that saves, if one does. That it is gone will be noticed as if it had ended by
-    /// itself; one that has already ended can not be stopped any more.
+    /// Kills the saving child, if there is one and it is still running. The next cron reaps it as
+    /// usual.
     pub(crate) fn kill_save(&mut self) {
         let child = self.server.storage.child.as_mut();
         if let Some(child) = child.filter(|child| child.task != ChildTask::Rewrite) {
@@ -286,7 +286,7 @@ impl Node {
         }
     }
 
-    /// Stops a child that rewrites the append-only file, if one does, and waits for its end.
+    /// Kills and reaps the AOF rewrite child, if there is one.
     pub(crate) fn kill_rewrite(&mut self, ctx: &mut Ctx<'_>) {
         let rewrites = |child: &mut Child| child.task == ChildTask::Rewrite;
         if let Some(child) = self.server.storage.child.take_if(rewrites) {
@@ -294,8 +294,8 @@ impl Node {
         }
     }
 
-    /// The keys are about to be replaced by those of my master: what a child writes is worth nothing
-    /// now (A.9).
+    /// Kills a running `BGSAVE`, because the master's dataset is about to replace the one being
+    /// saved (A.9).
     pub(crate) fn kill_save_before_load(&mut self, ctx: &mut Ctx<'_>) {
         let child = self.server.storage.child.as_ref();
         let Some(pid) = child.filter(|child| child.task == ChildTask::Save).map(|child| child.pid)

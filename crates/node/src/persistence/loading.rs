@@ -1,12 +1,11 @@
-//! Loading a data set: at the start, or to synchronize with a master (A.9, §13.3.11).
+//! Loading a dataset, at startup or during a full resync (A.9, §13.3.11).
 //!
-//! A process that loads does nothing else. Only at the end of each part of a file it looks at what has
-//! come in: it answers INFO and the like, refuses other commands with -LOADING (§9.0.2), and reads what
-//! its peers say; but neither a cron runs nor is anything done before it sleeps (§0.2, 15.37).
+//! Loading blocks the process, except that pending events are served after each part of the file.
+//! The node then answers commands such as `INFO`, rejects the rest with `-LOADING` (§9.0.2) and
+//! reads from the bus. Neither the cron nor `beforeSleep` runs (§0.2, 15.37).
 //!
-//! What is loaded comes from a file, or straight from the connection to the master
-//! (`repl-diskless-load`). In the second case it may end too soon; then the keys from before come back,
-//! if they were to be kept (`swapdb`).
+//! The data comes from a file or, with `repl-diskless-load`, directly from the master's connection.
+//! A diskless load can be cut short, in which case `swapdb` restores the previous keys.
 
 use std::sync::Arc;
 
@@ -23,52 +22,49 @@ use sim_store::time::{Span, Wall};
 
 const LOGS_LOADED_KEYS: Since = Since::redis(7, 0);
 
-/// A data set that is being loaded.
+/// A dataset load in progress.
 #[derive(Debug, Clone)]
 pub struct Loading {
     dump: Arc<Dump>,
-    /// How many parts are loaded.
+    /// The number of parts loaded so far.
     done: usize,
     source: LoadSource,
     purpose: LoadPurpose,
-    /// Whether only its end tells how long it is.
+    /// True if the transfer ends with an EOF mark, so that its length is not known in advance.
     marked: bool,
-    /// The keys from before.
+    /// The keys that this load replaces.
     before: Keyspace,
-    /// When it began.
     started: Wall,
-    /// When the master was last told that I am still here, in Unix seconds.
+    /// The Unix time, in seconds, of the last keepalive newline sent to the master.
     newline_at: i64,
-    /// What came from the master meanwhile and is read afterwards.
+    /// Events from the master's connection that are deferred until the load completes.
     unread: Vec<Unread>,
 }
 
-/// Where the data set comes from.
+/// The source of the dataset being loaded.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum LoadSource {
-    /// From a file.
     File,
-    /// From the connection to the master.
+    /// The master's connection, for a diskless load.
     Connection {
-        /// How many parts have arrived.
+        /// The number of parts received so far.
         arrived: usize,
-        /// Whether nothing more will arrive.
+        /// True if the connection was lost, so that no more parts will arrive.
         cut: bool,
-        /// Whether the process waits for more.
         reading: bool,
     },
 }
 
-/// What for.
+/// The reason for a load.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum LoadPurpose {
-    /// The process is starting.
+    /// The process is starting up.
     Start,
-    /// To be in this position of the master's history.
+    /// A full resync, after which the replica is at replication position `goal`.
     Synchronize { link: LinkId, goal: Position },
 }
 
-/// What came on the connection to the master.
+/// An event on the master's connection that arrived during a load.
 #[derive(Debug, Clone)]
 enum Unread {
     Message(ReplMessage),
@@ -80,21 +76,22 @@ impl Loading {
         matches!(self.purpose, LoadPurpose::Synchronize { link: mine, .. } if mine == link)
     }
 
-    /// Whether the process is starting.
+    /// Returns true if this is the load at startup.
     pub(crate) fn is_at_start(&self) -> bool {
         self.purpose == LoadPurpose::Start
     }
 
-    /// How much is loaded.
+    /// Returns the number of bytes and keys loaded so far.
     fn progress(&self) -> Mark {
         self.dump.part_begins(self.done)
     }
 
-    /// What INFO says of it.
+    /// Returns the `loading_*` lines of `INFO persistence`.
     pub(crate) fn info(&self, now: i64) -> String {
         let loaded = self.progress().bytes;
         let total = if self.marked { 0 } else { self.dump.bytes() };
-        // The size of what is streamed is not known; the memory that it needed is a bad estimate.
+        // The size of a streamed RDB is unknown, so Redis estimates it from the master's memory
+        // use.
         let (share, rest) = match total {
             0 if loaded >= MEMORY_WHEN_CREATED => ("99.99".to_owned(), 1),
             0 => (percentage(loaded, MEMORY_WHEN_CREATED), MEMORY_WHEN_CREATED - loaded),
@@ -112,7 +109,8 @@ impl Loading {
         )
     }
 
-    /// What is on disk meanwhile, if all changes are written there: what was there before.
+    /// Returns the keys that the append-only file holds during the load, which are those from
+    /// before it started.
     pub(crate) fn keys_on_disk(&self) -> &Keyspace {
         match self.purpose {
             LoadPurpose::Start => &self.dump.keys,
@@ -120,7 +118,7 @@ impl Loading {
         }
     }
 
-    /// The same, when no process loads any more.
+    /// Like [`keys_on_disk`](Loading::keys_on_disk), but consumes the load when the process dies.
     pub(crate) fn into_surviving_keys(self) -> Keyspace {
         match self.purpose {
             LoadPurpose::Start => Arc::unwrap_or_clone(self.dump).keys,
@@ -129,7 +127,8 @@ impl Loading {
     }
 }
 
-/// How long it takes to handle keys that each cost so many microseconds. Negative, so many keys cost one.
+/// Returns the artificial delay for `keys` keys at `delay` microseconds each. A negative `delay`
+/// means one microsecond for that many keys.
 pub(crate) fn key_delay(keys: usize, delay: i64) -> Span {
     let keys = keys as u64;
     match u64::try_from(delay) {
@@ -139,28 +138,28 @@ pub(crate) fn key_delay(keys: usize, delay: i64) -> Span {
 }
 
 impl Node {
-    /// Whether this process is loading a data set.
     pub fn is_loading(&self) -> bool {
         self.loading.is_some()
     }
 
-    /// Whether it reads from the bus while it loads: not before it has begun to serve (15.37).
+    /// Returns true if the node accepts bus connections. It does not while it loads at startup
+    /// (15.37).
     pub fn takes_in_peers(&self) -> bool {
         self.loading.as_ref().is_none_or(|loading| !loading.is_at_start())
     }
 
-    /// Loads what was found on disk.
+    /// Starts loading the dataset found on disk.
     pub(crate) fn load_at_start(&mut self, ctx: &mut Ctx<'_>, dump: Arc<Dump>) {
         if dump.marks().len() > 1 {
-            // Clients can connect already.
+            // Clients can connect during the load.
             self.process.listens = true;
             ctx.out.effects.push(Effect::Listen);
         }
         self.begin_loading(ctx, dump, LoadSource::File, LoadPurpose::Start);
     }
 
-    /// Puts a data set from the master in the place of my keys (A.9): from a file, or from the
-    /// connection, on which so many parts of it have arrived.
+    /// Starts replacing the keys with the master's dataset (A.9). `arrived` is the number of parts
+    /// received so far in a diskless load, or `None` to load from a file.
     pub(crate) fn load_for_master(
         &mut self,
         ctx: &mut Ctx<'_>,
@@ -191,10 +190,10 @@ impl Node {
         }
         self.touch_watched_keys();
         let present = std::mem::take(&mut self.keys);
-        // A load that another one cuts short leaves nothing.
+        // If this interrupts another load, the partially loaded keys are discarded.
         let mut before = self.loading.take().map_or(present, |cut_short| cut_short.before);
         if self.process.disk_syncs {
-            // Nothing is appended meanwhile, so the file was synced and closed.
+            // Redis syncs and closes the append-only file for the duration of the load.
             before.end_journal();
         }
         self.loading = Some(Loading {
@@ -247,14 +246,14 @@ impl Node {
         self.finish_loading(ctx, takes);
     }
 
-    /// A part is loaded, and what came in meanwhile is served.
+    /// Resumes the load after pending events have been served.
     pub(crate) fn load_step(&mut self, ctx: &mut Ctx<'_>) {
         self.process.cached_time = ctx.now.millis();
         self.tell_master_that_i_load(ctx);
         self.load_on(ctx);
     }
 
-    /// Nothing came from the master for too long: as if the connection were gone.
+    /// Treats a read timeout during a diskless load as a lost connection.
     pub(crate) fn read_timeout(&mut self, ctx: &mut Ctx<'_>) {
         if let Some(Loading { source: LoadSource::Connection { reading, cut, .. }, .. }) =
             &mut self.loading
@@ -277,8 +276,8 @@ impl Node {
         }
     }
 
-    /// A message from the master that comes while I load what it sent before: the next part of that, or
-    /// something to be read afterwards. Gives it back if it has nothing to do with loading.
+    /// Handles a message from the master during a load. The next part of the dataset is consumed
+    /// and any other message is deferred. Returns the message if the load is not from `link`.
     pub(crate) fn keep_while_loading(
         &mut self,
         ctx: &mut Ctx<'_>,
@@ -300,7 +299,8 @@ impl Node {
         None
     }
 
-    /// The connection to the master is lost while I load what it sent. Says whether that is so.
+    /// Handles the loss of the master's connection during a load. Returns false if the load is not
+    /// from that connection.
     pub(crate) fn cut_while_loading(
         &mut self,
         ctx: &mut Ctx<'_>,
@@ -322,7 +322,7 @@ impl Node {
         true
     }
 
-    /// I have closed the connection from which I load.
+    /// Records that this node has closed the connection that it is loading from.
     pub(crate) fn stop_reading_from(&mut self, link: LinkId) {
         if let Some(loading) = self.loading.as_mut().filter(|loading| loading.is_from(link))
             && let LoadSource::Connection { cut, .. } = &mut loading.source
@@ -334,7 +334,7 @@ impl Node {
     fn finish_loading(&mut self, ctx: &mut Ctx<'_>, took: Span) {
         let Some(loading) = self.loading.take() else { return };
         self.keys = match (loading.purpose, self.config.appendonly) {
-            // The changes are made again, one after the other.
+            // An append-only file is loaded by replaying its commands.
             (LoadPurpose::Start, true) => loading.dump.keys.replayed(),
             _ => loading.dump.keys.loaded(),
         };
@@ -358,7 +358,7 @@ impl Node {
         }
     }
 
-    /// The rest of the data set will never come.
+    /// Aborts a diskless load whose connection was lost.
     fn break_off_loading(&mut self, ctx: &mut Ctx<'_>) {
         let Some(loading) = self.loading.take() else { return };
         let offset = loading.progress().bytes;
@@ -393,7 +393,7 @@ impl Node {
         }
     }
 
-    /// SIGTERM, while nothing is there that could be saved (Appendix B.1).
+    /// Handles SIGTERM during a load by exiting without saving (Appendix B.1).
     pub(crate) fn give_up_loading(&mut self, ctx: &mut Ctx<'_>) {
         warning!(self, ctx, "Received shutdown signal during loading, exiting now.");
         ctx.out.effects.push(Effect::Exit(Exit::Shutdown));
@@ -401,7 +401,7 @@ impl Node {
 }
 
 impl Loading {
-    /// Returns the data set that is being loaded, and the keys that it replaces.
+    /// Returns the dataset being loaded and the keys that it replaces.
     pub(crate) fn data(&self) -> (&Arc<Dump>, &Keyspace) {
         (&self.dump, &self.before)
     }
@@ -416,7 +416,7 @@ mod tests {
     use sim_store::keys::keyspace::Value;
     use sim_store::resp::Reply;
 
-    /// A node that is starting with ten megabytes of keys.
+    /// Starts a node that has 10 MB of keys to load.
     fn starting(appendonly: bool) -> Lab {
         let mut found = Keyspace::default();
         for number in 0..1_000 {

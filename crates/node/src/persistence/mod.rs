@@ -1,7 +1,7 @@
-//! What is on disk, and how it gets there and back (§13.3, Appendix B).
+//! RDB and AOF persistence (§13.3, Appendix B).
 //!
-//! What is decided here: when keys are saved, what the append-only file has, what a process finds when
-//! it starts again, and how long all that takes. What must not be known here: slots, votes, clients.
+//! This module decides when keys are saved, what the append-only file contains, what a restarted
+//! process loads and how long each step takes. It knows nothing about slots, elections or clients.
 
 pub mod append_only;
 pub mod child;

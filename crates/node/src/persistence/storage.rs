@@ -1,12 +1,11 @@
-//! What of a node's keys is on disk, and how it gets there (Appendix B.1, §12.4, §13.3).
+//! Saving the dataset, and working out what survives a restart (Appendix B.1, §12.4, §13.3).
 //!
-//! With `appendonly yes` every change is in the append-only file before any client or replica hears of it, so all
-//! keys survive the process. Without, what survives is the last RDB file, written by SAVE, BGSAVE, a save point,
-//! FLUSHALL, or at shutdown.
+//! With `appendonly yes`, every change reaches the append-only file before any client or replica
+//! sees it, so all keys survive a process crash. Otherwise only the last RDB file survives, as
+//! written by `SAVE`, `BGSAVE`, a save point, `FLUSHALL` or a shutdown.
 //!
-//! What a failure of the power leaves is in [`append_only`], how a process
-//! gets its keys back in [`loading`](crate::persistence::loading), and what child processes do in
-//! [`child`](crate::persistence::child).
+//! See [`append_only`] for power failures, [`loading`](crate::persistence::loading) for loading and
+//! [`child`](crate::persistence::child) for background saves.
 
 use std::sync::Arc;
 
@@ -28,71 +27,71 @@ const SAVES_NODES_CONF_AT_EXIT: Since = Since::valkey(8, 0);
 const WAITS_FOR_REPLICAS_AT_EXIT: Since = Since::redis(7, 0);
 pub(crate) const LUA_IS_A_MODULE: Since = Since::valkey(9, 1);
 
-/// What is on disk and what is not yet.
+/// A node's persistence state.
 #[derive(Debug, Clone, Default)]
 pub struct Storage {
-    /// Changes since the last save.
+    /// The number of changes since the last save.
     pub dirty: u64,
-    /// When the keys were last saved, in Unix seconds; at first the start of the process.
+    /// The Unix time of the last save, in seconds. This is initially the startup time.
     pub last_save: i64,
-    /// How long the last background save took, in seconds, if there was one.
+    /// The duration of the last background save, in seconds.
     pub last_duration: Option<i64>,
-    /// How long the last rewrite of the append-only file took, in seconds, if there was one.
+    /// The duration of the last AOF rewrite, in seconds.
     pub last_rewrite_duration: Option<i64>,
     /// The RDB file.
     pub(crate) file: Option<Arc<Dump>>,
     pub(crate) child: Option<Child>,
     pub(super) save_scheduled: bool,
     pub(crate) rewrite_scheduled: bool,
-    /// When the append-only file was last rewritten, in Unix seconds, if it ever was.
+    /// The Unix time of the last AOF rewrite, in seconds.
     pub(super) rewritten_at: Option<i64>,
     pub(super) syncs: Syncs,
     pub(crate) append_only_size: append_only::Size,
     save_at_exit: bool,
-    /// INFO's `avg_ttl` as of the last tick, in milliseconds.
+    /// The `avg_ttl` for `INFO` as of the last cron run, in milliseconds.
     pub(crate) mean_ttl: i64,
 }
 
-/// What SHUTDOWN saves.
+/// The save option of `SHUTDOWN`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum WhatToSave {
-    /// Everything, if save points are configured.
+    /// Save only if save points are configured.
     Configured,
-    /// SHUTDOWN SAVE
+    /// `SHUTDOWN SAVE`.
     Everything,
-    /// SHUTDOWN NOSAVE
+    /// `SHUTDOWN NOSAVE`.
     Nothing,
 }
 
-/// What Valkey 9 says before it loads a data set.
+/// The line that Valkey 9 logs before loading a dataset.
 pub(crate) const CLEANING: &str =
     "Cleaning slot migration log in anticipation of a load operation.";
 
-/// What is said of a data set that was written, since Redis 8.4.
+/// Returns the summary that Redis 8.4 and later log after writing an RDB.
 pub(crate) fn dump_is_done(dump: &Dump) -> String {
     let (keys, bytes) = (dump.keys.len(), dump.bytes());
     format!("BGSAVE done, {keys} keys saved, 0 keys skipped, {bytes} bytes written.")
 }
 
 impl Storage {
-    /// Whether a child process is saving.
+    /// Returns true if a child is writing an RDB.
     pub(crate) fn is_saving(&self) -> bool {
         self.saving_since().is_some()
     }
 
-    /// Since when a child process is saving, be it to a file or to replicas, if one does.
+    /// Returns the start time of the child that is writing an RDB to a file or to replicas, if any.
     pub(crate) fn saving_since(&self) -> Option<i64> {
         self.running(ChildTask::Save).or(self.running(ChildTask::Stream))
     }
 
-    /// Since when a child process does this, if one does.
+    /// Returns the start time of the child that is running `task`, if any.
     pub(crate) fn running(&self, task: ChildTask) -> Option<i64> {
         self.child.as_ref().filter(|child| child.task == task).map(|child| child.started)
     }
 }
 
 impl Node {
-    /// My keys as an RDB file.
+    /// Takes an RDB snapshot of the keys.
     pub(crate) fn dump(&self, ctx: &Ctx<'_>) -> Dump {
         let mut keys = self.keys.without_journal();
         keys.saved_at = Some(ctx.now.secs());
@@ -103,12 +102,12 @@ impl Node {
         dump
     }
 
-    /// Takes over the keys that were found on disk, before the node answers any client (§13.3.11).
+    /// Loads the keys found on disk, before the node serves any client (§13.3.11).
     pub(crate) fn load_dataset(&mut self, ctx: &mut Ctx<'_>) {
         let now = ctx.now.secs();
         self.server.storage.last_save = now;
         let Some(found) = self.process.disk.keys.take() else { return self.serve(ctx) };
-        // Whose data a replica has, the disk does not say.
+        // The files do not record which shard a replica's data came from.
         let is_known = !self.config.version.has(Rule::EmptyReplicasWait)
             || !self.in_cluster_mode()
             || self.bus.is_master();
@@ -128,7 +127,7 @@ impl Node {
         self.load_at_start(ctx, dump);
     }
 
-    /// An append-only file that was ever rewritten begins with an RDB file.
+    /// Logs the RDB preamble of the append-only file, which is present only after a rewrite.
     pub(crate) fn begin_append_only_file(&self, ctx: &mut Ctx<'_>) {
         let Some(rewritten) = self.server.storage.rewritten_at else { return };
         notice!(self, ctx, "Reading RDB preamble from AOF file...");
@@ -137,7 +136,7 @@ impl Node {
         notice!(self, ctx, "Reading the remaining AOF tail...");
     }
 
-    /// The keys that were found on disk are there.
+    /// Completes startup after the dataset has been loaded.
     pub(crate) fn loaded_at_start(&mut self, ctx: &mut Ctx<'_>, dump: &Dump, took: Span) {
         let from = if self.config.appendonly { "append only file" } else { "disk" };
         let (seconds, millis) = (took.as_millis() / 1_000, took.as_millis() % 1_000);
@@ -153,7 +152,7 @@ impl Node {
         self.serve(ctx);
     }
 
-    /// What an RDB file says of itself while it is being loaded.
+    /// Logs the metadata of an RDB file that is being loaded.
     pub(crate) fn tell_of_file(&self, ctx: &mut Ctx<'_>, saved: i64) {
         let age = (ctx.now.secs() - saved).max(0);
         let version = self.config.version;
@@ -162,7 +161,8 @@ impl Node {
         notice!(self, ctx, "RDB memory usage when created 2.58 Mb");
     }
 
-    /// Puts the keys of the RDB file in the place of mine, if there is one (DEBUG RELOAD).
+    /// Replaces the keys with those in the RDB file (`DEBUG RELOAD`). Returns false if there is no
+    /// file.
     pub(crate) fn load_file(&mut self, ctx: &mut Ctx<'_>) -> bool {
         self.empty_keys();
         let Some(file) = self.server.storage.file.clone() else { return false };
@@ -175,7 +175,7 @@ impl Node {
         true
     }
 
-    /// A master does not load keys from an RDB file whose time has come.
+    /// Removes expired keys, which a master skips when it loads an RDB file.
     fn drop_dead_keys(&mut self, now: Millis) {
         for key in self.dead_keys(now) {
             self.keys.remove(&key);
@@ -187,7 +187,7 @@ impl Node {
         dead.map(|(_, key)| key.to_vec()).collect()
     }
 
-    /// Writes the RDB file while all clients wait (SAVE).
+    /// Writes the RDB file synchronously (`SAVE`).
     pub(crate) fn save(&mut self, ctx: &mut Ctx<'_>) {
         let takes = key_delay(self.keys.len(), self.config.rdb_key_save_delay);
         if takes > Span::ZERO {
@@ -204,14 +204,14 @@ impl Node {
         self.server.storage.file = Some(Arc::new(self.dump(ctx)));
     }
 
-    /// Deletes all keys, as clients notice that watch them; returns how many there were.
+    /// Deletes all keys, invalidating any that are watched or tracked, and returns their number.
     pub(crate) fn empty_keys(&mut self) -> usize {
         self.touch_watched_keys();
         self.clients.tracked.note_flush();
         self.keys.clear()
     }
 
-    /// All keys are about to go: clients that watch one notice it.
+    /// Marks every existing watched key as modified, before all keys are deleted.
     pub(crate) fn touch_watched_keys(&mut self) {
         for key in self.clients.watched_keys() {
             if self.keys.get(&key).is_some() {
@@ -220,7 +220,7 @@ impl Node {
         }
     }
 
-    /// FLUSHALL also empties the file, if there are save points.
+    /// Saves the empty dataset after `FLUSHALL`, if save points are configured.
     pub(crate) fn flush_file(&mut self, ctx: &mut Ctx<'_>) {
         self.kill_save();
         if !self.config.save.is_empty() {
@@ -230,7 +230,7 @@ impl Node {
         }
     }
 
-    /// Children that have ended, save points, and what was put off (§0.1.4).
+    /// Reaps children, checks the save points and starts scheduled background jobs (§0.1.4).
     pub(crate) fn storage_cron(&mut self, ctx: &mut Ctx<'_>) {
         if self.server.storage.child.is_none() && self.server.storage.rewrite_scheduled {
             self.server.storage.rewrite_scheduled = false;
@@ -246,8 +246,8 @@ impl Node {
         }
     }
 
-    /// Whether `serverCron` has nothing to do for keys and files until a client sends something, or the keys are
-    /// [saved](Node::next_save).
+    /// Returns true if `serverCron` has no persistence or expiry work until the next command or
+    /// [save point](Node::next_save).
     pub(crate) fn keeps_files_as_they_are(&self) -> bool {
         let storage = &self.server.storage;
         !self.config.appendonly
@@ -259,7 +259,7 @@ impl Node {
             && storage.mean_ttl == 0
     }
 
-    /// When the first save point is reached, if no key is changed until then.
+    /// Returns the time at which the next save point triggers, assuming no further changes.
     pub(crate) fn next_save(&self) -> Millis {
         let storage = &self.server.storage;
         let reached = self.config.save.iter().filter(|point| storage.dirty >= point.changes);
@@ -283,8 +283,8 @@ impl Node {
         }
     }
 
-    /// Deletes keys whose time has come, on a master. Redis deletes a sample at a time and may take
-    /// some more ticks; here all go at once.
+    /// Deletes expired keys on a master. Redis samples keys and may need several cycles, but the
+    /// simulator deletes them all at once.
     pub(crate) fn active_expire(&mut self, ctx: &mut Ctx<'_>) {
         let now = ctx.now.millis();
         let expiring = self.keys.expiring();
@@ -293,7 +293,8 @@ impl Node {
         }
         if !self.server.active_expire
             || (expiring == 0 && self.server.stats.stale == 0 && self.server.storage.mean_ttl == 0)
-            // By its place in the cluster: right after its start a replica has no master to ask yet.
+            // Use the cluster role, because a replica that has just started has no master
+            // configured yet.
             || !self.is_master()
             || self.clients.is_paused(now)
         {
@@ -308,7 +309,8 @@ impl Node {
         self.server.storage.mean_ttl = mean;
     }
 
-    /// Saves what is to be saved before the process ends (Appendix B.1).
+    /// Saves the dataset and configuration before the process exits (`prepareForShutdown`, Appendix
+    /// B.1).
     pub(crate) fn prepare_for_shutdown(&mut self, ctx: &mut Ctx<'_>, what: WhatToSave) {
         warning!(self, ctx, "User requested shutdown...");
         self.count_replicas_in_sync(ctx);
@@ -326,7 +328,7 @@ impl Node {
         }
         let release = self.config.version.release();
         let saves = match what {
-            // What is not all there is not saved.
+            // A partially loaded dataset is never saved.
             _ if self.is_loading() => false,
             WhatToSave::Configured => !self.config.save.is_empty(),
             WhatToSave::Everything => true,
@@ -359,7 +361,8 @@ impl Node {
         warning!(self, ctx, "Redis is now ready to exit, bye bye...");
     }
 
-    /// Since Redis 7.0 a process that ends waits until its replicas have everything. That takes no time here.
+    /// Logs how many replicas are in sync. Since Redis 7.0 a shutdown waits for lagging replicas,
+    /// but that wait is not modelled here.
     fn count_replicas_in_sync(&self, ctx: &mut Ctx<'_>) {
         let replicas = self.replication.replicas.len();
         if replicas > 0 && WAITS_FOR_REPLICAS_AT_EXIT.is_in(self.config.version.release()) {
@@ -368,17 +371,17 @@ impl Node {
         }
     }
 
-    /// SIGTERM, at the next `serverCron` (Appendix B.1).
+    /// Shuts down in response to SIGTERM, from the next `serverCron` (Appendix B.1).
     pub(crate) fn terminate(&mut self, ctx: &mut Ctx<'_>) {
         self.prepare_for_shutdown(ctx, WhatToSave::Configured);
         ctx.out.effects.push(Effect::Exit(Exit::Shutdown));
     }
 
-    /// The keys that the next process on the same disk will find, if this one ends in this way.
+    /// Returns the keys that the next process will find on disk if this one terminates by `death`.
     #[must_use]
     pub fn surviving_keys(self, death: Death) -> Option<Keyspace> {
         if self.process.disk.keys.is_some() {
-            // They were not even read.
+            // The process died before it loaded the keys.
             return self.process.disk.keys;
         }
         if self.config.appendonly {
@@ -405,7 +408,7 @@ impl Node {
         self.server.storage.file.map(|file| Arc::unwrap_or_clone(file).keys)
     }
 
-    /// The keys that a copy of my files would hold now.
+    /// Returns the keys that a backup of this node's files would contain now.
     #[must_use]
     pub fn keys_on_disk(&self) -> Option<Keyspace> {
         let storage = &self.server.storage;
@@ -424,7 +427,8 @@ impl Node {
         }
     }
 
-    /// The replication history that the append-only file is of: mine, once I have loaded it.
+    /// Returns the replication ID that the append-only file belongs to, which is this node's own
+    /// once the file has been loaded.
     fn written_in(&self) -> Option<ReplicationId> {
         let at_start = self.loading.as_ref().filter(|loading| loading.is_at_start());
         match at_start {
@@ -433,8 +437,8 @@ impl Node {
         }
     }
 
-    /// The configuration file that the next process will read: the one that this process read, or
-    /// what CONFIG REWRITE made of it.
+    /// Returns the config file that the next process will read, including any `CONFIG REWRITE`
+    /// changes.
     #[must_use]
     pub fn config_file(&self) -> &Config {
         &self.server.config_file

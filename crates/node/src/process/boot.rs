@@ -1,8 +1,7 @@
-//! Starting up, stage by stage, with the lines that the server logs on its way (§13.3).
+//! Process startup and its log lines (§13.3).
 //!
-//! The process does its work at the beginning of a stage and then takes some time until the next, as
-//! long as a real one takes: a few milliseconds in all, most of it for the first nodes.conf to reach
-//! the disk.
+//! Each stage does its work immediately and then waits as long as a real server would take. The
+//! total is a few milliseconds, most of which is the fsync of the first `nodes.conf`.
 
 use crate::Node;
 use crate::bus::Bus;
@@ -23,14 +22,15 @@ use sim_store::time::{Millis, Span};
 
 const WARNS_OF_MISSING_AUTH: Since = Since::redis(8, 10);
 const CLUSTER_HAS_DATABASES: Since = Since::valkey(9, 0);
-/// The role letter of the first log lines. Redis writes them before it knows its own pid (§13.1).
+/// The role character in the first log lines, which Redis writes before it has recorded its own PID
+/// (§13.1).
 const EARLY_LOG_ROLE: ByRelease<Role> = ByRelease(Role::Child, &[(Since::VALKEY, Role::Master)]);
 
-/// The greatest port for clients that leaves room for the bus port (§1.2.3).
+/// The highest client port that leaves room for the bus port (§1.2.3).
 const MAX_PORT: u16 = 55_535;
-/// The backlog that the server asks for (§13.3).
+/// The default `tcp-backlog` (§13.3).
 const TCP_BACKLOG: u32 = 511;
-/// How many files a server wants open beside those of its clients (§13.3).
+/// The number of file descriptors that Redis reserves in addition to `maxclients` (§13.3).
 const RESERVED_OPEN_FILES: u32 = 32;
 
 const OVERCOMMIT_WARNING: &str = "WARNING overcommit_memory is set to 0! Background save may fail \
@@ -43,7 +43,7 @@ const OPEN_BUS_WARNING: &str = "WARNING: the cluster bus port is not authenticat
     able to reach the cluster bus port can speak the cluster protocol, so make sure the port is \
     reachable by trusted hosts only.";
 
-/// How long the stages take: what recordings of real servers show.
+/// The duration range of each startup stage, measured on real servers.
 mod pace {
     use sim_store::time::Span;
 
@@ -55,19 +55,19 @@ mod pace {
     pub(super) const LOADING_KEYS: (Span, Span) = (Span::micros(100), Span::micros(900));
 }
 
-/// How long an election takes at most, if it is won at the first try.
+/// An upper bound on the duration of an election that succeeds at the first attempt.
 const ELECTION_TAKES: Span = Span::secs(2);
 
-/// Why a process cannot start.
+/// An error that prevents a process from starting.
 enum Fatal {
-    /// It is to listen at an address that its machine does not have.
+    /// A `bind` address does not belong to the host.
     Address,
     NodesConf(NodesConfError),
     Port,
 }
 
 impl Node {
-    /// Draws what decides the timing of the protocol from these streams from now on.
+    /// Replaces the random streams that affect protocol timing.
     pub fn reseed(&mut self, stream: &dyn Fn(Purpose) -> Stream) {
         self.bus.reseed(stream(Purpose::Gossip), stream(Purpose::Election));
         self.process.loop_draws = stream(Purpose::Loop);
@@ -77,7 +77,7 @@ impl Node {
     pub fn settle(&mut self, ctx: &mut Ctx<'_>, links: &[Option<LinkId>]) {
         /// Every periodic job runs at least once in this many crons.
         const CRON_CYCLE: u32 = 100;
-        /// With the default `hz`.
+        /// The cron rate at the default `hz`.
         const CRONS_PER_SECOND: u32 = 10;
         // Processes start at different times, so their crons are out of phase.
         let loops = self.process.loop_draws.below(CRON_CYCLE);
@@ -86,8 +86,8 @@ impl Node {
         self.with_bus(ctx, |bus, ctx| bus.settle(ctx, links, loops.into()));
     }
 
-    /// Executes the program: the first log lines are written and the first
-    /// [`BootStep`](crate::effect::Input::BootStep) is asked for. The node answers nothing before it says
+    /// Starts a process, writes its first log lines and schedules the first
+    /// [`BootStep`](crate::effect::Input::BootStep). The node accepts no connections until it emits
     /// [`Listen`](Effect::Listen).
     #[must_use]
     pub fn start(mut boot: Boot, ctx: &mut Ctx<'_>) -> Node {
@@ -132,7 +132,7 @@ impl Node {
         node
     }
 
-    /// Goes on with starting up.
+    /// Runs the next startup stage.
     pub(crate) fn boot_step(&mut self, ctx: &mut Ctx<'_>) {
         match self.process.stage {
             BootStage::ReadingConfig => {
@@ -171,7 +171,7 @@ impl Node {
         }
     }
 
-    /// All keys are there: clients are served.
+    /// Starts serving clients once the dataset has been loaded.
     pub(crate) fn serve(&mut self, ctx: &mut Ctx<'_>) {
         if self.in_cluster_mode() {
             self.verify_keys(ctx);
@@ -207,7 +207,7 @@ impl Node {
         }
     }
 
-    /// What is said of the configuration and the machine before anything else, from Redis 7.2 on.
+    /// Logs the configuration and host warnings that come first in the log since Redis 7.2.
     fn warn_before_all(&self, ctx: &mut Ctx<'_>) {
         let release = self.config.version.release();
         if self.in_cluster_mode() && !CLUSTER_HAS_DATABASES.is_in(release) {
@@ -228,7 +228,7 @@ impl Node {
         notice!(self, ctx, "monotonic clock: POSIX clock_gettime");
     }
 
-    /// Raises the limit of open files if it is too low for `maxclients` (§13.3).
+    /// Raises the open file limit if it is too low for `maxclients` (§13.3).
     pub(crate) fn raise_open_files(&mut self, ctx: &mut Ctx<'_>) {
         let wanted = self.config.maxclients.saturating_add(RESERVED_OPEN_FILES);
         let Some(limit) = self.process.host.open_files.filter(|&limit| limit < wanted) else {
@@ -242,7 +242,8 @@ impl Node {
         self.process.host.open_files = Some(wanted);
     }
 
-    /// Finds out my name and what I know (§12.3). Returns how long it takes.
+    /// Loads or creates the cluster configuration (§12.3). Returns the duration range of the next
+    /// stage.
     fn read_nodes_conf(&mut self, ctx: &mut Ctx<'_>) -> Result<(Span, Span), Fatal> {
         let now = ctx.now.millis();
         let text = self.process.disk.nodes_conf.take().filter(|text| !text.is_empty());
@@ -279,18 +280,19 @@ impl Node {
         Ok(pace)
     }
 
-    /// I know my cluster again. Returns how long it takes until my ports are open: in versions in which a restarted
-    /// master gives way (`restarted-masters-give-way`), until a replica of mine has had the time to replace me.
+    /// Finishes loading an existing cluster configuration, and returns the delay before the ports
+    /// open. With `restarted-masters-give-way`, a restarted master waits long enough for one of its
+    /// replicas to replace it.
     fn return_to_cluster(&mut self, ctx: &mut Ctx<'_>, now: Millis) -> (Span, Span) {
         if self.config.version.has(Rule::MovedSlotsAreSynced) {
-            // The process that wrote the file may have ended before it had synced it.
+            // The previous process may have died before it synced the file.
             self.bus.save_config(ctx, true);
         }
         if self.process.is_restarted {
             self.bus.is_back(now);
         }
         let (me, table) = (self.bus.myself, &self.bus.table);
-        // A master that has just taken over does not know its old master as a replica yet.
+        // A newly promoted master may still list its old master as a master without slots.
         let may_follow = |&node: &PeerIx| {
             node != me && table.flags(node).is_master() && !self.bus.owns_slots(node)
         };
@@ -302,7 +304,7 @@ impl Node {
             return pace::OPENING_PORTS;
         }
         let timeout = Span::millis(self.config.node_timeout.0.unsigned_abs());
-        // Even if the replica is cut off itself for some time.
+        // The margin covers a replica that is itself partitioned for a while.
         let pause = timeout.times(6) + ELECTION_TAKES;
         (pause, pause)
     }
@@ -340,7 +342,7 @@ impl Node {
         ctx.out.effects.push(Effect::Exit(Exit::Fatal));
     }
 
-    /// Says on which port clients will be served. From Redis 7.2 on that is known before nodes.conf is read.
+    /// Logs the mode and port. Since Redis 7.2, this happens before `nodes.conf` is read.
     fn tell_port(&self, ctx: &mut Ctx<'_>) {
         let (mode, port) = (self.config.mode.word(), self.config.port);
         notice!(self, ctx, "Running mode={mode}, port={port}.");
@@ -431,7 +433,7 @@ mod tests {
         );
         lab.run(5_000);
         assert!(lab.saves.is_empty() && lab.node(0).cluster().is_none());
-        assert_eq!(lab.notices, [(0, Notice::Serving)], "it has no name and no state");
+        assert_eq!(lab.notices, [(0, Notice::Serving)], "a standalone server has no node ID or cluster state");
     }
 
     #[test]
@@ -560,7 +562,7 @@ mod tests {
         let bus = &lab.node(0).bus;
         assert_eq!((bus.sent, bus.received), ([0; 11], [0; 11]));
         assert!(bus.blacklist.is_empty());
-        assert_eq!(bus.table.order().len(), before - 1, "without the handshake");
+        assert_eq!(bus.table.order().len(), before - 1, "the handshake node should be gone");
         assert!(bus.table.fail_reports(peer).is_empty());
         assert!(bus.table.history(peer).voted_time.is_never());
         assert_eq!(bus.table.peer(replica).repl_offset, 0);

@@ -19,7 +19,8 @@ impl Node {
         let result = action(&mut self.bus, &mut bus_ctx);
         let steps = bus_ctx.finish();
         match steps.is_empty() {
-            // Nothing was allocated, and this saves a call to the destructor for every input.
+            // Nothing was allocated, so forgetting the vector saves a destructor call on every
+            // input.
             true => std::mem::forget(steps),
             false => self.run_bus_steps(ctx, steps),
         }
@@ -38,8 +39,8 @@ impl Node {
         };
     }
 
-    /// Runs the deferred work of the bus (§0.4). Queued messages wake the event loop for another pass, which runs
-    /// whatever this one deferred. Without them, that work waits for the next input.
+    /// Runs the deferred work of the bus (§0.4). If that queues messages, they wake the event loop
+    /// and any newly deferred work runs immediately. Otherwise it waits for the next input.
     #[inline(always)]
     pub(crate) fn before_sleep(&mut self, ctx: &mut Ctx<'_>) {
         if self.bus.has_deferred_work() {

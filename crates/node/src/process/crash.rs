@@ -1,8 +1,8 @@
-//! Crashes: what a server dies of by its own fault, and what it says then (Appendix B.3).
+//! Simulated server crashes and their bug reports (Appendix B.3).
 //!
-//! Redis checks at many places what it believes to be true, and at others it does not and follows a
-//! null pointer. Where an administrator's command, a file or a message can bring that about, the rule
-//! calls `Node::crash` and returns: this one process dies, the others go on.
+//! Some commands, files and packets make Redis fail an assertion or dereference a null pointer. In
+//! those places the simulator calls `Node::crash` and returns, so that only the affected process
+//! dies.
 
 use std::fmt::Arguments;
 
@@ -13,8 +13,8 @@ use crate::process::BootStage;
 use sim_store::text::log::{Level, Role};
 
 impl Node {
-    /// Dies of a fault, with the first lines of the report. What the same pass of the event loop does
-    /// after this does not happen.
+    /// Crashes the process and logs the start of the bug report. Any later effects of the same
+    /// event loop iteration are discarded.
     pub(crate) fn crash(&mut self, ctx: &mut Ctx<'_>, fault: Bug) {
         if self.process.stage == BootStage::Ended {
             return;
@@ -25,7 +25,7 @@ impl Node {
         }
         self.report_fault(ctx, &fault);
         if self.process.stage == BootStage::ReadingNodesConf {
-            // The report goes on with what is to be known of the clients, and there are none yet.
+            // The report goes on to list the clients, which crashes again this early in startup.
             self.report_fault(ctx, &Bug::Segfault(0x48));
         }
         self.process.stage = BootStage::Ended;
@@ -39,8 +39,8 @@ impl Node {
         self.crash(ctx, Bug::Panic(text.into(), "server.c:5959"));
     }
 
-    /// Of a pass in which the process has died, leaves what has happened: nothing after its end, and
-    /// nothing that was yet to be sent (§0.1.2).
+    /// Discards the effects that follow the process's exit, along with the output that was still
+    /// buffered when it died (§0.1.2).
     pub(crate) fn cut_off(ctx: &mut Ctx<'_>) {
         let effects = &mut ctx.out.effects;
         let end = effects.iter().position(|effect| matches!(effect, Effect::Exit(_)));

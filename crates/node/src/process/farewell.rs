@@ -1,4 +1,5 @@
-//! SHUTDOWN FAILOVER: a master hands over to its best replica before it exits (since Valkey 9.0).
+//! `SHUTDOWN FAILOVER`, in which a master hands over to a synced replica before it exits (since
+//! Valkey 9.0).
 
 use crate::Node;
 use crate::effect::{Ctx, Effect, Exit};
@@ -10,17 +11,16 @@ use sim_store::time::Millis;
 
 const FAILS_OVER_ON_SIGTERM: Since = Since::valkey(9, 0);
 
-/// A shutdown that hands over.
+/// A pending shutdown that includes a failover.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Farewell {
-    /// Until when it waits for the replicas.
+    /// The deadline for the replicas to catch up.
     until: Millis,
-    /// What is saved then.
     what: WhatToSave,
 }
 
 impl Node {
-    /// Whether SIGTERM makes this process hand over.
+    /// Returns true if `shutdown-on-sigterm` requests a failover.
     pub(crate) fn hands_over_at_sigterm(&self) -> bool {
         let how = self.config.kept.get("shutdown-on-sigterm").map_or("", String::as_str);
         let is_told = how.split_whitespace().any(|word| word.eq_ignore_ascii_case("failover"));
@@ -29,7 +29,7 @@ impl Node {
             && FAILS_OVER_ON_SIGTERM.is_in(self.config.version.release())
     }
 
-    /// Exits as soon as the replicas have all that was written, and lets the best of them take over.
+    /// Starts a failover shutdown, which pauses writes until the replicas have caught up.
     pub(crate) fn hand_over_and_exit(&mut self, ctx: &mut Ctx<'_>, what: WhatToSave) {
         let seconds = self.config.get("shutdown-timeout").and_then(|text| text.parse().ok());
         let now = ctx.now.millis();
@@ -42,7 +42,8 @@ impl Node {
         }
     }
 
-    /// Exits if a shutdown waits and need not wait any longer; says whether it does.
+    /// Completes a pending failover shutdown if the replicas have caught up or the deadline has
+    /// passed. Returns true if the process exits.
     pub(crate) fn exit_if_ready(&mut self, ctx: &mut Ctx<'_>) -> bool {
         let Some(Farewell { until, what }) = self.server.farewell else { return false };
         let written = self.replication.history.offset;
@@ -55,7 +56,7 @@ impl Node {
         true
     }
 
-    /// Tells the best replica to take over, if this is a master that is to hand over.
+    /// Orders a synced replica to take over, if this master is in a failover shutdown.
     pub(crate) fn appoint_successor(&mut self, ctx: &mut Ctx<'_>) {
         if self.server.farewell.is_none() || !self.bus.is_master() {
             return;
@@ -73,7 +74,7 @@ impl Node {
         notice!(self, ctx, "Perform auto failover to replica {id} on shutdown.");
     }
 
-    /// The first replica that has acknowledged everything.
+    /// Returns the first replica that has acknowledged the whole replication stream.
     fn best_replica(&self, ctx: &Ctx<'_>) -> Option<PeerIx> {
         let written = self.replication.history.offset;
         let replicas = self.bus.table.replicas(self.bus.myself);

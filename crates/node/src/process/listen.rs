@@ -1,4 +1,4 @@
-//! `bind`: at which of its machine's addresses a process listens (§1.2).
+//! The `bind` directive, which selects the addresses that a process listens on (§1.2).
 
 use std::net::IpAddr;
 
@@ -6,10 +6,10 @@ use crate::Node;
 use crate::config::Config;
 use crate::effect::Ctx;
 
-/// One address of the list.
+/// One entry in the `bind` list.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Bound {
-    /// All of one kind: `*`, `0.0.0.0`, `::*`, `::`.
+    /// A wildcard for one address family: `*`, `0.0.0.0`, `::*` or `::`.
     Any {
         v6: bool,
     },
@@ -38,7 +38,7 @@ impl Bound {
 }
 
 impl Config {
-    /// Whether a process listens at this address of its machine. Without `bind` it does at all.
+    /// Returns true if the process listens on `ip`. Without `bind`, it listens on every address.
     #[must_use]
     pub fn binds(&self, ip: IpAddr) -> bool {
         let bind = self.get("bind").unwrap_or_default();
@@ -47,8 +47,8 @@ impl Config {
             || words.any(|word| Bound::parse(optional(word).0).is_some_and(|bound| bound.holds(ip)))
     }
 
-    /// The addresses at which a process is to listen and cannot, because its machine, which has this
-    /// address, has another one; and for each whether it may be missing, as `-` in front of it says.
+    /// Returns the `bind` addresses that the host with address `machine` does not have, each with a
+    /// flag that is true if a `-` prefix makes it optional.
     pub(crate) fn foreign_addresses(&self, machine: IpAddr) -> Vec<(IpAddr, bool)> {
         let bind = self.get("bind").unwrap_or_default();
         let foreign = bind.split_whitespace().filter_map(|word| {
@@ -63,7 +63,7 @@ impl Config {
 }
 
 impl Node {
-    /// Whether the process can listen where it has to. What is missing is logged.
+    /// Logs each address that cannot be bound. Returns false if a required one is among them.
     pub(crate) fn can_listen(&self, ctx: &mut Ctx<'_>) -> bool {
         let port = self.config.port;
         for (address, may_be_missing) in self.config.foreign_addresses(self.process.ip) {
@@ -82,7 +82,7 @@ impl Node {
     }
 }
 
-/// An address, and whether there is `-` in front of it.
+/// Strips the `-` prefix from an address and returns whether it was present.
 fn optional(word: &str) -> (&str, bool) {
     word.strip_prefix('-').map_or((word, false), |address| (address, true))
 }

@@ -1,4 +1,4 @@
-//! A node's part in the [memory budget](crate::effect::memory).
+//! A node's share of the [memory budget](crate::effect::memory).
 
 use std::sync::Arc;
 
@@ -8,14 +8,15 @@ use crate::effect::memory::MemoryExceeded;
 use crate::process::BootStage;
 use sim_store::keys::footprint::{Footprint, MemoryTally};
 
-/// Temporary buffers below this size are never refused, so that a full node still answers.
+/// Temporary buffers below this size are never refused, so that a node can still reply when the
+/// budget is exhausted.
 const SMALL_BUFFER: u64 = 64 << 10;
 
-/// A node's part of the ledger's upper bound.
+/// A node's contribution to the ledger's upper bound.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct MemoryShare {
     bytes: u64,
-    /// Nothing was charged since the node was last counted.
+    /// True if nothing has been charged since the node was last counted.
     is_exact: bool,
 }
 
@@ -88,7 +89,8 @@ impl Node {
     /// and skipping the data would corrupt the node silently, so the process dies if it does not.
     #[inline]
     pub(crate) fn reserve_or_die(&mut self, ctx: &mut Ctx<'_>, bytes: u64) -> bool {
-        // Masters stop accepting small writes in time.
+        // Small writes can be charged unchecked, because the master starts refusing them before the
+        // budget is overrun.
         if bytes <= ctx.out.memory.slack() {
             self.charge_memory(ctx, bytes);
         } else if self.reserve_memory(ctx, bytes).is_err() {

@@ -1,7 +1,4 @@
-//! The process around the protocol: what it is started with, how far it has started, and its clocks.
-//!
-//! What is decided here: how a process starts, whether it can listen, and what it says when it dies of a
-//! bug.
+//! The server process around the protocol: startup, listening, cached clocks and crashes.
 
 mod boot;
 mod bus_driver;
@@ -26,53 +23,48 @@ use sim_store::time::Millis;
 
 pub use crate::effect::end::Death;
 
-/// What a process is started with.
+/// The parameters with which a process is started.
 #[derive(Debug, Clone)]
 pub struct Boot {
-    /// Its configuration file.
     pub config: Config,
-    /// The first address that it binds.
+    /// The IP address of the process's host.
     pub ip: IpAddr,
-    /// Its process id.
     pub pid: u32,
-    /// The id to take if there is no nodes.conf (random if not given), and the place that it has in a formed cluster.
+    /// The node ID to use if there is no `nodes.conf`, or `None` for a random one. In a pre-formed
+    /// cluster, this selects the member.
     pub id: Option<NodeId>,
-    /// The seed of the run.
     pub seed: Seed,
-    /// Which node of the run this is, to derive its streams of randomness from.
+    /// The node's index in the run, from which its random streams are derived.
     pub subject: u64,
-    /// How many processes were started for this node before.
+    /// The number of earlier processes of this node.
     pub incarnation: u64,
-    /// What it finds on its disk.
     pub disk: Disk,
-    /// The machine it runs on.
     pub host: Host,
 }
 
-/// What a process finds on its disk when it starts.
+/// The files that a process finds when it starts.
 #[derive(Debug, Clone, Default)]
 pub struct Disk {
-    /// The text of nodes.conf, if the file exists.
+    /// The contents of `nodes.conf`, if it exists.
     pub nodes_conf: Option<FileText>,
-    /// The cluster that it is to find itself in; counts while there is no text. All nodes of a
-    /// cluster that starts formed share one.
+    /// The pre-formed cluster to join if there is no `nodes.conf`. All members share one instance.
     pub formed: Option<Arc<FormedCluster>>,
-    /// Saved keys, if there is a dump or an append-only file.
+    /// The keys in the RDB or append-only file, if either exists.
     pub keys: Option<Keyspace>,
-    /// Whether the disk only says that it syncs what it is told to, and has it no sooner.
+    /// True if the disk acknowledges an fsync without persisting the data.
     pub ignores_syncs: bool,
 }
 
-/// What the start-up log lines tell of the machine (§13.3).
+/// Host properties that show up in the startup log (§13.3).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Host {
-    /// The limit of open files, if it is low enough to be raised at start.
+    /// The open file limit, if it is low enough that the server raises it at startup.
     pub open_files: Option<u32>,
-    /// `/proc/sys/net/core/somaxconn`
+    /// The value of `/proc/sys/net/core/somaxconn`.
     pub somaxconn: u32,
-    /// The smallest process id. The next 30,000 are drawn from.
+    /// The lowest PID. PIDs are chosen at random from the 30,000 that start here.
     pub first_pid: u32,
-    /// Whether `overcommit_memory` is 0, which Redis warns of.
+    /// True if `vm.overcommit_memory` is 0, which makes Redis log a warning.
     pub overcommit_warning: bool,
 }
 
@@ -82,65 +74,55 @@ impl Default for Host {
     }
 }
 
-/// How far a process has started (§13.3). Each stage is entered with the lines that are logged
-/// before the process does something that takes time.
+/// The stages of process startup (§13.3). Each stage writes its log lines first and then takes some
+/// virtual time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum BootStage {
-    /// It reads its configuration.
     ReadingConfig,
-    /// It sets up its server.
     SettingUp,
-    /// It reads nodes.conf.
     ReadingNodesConf,
-    /// It opens its ports.
     OpeningPorts,
-    /// It loads its keys.
     LoadingKeys,
-    /// It serves.
+    /// Startup is complete and the process serves clients.
     Running,
-    /// It has ended by its own doing.
+    /// The process has exited or crashed.
     Ended,
 }
 
-/// The running process: identity, stage of starting up, cached clocks.
+/// The state of a running process, including its startup stage and cached clock.
 #[derive(Debug, Clone)]
 pub struct Process {
-    /// Its process id.
     pub pid: u32,
-    /// The machine it runs on.
     pub host: Host,
-    /// The first address that it binds.
+    /// The IP address of the process's host.
     pub ip: IpAddr,
-    /// When it was started.
     pub started: Millis,
-    /// How far it has started.
     pub stage: BootStage,
-    /// Whether another process was started for this node before.
+    /// True if this is not the node's first process.
     is_restarted: bool,
-    /// What it found on its disk and has not read yet.
+    /// The files on disk that have not been read yet.
     pub disk: Disk,
-    /// Whether its disk has what it is told to sync.
+    /// True if the disk honours fsync.
     pub disk_syncs: bool,
-    /// The id that it was told to take.
+    /// The node ID from the boot parameters.
     pub given_id: Option<NodeId>,
-    /// `server.mstime`: the clock as of the last cron or command (§0.3.2).
+    /// The time of the last cron run or command, equivalent to `server.mstime` (§0.3.2).
     pub cached_time: Millis,
-    /// How often `serverCron` has run (§0.1.4).
+    /// The number of times `serverCron` has run (§0.1.4).
     pub cron_loops: u64,
-    /// In which crons there is nothing to do.
+    /// State for skipping idle cron runs.
     quiet: Quiet,
-    /// How many children it has started: what their process ids are counted from.
+    /// The number of children forked so far, which determines their PIDs.
     pub forks: u32,
-    /// Whether SIGTERM came: the next cron ends the process (Appendix B.1).
+    /// True after SIGTERM. The next cron run shuts the process down (Appendix B.1).
     pub terminating: bool,
-    /// Whether its ports are open although it is still starting.
+    /// True if the ports were opened early, during the load at startup.
     pub listens: bool,
-    /// Draws for how long things take.
+    /// The random stream for the durations of operations.
     pub loop_draws: Stream,
 }
 
 impl Process {
-    /// A process that has just been executed.
     #[must_use]
     pub fn new(boot: &mut Boot, now: Millis) -> Process {
         Process {

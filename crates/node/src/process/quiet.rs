@@ -1,6 +1,8 @@
-//! Crons in which nothing is due, or nothing but to look after peers. An idle server runs ten a second, and in most of
-//! them it only counts that it did. When it has run one to the end, it knows what the next ones depend on; until that
-//! changes they cost next to nothing.
+//! Fast paths for cron runs that have nothing to do, or only need to check peers.
+//!
+//! An idle server runs its cron ten times a second, and most runs only increment a counter. After a
+//! full run, the node records the conditions that the next runs depend on. As long as those hold,
+//! the runs cost almost nothing.
 
 use crate::Node;
 use crate::bus::Bus;
@@ -12,32 +14,34 @@ use crate::{CLUSTER_CRON_PERIOD, REPLICATION_CRON_PERIOD, STALL};
 use sim_store::resp::Args;
 use sim_store::time::Millis;
 
-/// What the next crons depend on.
+/// The conditions under which upcoming cron runs can take a fast path.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct Quiet {
-    /// The first run of `serverCron` in which there is something to do that is done every so often.
+    /// The number of the next `serverCron` run in which a periodic task is due.
     until: u64,
-    /// The topology of the cluster.
+    /// The table's topology counter at the last full run.
     topology: u64,
-    /// A peer that was silent for longer is pinged.
+    /// The pong age at which a peer is due for a ping.
     patience: Millis,
-    /// When the keys are saved next, if nothing changes.
+    /// The time of the next save point, assuming no further changes.
     saves_at: Millis,
-    /// Something has come since that may have changed the keys and what clients wait for, but nothing else.
+    /// True if an input may have changed the keys or blocked clients, so that those need to be
+    /// checked again.
     is_old: bool,
 }
 
-/// So many runs of the cron are a second: the replication cron, a ping at random and reports come in one of
-/// them.
+/// The number of cron runs per second. The replication cron, the random ping and the statistics log
+/// each run at most once in this period.
 const PERIOD: u64 = REPLICATION_CRON_PERIOD.as_millis() / CLUSTER_CRON_PERIOD.as_millis();
 
-/// How many runs there are before the number of one is a multiple of the period.
+/// Returns the number of runs from run `number` to the next multiple of the period.
 const fn runs_before(number: u64) -> u64 {
     (PERIOD - number % PERIOD) % PERIOD
 }
 
 impl Node {
-    /// Runs a cron if nothing is due in it but to count it. Says whether that is so.
+    /// Counts a cron run and returns true if nothing is due in it. Otherwise returns false, and the
+    /// caller must deliver a tick.
     #[inline]
     pub fn passes_quietly(&mut self, now: Millis) -> bool {
         #[cfg(test)]
@@ -56,7 +60,7 @@ impl Node {
         is_quiet
     }
 
-    /// Whether there is nothing to do in this cron but to look after peers.
+    /// Returns true if this cron run needs to do nothing except check peers.
     #[inline]
     fn has_only_peers(&mut self, now: Millis) -> bool {
         let (quiet, bus) = (self.process.quiet, &self.bus);
@@ -74,7 +78,7 @@ impl Node {
             && now < self.process.quiet.saves_at
     }
 
-    /// Runs a cron in which there is nothing to do but to look after peers. Says whether it is one.
+    /// Runs the peers-only fast path if it applies, and returns whether it did.
     #[inline]
     pub(crate) fn looks_only_after_peers(&mut self, ctx: &mut Ctx<'_>) -> bool {
         #[cfg(test)]
@@ -91,8 +95,8 @@ impl Node {
         true
     }
 
-    /// An input comes after which a cron may find something to do. What pings and pongs change, and the links for them, is
-    /// looked at each time.
+    /// Invalidates the fast path if `input` may create work for the cron. Pings, pongs and link
+    /// events are exempt, because their effects are checked on every run.
     #[inline]
     pub(crate) fn disturb(&mut self, input: &Input<'_>) {
         let is_heartbeat = |kind| matches!(kind, MessageType::Ping | MessageType::Pong);
@@ -111,7 +115,7 @@ impl Node {
         }
     }
 
-    /// Finds out at the end of a cron in which of the next ones there is nothing to do.
+    /// Works out, after a full cron run, how many of the following runs can take a fast path.
     pub(crate) fn look_ahead(&mut self) {
         self.process.quiet.until = 0;
         if self.in_cluster_mode()
@@ -131,8 +135,7 @@ impl Node {
         }
     }
 
-    /// Finds out whether the next crons still have nothing to do, when only keys and what clients wait for can have
-    /// changed.
+    /// Revalidates the fast path after inputs that can only have changed keys and blocked clients.
     fn look_again(&mut self) {
         let is_calm = self.is_calm();
         let saves_at = self.next_save();
@@ -155,8 +158,8 @@ impl Node {
     }
 }
 
-/// Whether a command does nothing but to read or write a key that stays until it is deleted. Not all such commands are
-/// known here.
+/// Returns true for a few common commands that only read or write one key and never set a TTL. The
+/// list does not need to be complete.
 fn is_about_a_key(args: &Args) -> bool {
     matches!(args.first().map(Vec::as_slice), Some(b"INCR" | b"GET" | b"RPUSH" | b"LLEN"))
 }

@@ -1,4 +1,4 @@
-//! What the administration of a process knows: counters, files, its configuration file.
+//! Server-wide state: statistics, persistence and the config file.
 
 use crate::clients::command::slowlog::Slowlog;
 use crate::clients::stats::ServerCounters;
@@ -9,33 +9,29 @@ use crate::process::farewell::Farewell;
 use sim_store::id::NodeId;
 use sim_store::rng::{Purpose, Stream};
 
-/// Everything that is about the server as a program rather than about the cluster.
+/// The server state that is independent of the cluster and of replication.
 #[derive(Debug, Clone)]
 pub struct Server {
-    /// Counters.
     pub stats: ServerCounters,
-    /// Commands that took long.
     pub slowlog: Slowlog,
-    /// What is on disk and what is not yet.
     pub storage: Storage,
-    /// The configuration file: as it was read at the start, or as CONFIG REWRITE last wrote it.
+    /// The config file as read at startup or last written by `CONFIG REWRITE`.
     pub config_file: Config,
-    /// INFO's `run_id`.
+    /// The `run_id` shown by `INFO`.
     pub run_id: String,
-    /// Whether keys are deleted as soon as their time has come, not only when they are asked for.
+    /// If false, expired keys are deleted only when accessed (`DEBUG SET-ACTIVE-EXPIRE`).
     pub active_expire: bool,
-    /// The shutdown that waits for replicas, to hand over to one of them.
+    /// The pending `SHUTDOWN FAILOVER`, if any.
     pub(crate) farewell: Option<Farewell>,
-    /// Draws for commands that pick something at random.
+    /// The random stream for commands with random results.
     pub draws: Stream,
 }
 
 impl Server {
-    /// The state of a process that was just started.
     #[must_use]
     pub fn new(boot: &Boot) -> Server {
         let mut draws = boot.seed.stream(Purpose::Command, boot.subject, boot.incarnation);
-        // As long as a node's id, and drawn in the same way.
+        // A run ID has the same format as a node ID.
         let run_id = NodeId::random(&mut draws).to_string();
         Server {
             stats: ServerCounters::default(),

@@ -1,32 +1,32 @@
-//! How large the append-only file is (INFO persistence).
+//! Tracks the size of the append-only file for `INFO persistence`.
 
 use crate::wire::replication::{StreamCommand, Write, command_bytes, digits};
 use sim_store::keys::dump::Dump;
 use sim_store::text::number;
 use sim_store::time::Millis;
 
-/// How large the file is, in bytes.
+/// The size of the append-only file, in bytes.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct Size {
-    /// What it has now.
     pub(crate) current: u64,
-    /// What it had when it was read or rewritten.
+    /// The size after the last load or rewrite (`aof_base_size`).
     pub(crate) base: u64,
-    /// Whether a write need not be preceded by SELECT.
+    /// True once a `SELECT` has been written to the file.
     selected: bool,
-    /// The size of the keys that a child is writing, and that of the file when it began to.
+    /// During a rewrite, the size of the snapshot and the size of the file when the rewrite
+    /// started.
     rewriting: Option<(u64, u64)>,
 }
 
 impl Size {
-    /// That of a file of which only the keys are known: as if it had just been rewritten.
+    /// Estimates the size of an existing file from its keys, as if it had just been rewritten.
     pub(crate) fn found(dump: &Dump) -> Size {
         let is_new = dump.keys.is_empty() && dump.keys.saved_at.is_none();
         let bytes = if is_new { 0 } else { dump.bytes_of_keys() };
         Size { current: bytes, base: bytes, ..Size::default() }
     }
 
-    /// A write was appended.
+    /// Accounts for an appended write.
     pub(crate) fn grow(&mut self, write: &Write, now: Millis) {
         if !std::mem::replace(&mut self.selected, true) {
             self.current += StreamCommand::Select.wire_bytes();
@@ -34,12 +34,13 @@ impl Size {
         self.current += bytes_in_file(write, now);
     }
 
-    /// A child begins to write the file anew.
+    /// Records the start of a rewrite.
     pub(crate) fn begin_rewrite(&mut self, dump: &Dump) {
         self.rewriting = Some((dump.bytes_of_keys(), self.current));
     }
 
-    /// Its file has taken the place of the old one, with what came meanwhile.
+    /// Records the end of a rewrite. The new file holds the snapshot plus the writes made since it
+    /// was taken.
     pub(crate) fn end_rewrite(&mut self) {
         if let Some((keys, before)) = self.rewriting {
             let size = keys + self.current.saturating_sub(before);
@@ -48,7 +49,8 @@ impl Size {
     }
 }
 
-/// How long a write is in the file, where every time to die is a date in milliseconds.
+/// Returns the size of a write in the file, where TTLs are stored as absolute times in
+/// milliseconds.
 fn bytes_in_file(write: &Write, now: Millis) -> u64 {
     let is = |word: &[u8], name: &str| word.eq_ignore_ascii_case(name.as_bytes());
     let date_bytes = |number: &[u8], unit: i64, from: Millis| {
@@ -111,14 +113,14 @@ mod tests {
             let sizes = lines.filter_map(|line| line.strip_prefix("aof_")?.split_once("_size:"));
             sizes.map(|(_, size)| size.parse().unwrap()).collect::<Vec<u64>>()
         };
-        assert_eq!(size(&mut lab), [0, 0, 0], "aof_last_cow_size comes first");
+        assert_eq!(size(&mut lab), [0, 0, 0], "the first size should be aof_last_cow_size");
         lab.ask(0, "SET a 1");
         assert_eq!(size(&mut lab), [0, 50, 0]);
         lab.ask(0, "SET b 1");
         assert_eq!(size(&mut lab), [0, 77, 0]);
         lab.ask(0, "BGREWRITEAOF");
         lab.run(1_500);
-        let [_, rewritten, base] = size(&mut lab)[..] else { panic!("three sizes") };
+        let [_, rewritten, base] = size(&mut lab)[..] else { panic!("expected three sizes") };
         assert_eq!(rewritten, base);
         lab.ask(0, "SET c 1");
         assert_eq!(size(&mut lab), [0, base + 50, base]);

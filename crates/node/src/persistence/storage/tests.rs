@@ -75,7 +75,7 @@ fn a_save_point_is_checked_at_each_tick() {
     assert!(lab.logged(0, "2 changes in 2 seconds. Saving..."));
     assert!(lab.logged(0, "Background saving terminated with success"));
     assert_eq!(lab.node(0).server.storage.dirty, 0);
-    assert_eq!(after(lab, Death::Killed), ["b", "a"], "in the order of slots");
+    assert_eq!(after(lab, Death::Killed), ["b", "a"], "keys should be in slot order");
 }
 
 #[test]
@@ -108,7 +108,7 @@ fn the_next_process_finds_the_keys_that_are_still_alive_13_3_11() {
         assert!(lab.logged(0, line), "{line}: {:#?}", lab.lines);
     }
     assert_eq!(lab.node(0).keys.len(), 1);
-    assert_eq!(after(lab, Death::Killed), ["k", "dead"], "the file is as it was");
+    assert_eq!(after(lab, Death::Killed), ["k", "dead"], "the file should be unchanged");
 }
 
 #[test]
@@ -157,7 +157,7 @@ fn a_replica_that_has_not_found_its_master_yet_deletes_no_dead_keys() {
         node.keys.set_expiry(b"k", Some(Millis(now.0 - 1)));
     });
     lab.act(0, |node, ctx| node.active_expire(ctx));
-    assert!(lab.node(0).keys.is_empty(), "a master does");
+    assert!(lab.node(0).keys.is_empty(), "a master should expire the key");
 }
 
 #[test]
