@@ -1,8 +1,8 @@
-//! Node ids and addresses, interned once and then handled as small integers.
+//! Interned node IDs and endpoints.
 //!
-//! A packet about a hundred nodes carries a hundred [`NodeIx`] and [`EndpointIx`], not a hundred 40-character names
-//! and address strings. The table behind them ([`Ids`]) is shared by all nodes of a run. That is storage, not
-//! knowledge: a node learns nothing from it but what an index that it was sent stands for.
+//! Packets carry small [`NodeIx`] and [`EndpointIx`] indices instead of 40-character IDs and
+//! address strings. The [`Ids`] table is shared by all nodes in a run, but only as storage: a node
+//! may only resolve indices that it has received.
 
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
@@ -13,12 +13,12 @@ use std::sync::Arc;
 
 use crate::rng::Stream;
 
-/// A node id: 40 lowercase hexadecimal digits. Compares as the text does.
+/// A node ID of 40 lowercase hex digits. It sorts the same way as its text form.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub struct NodeId([u8; 20]);
 
 impl Ord for NodeId {
-    /// Ids are random, so the first byte mostly decides, and that takes no call.
+    /// IDs are random, so comparing the first byte usually avoids a call to `memcmp`.
     #[inline]
     fn cmp(&self, other: &NodeId) -> Ordering {
         match self.0[0].cmp(&other.0[0]) {
@@ -38,21 +38,21 @@ impl PartialOrd for NodeId {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct NodeIx(pub u32);
 
-/// Where a node can be reached: what the bus header and gossip say of it (§4.2).
+/// A node's address, as carried in bus headers and gossip (§4.2).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct Endpoint {
-    /// The address; `None` is the protocol's empty string, "not known yet".
+    /// The IP address, or `None` if it is not known yet (an empty string on the wire).
     pub ip: Option<IpAddr>,
-    /// The port for clients.
+    /// The client port.
     pub port: u16,
-    /// The port of the cluster bus.
+    /// The cluster bus port.
     pub cport: u16,
-    /// The plaintext port of a TLS cluster, else 0 (§1.2.1).
+    /// The plaintext port in a TLS cluster, otherwise 0 (§1.2.1).
     pub pport: u16,
 }
 
 impl Endpoint {
-    /// The bus listens so much higher than the port for clients (§1.1).
+    /// The offset of the cluster bus port from the client port (§1.1).
     pub const BUS_PORT_OFFSET: u16 = 10_000;
 }
 
@@ -64,7 +64,7 @@ pub struct EndpointIx(pub u32);
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct GroupIx(pub u32);
 
-/// The shared table of interned ids, endpoints and groups.
+/// The interning table for node IDs, endpoints and node lists.
 #[derive(Debug, Clone)]
 pub struct Ids {
     ids: Vec<NodeId>,
@@ -75,13 +75,13 @@ pub struct Ids {
     by_group: BTreeMap<Arc<[NodeIx]>, GroupIx>,
 }
 
-/// Text that is not a node id.
+/// The error for a string that is not a valid node ID.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("a node id is 40 lowercase hexadecimal digits")]
+#[error("invalid node ID: expected 40 lowercase hexadecimal digits")]
 pub struct BadNodeId;
 
 impl NodeId {
-    /// A fresh random id (§0.5).
+    /// Generates a random node ID (§0.5).
     #[must_use]
     pub fn random(stream: &mut Stream) -> NodeId {
         let mut bytes = [0; 20];
@@ -89,17 +89,19 @@ impl NodeId {
         NodeId(bytes)
     }
 
-    /// The id of the shard that this node has founded: another one, so that the two are not mixed up.
+    /// Derives the ID of the shard that this node created. The bytes are reversed so that the two
+    /// IDs differ.
     #[must_use]
     pub fn of_its_shard(mut self) -> NodeId {
         self.0.reverse();
         self
     }
 
-    /// A 64-bit hash that depends on `seed`, for the order of a process's node table (§0.6).
+    /// Returns a seeded 64-bit hash, which determines the iteration order of the node table (§0.6).
     #[must_use]
     pub fn hash64(&self, seed: u64) -> u64 {
-        // Any good mixer will do (§0.6.3): this is the finaliser of SplitMix64, word by word.
+        // Any good mixing function will do (§0.6.3). This applies the SplitMix64 finaliser to each
+        // word.
         let mut hash = seed;
         for chunk in self.0.chunks(8) {
             let mut word = [0; 8];
@@ -112,10 +114,7 @@ impl NodeId {
         hash
     }
 
-    /// Writes the digits.
-    ///
-    /// # Errors
-    /// If `out` does not take them.
+    /// Writes the ID in hexadecimal.
     pub fn write_to(self, out: &mut impl fmt::Write) -> fmt::Result {
         let mut text = [0; 40];
         for (pair, byte) in text.chunks_exact_mut(2).zip(self.0) {
@@ -124,7 +123,8 @@ impl NodeId {
         out.write_str(std::str::from_utf8(&text).map_err(|_| fmt::Error)?)
     }
 
-    /// The id that a command's argument names: its first 40 bytes, if they are an id (§9.0.4).
+    /// Parses an ID from a command argument. Like Redis, this only looks at the first 40 bytes
+    /// (§9.0.4).
     #[must_use]
     pub fn from_argument(argument: &[u8]) -> Option<NodeId> {
         std::str::from_utf8(argument.get(..40)?).ok()?.parse().ok()
@@ -170,13 +170,13 @@ impl fmt::Debug for NodeId {
 }
 
 impl Endpoint {
-    /// The address as the protocol prints it; empty if unknown.
+    /// Formats the IP address, or returns an empty string if it is unknown.
     #[must_use]
     pub fn ip_text(&self) -> String {
         let Some(IpAddr::V4(ip)) = self.ip else {
             return self.ip.map(|ip| ip.to_string()).unwrap_or_default();
         };
-        // Each CLUSTER SLOTS has many of these, and `Display` takes ten times as long.
+        // CLUSTER SLOTS formats many addresses, and `Display` is ten times slower than this.
         let mut text = String::with_capacity("255.255.255.255.".len());
         for octet in ip.octets() {
             text.push_str(itoa::Buffer::new().format(octet));
@@ -197,7 +197,7 @@ impl Ids {
     /// The index of the empty endpoint, `:0@0`.
     pub const NOWHERE: EndpointIx = EndpointIx(0);
 
-    /// A table that knows only the empty endpoint.
+    /// Creates a table that contains only the empty endpoint.
     #[must_use]
     pub fn new() -> Ids {
         let nowhere = Endpoint::default();
@@ -211,7 +211,7 @@ impl Ids {
         }
     }
 
-    /// The index of an id, interning it if it is new.
+    /// Returns the index of an ID, interning it if necessary.
     pub fn intern(&mut self, id: NodeId) -> NodeIx {
         let next = NodeIx(index_u32(self.ids.len()));
         let ix = *self.by_id.entry(id).or_insert(next);
@@ -221,20 +221,19 @@ impl Ids {
         ix
     }
 
-    /// The index of an id, if it was ever interned.
+    /// Returns the index of an ID that has already been interned.
     #[must_use]
     #[inline]
     pub fn find(&self, id: NodeId) -> Option<NodeIx> {
         self.by_id.get(&id).copied()
     }
 
-    /// The id behind an index.
     #[must_use]
     pub fn id(&self, ix: NodeIx) -> NodeId {
         self.ids[ix.0 as usize]
     }
 
-    /// The index of an endpoint, interning it if it is new.
+    /// Returns the index of an endpoint, interning it if necessary.
     pub fn intern_endpoint(&mut self, endpoint: Endpoint) -> EndpointIx {
         let next = EndpointIx(index_u32(self.endpoints.len()));
         let ix = *self.by_endpoint.entry(endpoint).or_insert(next);
@@ -244,13 +243,12 @@ impl Ids {
         ix
     }
 
-    /// The endpoint behind an index.
     #[must_use]
     pub fn endpoint(&self, ix: EndpointIx) -> Endpoint {
         self.endpoints[ix.0 as usize]
     }
 
-    /// The index of a list of nodes, interning it if it is new.
+    /// Returns the index of a node list, interning it if necessary.
     pub fn intern_group(&mut self, members: &[NodeIx]) -> GroupIx {
         if let Some(&known) = self.by_group.get(members) {
             return known;
@@ -262,17 +260,16 @@ impl Ids {
         ix
     }
 
-    /// The nodes behind an index, in the order in which they were given.
+    /// Returns an interned node list in its original order.
     #[must_use]
     pub fn group(&self, ix: GroupIx) -> &[NodeIx] {
         &self.groups[ix.0 as usize]
     }
 }
 
-/// # Panics
-/// After four billion interned values: such a run does not fit into memory anyway.
+/// Converts a table length to an index.
 fn index_u32(len: usize) -> u32 {
-    // Each value takes more than a byte: so many are more than any machine's memory.
+    // A run would be out of memory long before it interned 2^32 values.
     u32::try_from(len).expect("fewer than 2^32 interned values")
 }
 

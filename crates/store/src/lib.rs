@@ -1,6 +1,6 @@
-//! The data store of a Redis server, and the basic types that the other crates share.
+//! The Redis data store, and basic types shared by the other crates.
 //!
-//! Nothing here knows about a cluster, a network or a clock.
+//! This crate has no dependency on the cluster, the network or the clock.
 
 pub mod commands;
 pub mod id;

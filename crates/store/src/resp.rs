@@ -1,53 +1,50 @@
-//! Commands, and replies as a RESP2 client receives them. Commands return the typed replies of [`resp3`](crate::resp3).
+//! Commands and RESP2 replies. Command handlers return the richer types in [`resp3`](crate::resp3).
 
-/// A command as a client sends it: its words, the first of which is the command's name.
+/// The arguments of a command, starting with its name.
 pub type Args = Vec<Vec<u8>>;
 
-/// Builds a command from words of text.
+/// Builds a command from its arguments.
 #[must_use]
 pub fn args<S: AsRef<[u8]>>(words: impl IntoIterator<Item = S>) -> Args {
     words.into_iter().map(|word| word.as_ref().to_vec()).collect()
 }
 
-/// A reply.
+/// A RESP2 reply.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Reply {
-    /// `+OK`
+    /// A simple string, such as `+OK`.
     Status(String),
-    /// `-ERR …`, with its code, without the dash.
+    /// An error message, including its code but not the leading `-`.
     Error(String),
-    /// `:1`
     Int(i64),
-    /// A string of bytes.
+    /// A binary-safe string.
     Bulk(Vec<u8>),
     /// The null bulk string.
     Nil,
-    /// An array of replies.
     Array(Vec<Reply>),
-    /// The null array (a transaction aborted by WATCH, a blocked pop that timed out).
+    /// The null array, sent when WATCH aborts a transaction or a blocking pop times out.
     NilArray,
 }
 
 impl Reply {
-    /// `+OK`
+    /// Returns the `+OK` status reply.
     #[must_use]
     pub fn ok() -> Reply {
         Reply::Status("OK".to_owned())
     }
 
-    /// An error with the generic code `ERR`.
+    /// Creates an error with the generic `ERR` code.
     #[must_use]
     pub fn err(text: impl AsRef<str>) -> Reply {
         Reply::Error(format!("ERR {}", text.as_ref()))
     }
 
-    /// A bulk string of text.
     #[must_use]
     pub fn bulk(text: impl AsRef<[u8]>) -> Reply {
         Reply::Bulk(text.as_ref().to_vec())
     }
 
-    /// The error's text, if this is an error.
+    /// Returns the message if this is an error reply.
     #[must_use]
     pub fn error(&self) -> Option<&str> {
         match self {
@@ -56,7 +53,7 @@ impl Reply {
         }
     }
 
-    /// The text of a status or of a bulk string that is valid UTF-8.
+    /// Returns the text of a status reply, or of a bulk string that is valid UTF-8.
     #[must_use]
     pub fn text(&self) -> Option<&str> {
         match self {

@@ -16,66 +16,63 @@ use crate::resp;
 /// A reply with its RESP3 type.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Reply {
-    /// `+OK`
+    /// A simple string, such as `+OK`.
     Status(String),
-    /// `-ERR …`, with its code, without the dash.
+    /// An error message, including its code but not the leading `-`.
     Error(String),
-    /// `:1`
     Int(i64),
-    /// A byte string.
+    /// A binary-safe string.
     Bulk(Vec<u8>),
-    /// Null. The null bulk string in RESP2.
+    /// A null, sent as the null bulk string in RESP2.
     Nil,
-    /// Null. The null array in RESP2.
+    /// A null, sent as the null array in RESP2.
     NilArray,
-    /// A boolean. 1 or 0 in RESP2.
+    /// A boolean, sent as 1 or 0 in RESP2.
     Boolean(bool),
-    /// A formatted floating-point number. A bulk string in RESP2.
+    /// A formatted floating-point number, sent as a bulk string in RESP2.
     Double(String),
-    /// An integer of any length. A bulk string in RESP2.
+    /// An arbitrary-precision integer, sent as a bulk string in RESP2.
     BigNumber(String),
-    /// Text with its format, such as `txt`. A bulk string in RESP2.
+    /// Text with a format tag such as `txt`, sent as a bulk string in RESP2.
     Verbatim([u8; 3], Vec<u8>),
-    /// An array.
     Array(Vec<Reply>),
-    /// An array of two-element arrays, as WITHSCORES returns. One flat array in RESP2.
+    /// An array of pairs, as returned by WITHSCORES. It is flattened in RESP2.
     Pairs(Vec<Reply>),
-    /// A set. An array in RESP2.
+    /// A set, sent as an array in RESP2.
     Set(Vec<Reply>),
-    /// A pub/sub message, a subscription change or an invalidation. An array in RESP2.
+    /// An out-of-band message for pub/sub or client tracking, sent as an array in RESP2.
     Push(Vec<Reply>),
-    /// A map, as alternating keys and values. One flat array in RESP2.
+    /// A map stored as alternating keys and values, sent as a flat array in RESP2.
     Map(Vec<Reply>),
-    /// A map, as alternating keys and values. An array of two-element arrays in RESP2, as XREAD returns.
+    /// Like `Map`, but sent as an array of pairs in RESP2, as XREAD does.
     PairedMap(Vec<Reply>),
 }
 
 impl Reply {
-    /// `+OK`
+    /// Returns the `+OK` status reply.
     #[must_use]
     pub fn ok() -> Reply {
         Reply::Status("OK".to_owned())
     }
 
-    /// An error with the generic code `ERR`.
+    /// Creates an error with the generic `ERR` code.
     #[must_use]
     pub fn err(text: impl AsRef<str>) -> Reply {
         Reply::Error(format!("ERR {}", text.as_ref()))
     }
 
-    /// A bulk string.
     #[must_use]
     pub fn bulk(text: impl AsRef<[u8]>) -> Reply {
         Reply::Bulk(text.as_ref().to_vec())
     }
 
-    /// Plain text that clients print unquoted.
+    /// Creates a verbatim string, which clients print without quoting.
     #[must_use]
     pub fn verbatim(text: impl Into<Vec<u8>>) -> Reply {
         Reply::Verbatim(*b"txt", text.into())
     }
 
-    /// A map of named fields.
+    /// Creates a map from field names and values.
     #[must_use]
     pub fn map<'a>(fields: impl IntoIterator<Item = (&'a str, Reply)>) -> Reply {
         Reply::Map(
@@ -140,10 +137,10 @@ impl From<resp::Reply> for Reply {
     }
 }
 
-/// A reply on its way to a client.
+/// A reply queued for sending to a client.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Frame {
-    /// The reply, not yet lowered.
+    /// The reply, before any conversion to RESP2.
     pub reply: Reply,
     /// Whether the connection used RESP3 when the reply was sent.
     pub is_resp3: bool,
@@ -152,7 +149,7 @@ pub struct Frame {
     pub ends_command: bool,
 }
 
-/// The only reply to a command on a RESP2 connection.
+/// Wraps a reply as the complete response to a command on a RESP2 connection.
 impl From<resp::Reply> for Frame {
     fn from(reply: resp::Reply) -> Frame {
         Frame { reply: reply.into(), is_resp3: false, ends_command: true }

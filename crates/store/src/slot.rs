@@ -1,56 +1,55 @@
-//! Hash slots: which slot a key belongs to, and sets of slots.
+//! Hash slots and slot sets.
 
 pub mod owners;
 
 use std::fmt;
 use std::ops::RangeInclusive;
 
-/// How many hash slots a cluster has (§1.1).
+/// The number of hash slots in a cluster (§1.1).
 pub const SLOTS: u16 = 16_384;
 
-/// A hash slot, `0..16384`.
+/// A hash slot in the range `0..16384`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Slot(u16);
 
 impl Slot {
-    /// The slot with this number, or `None` if there is no such slot.
+    /// Returns the slot with this number, or `None` if it is out of range.
     #[must_use]
     pub const fn new(number: u16) -> Option<Slot> {
         if number < SLOTS { Some(Slot(number)) } else { None }
     }
 
-    /// The slot of a key: CRC16 (XMODEM) of its hash tag, or of the whole key if it has none
-    /// (§9.12).
+    /// Returns a key's slot: the CRC16 (XMODEM) of its hash tag, or of the whole key if it has no
+    /// tag (§9.12).
     #[must_use]
     pub fn of_key(key: &[u8]) -> Slot {
         Slot(crc16::State::<crc16::XMODEM>::calculate(hash_tag(key)) % SLOTS)
     }
 
-    /// The slot's number.
     #[must_use]
     pub const fn number(self) -> u16 {
         self.0
     }
 
-    /// The slot's number as an index.
     #[must_use]
     pub const fn index(self) -> usize {
         self.0 as usize
     }
 
-    /// Every slot from this one to another, both included, ascending.
+    /// Iterates over the slots in `self..=last`.
     pub fn up_to(self, last: Slot) -> impl ExactSizeIterator<Item = Slot> {
         (self.0..=last.0).map(Slot)
     }
 
-    /// Every slot, ascending.
+    /// Iterates over all slots in ascending order.
     pub fn all() -> impl DoubleEndedIterator<Item = Slot> + ExactSizeIterator {
         (0..SLOTS).map(Slot)
     }
 }
 
-/// Cuts the slots into one range for each of so many masters, the way `redis-cli --cluster create`
-/// does, in 32-bit floats (cli §5.3). With more masters than slots the ranges run past the last slot.
+/// Splits the slots into one range per master, using the same 32-bit float arithmetic as
+/// `redis-cli --cluster create` (cli §5.3). With more masters than slots, the ranges extend past
+/// the last slot.
 pub fn deal(masters: usize) -> impl Iterator<Item = RangeInclusive<i32>> {
     let step = f32::from(SLOTS) / masters as f32;
     let (mut cursor, mut first) = (0.0_f32, 0);
@@ -70,8 +69,8 @@ impl fmt::Display for Slot {
     }
 }
 
-/// The part of a key that is hashed: what stands between the first `{` and the first `}` after it,
-/// if that is not empty (§9.12).
+/// Returns the part of a key that is hashed: the text between the first `{` and the next `}` if it
+/// is not empty, or else the whole key (§9.12).
 fn hash_tag(key: &[u8]) -> &[u8] {
     let Some(open) = key.iter().position(|&b| b == b'{') else { return key };
     let rest = &key[open + 1..];
@@ -94,12 +93,11 @@ impl Default for SlotSet {
 }
 
 impl SlotSet {
-    /// Adds a slot.
     pub fn insert(&mut self, slot: Slot) {
         self.words[slot.index() / 64] |= 1 << (slot.index() % 64);
     }
 
-    /// Adds every slot of a run, its last one included.
+    /// Adds the slots in `first..=last`.
     pub fn insert_run(&mut self, first: Slot, last: Slot) {
         let (low, high) = (first.index() / 64, last.index() / 64);
         for at in low..=high {
@@ -109,30 +107,26 @@ impl SlotSet {
         }
     }
 
-    /// Removes a slot.
     pub fn remove(&mut self, slot: Slot) {
         self.words[slot.index() / 64] &= !(1 << (slot.index() % 64));
     }
 
-    /// Whether a slot is in the set.
     #[must_use]
     pub fn contains(&self, slot: Slot) -> bool {
         self.words[slot.index() / 64] >> (slot.index() % 64) & 1 == 1
     }
 
-    /// How many slots are in the set.
     #[must_use]
     pub fn len(&self) -> u16 {
         self.runs().map(|(first, last)| first.up_to(last).len() as u16).sum()
     }
 
-    /// Whether the set is empty.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.words.iter().all(|&word| word == 0)
     }
 
-    /// The slots of the set, ascending.
+    /// Iterates over the slots in ascending order.
     pub fn iter(&self) -> impl Iterator<Item = Slot> + '_ {
         self.words.iter().enumerate().flat_map(|(index, &word)| {
             let mut rest = word;
@@ -144,7 +138,7 @@ impl SlotSet {
         })
     }
 
-    /// The maximal runs of slots of the set, ascending, as (first, last).
+    /// Iterates over the maximal contiguous ranges as `(first, last)`, in ascending order.
     pub fn runs(&self) -> impl Iterator<Item = (Slot, Slot)> + '_ {
         let mut from = 0;
         std::iter::from_fn(move || {
@@ -154,23 +148,24 @@ impl SlotSet {
         })
     }
 
-    /// The first slot of the set from here on.
+    /// Returns the first slot in the set at or after `from`.
     #[must_use]
     pub fn first_from(&self, from: usize) -> Option<Slot> {
         self.next_boundary(from as u16, 0).map(Slot)
     }
 
-    /// Whether any slot of a run is in the set, its last one included.
+    /// Returns true if the set contains any slot in `first..=last`.
     pub fn touches(&self, first: Slot, last: Slot) -> bool {
         self.first_from(first.index()).is_some_and(|slot| slot <= last)
     }
 
-    /// The first slot from here on whose bit is not as in `pattern`.
+    /// Returns the first slot at or after `from` whose bit differs from `pattern`.
     fn next_boundary(&self, from: u16, pattern: u64) -> Option<u16> {
         let (first, mut ahead) = self.words.get(usize::from(from) / 64..)?.split_first()?;
         let mut differing = (first ^ pattern) & u64::MAX << (from % 64);
         if differing == 0 {
-            // Most runs are long. Comparing arrays would call memcmp, which is slower for so few words.
+            // Most ranges are long, so skip 16 words at a time. An array comparison would call
+            // `memcmp`, which is slower at this size.
             while let Some((some, rest)) = ahead.split_first_chunk::<16>()
                 && some.iter().fold(0, |differing, word| differing | word ^ pattern) == 0
             {
@@ -184,17 +179,17 @@ impl SlotSet {
         Some((at * 64) as u16 + differing.trailing_zeros() as u16)
     }
 
-    /// Adds every slot of another set.
+    /// Adds all slots in `other`.
     pub fn unite(&mut self, other: &SlotSet) {
         self.words.iter_mut().zip(&other.words).for_each(|(mine, theirs)| *mine |= theirs);
     }
 
-    /// Removes every slot of another set.
+    /// Removes all slots in `other`.
     pub fn subtract(&mut self, other: &SlotSet) {
         self.words.iter_mut().zip(&other.words).for_each(|(mine, theirs)| *mine &= !theirs);
     }
 
-    /// The slots of this set that are not in the other.
+    /// Returns the slots that are in `self` but not in `other`.
     #[must_use]
     pub fn without(&self, other: &SlotSet) -> SlotSet {
         let mut rest = self.clone();
@@ -202,12 +197,12 @@ impl SlotSet {
         rest
     }
 
-    /// The 2048 bytes of the bus header's slot bitmap (§4.2).
+    /// Returns the 2048-byte slot bitmap used in bus headers (§4.2).
     pub fn bytes(&self) -> impl Iterator<Item = u8> + '_ {
         self.words.iter().flat_map(|word| word.to_le_bytes())
     }
 
-    /// The set that the bus header's slot bitmap stands for (§4.2).
+    /// Decodes the slot bitmap of a bus header (§4.2).
     #[must_use]
     pub fn from_bytes(bytes: &[u8; SLOTS as usize / 8]) -> SlotSet {
         let mut set = SlotSet::default();
@@ -257,7 +252,7 @@ mod tests {
         assert_eq!(dealt(1), [0..=16_383]);
         let seven = [0, 2_341, 4_681, 7_022, 9_362, 11_703, 14_043, 16_384];
         assert!(dealt(7).into_iter().eq(seven.windows(2).map(|pair| pair[0]..=pair[1] - 1)));
-        assert_eq!(dealt(16_385).pop(), Some(16_384..=16_384), "there is no such slot");
+        assert_eq!(dealt(16_385).pop(), Some(16_384..=16_384), "the last range is out of bounds");
         assert_eq!(dealt(0), []);
     }
 

@@ -1,8 +1,9 @@
-//! Virtual time: integer microseconds, never a float, never the machine's clock.
+//! Virtual time, kept in integer microseconds and independent of the host's clock.
 //!
-//! Two kinds of time must not be mixed. [`Time`] is what the engine counts: microseconds since the run began, the
-//! same for all nodes. [`Wall`] is what one process reads from its own clock, which may differ from other clocks. The
-//! protocol computes with milliseconds of the latter ([`Millis`], Redis's `mstime()`, §0.3.1).
+//! There are two kinds of time, which must not be mixed. [`Time`] is the engine's time since the
+//! start of the run, and is the same for all nodes. [`Wall`] is one process's wall clock, which may
+//! be skewed. The cluster protocol uses wall-clock milliseconds ([`Millis`], like `mstime()` in
+//! Redis, §0.3.1).
 
 use std::fmt;
 use std::ops::{Add, AddAssign, Sub};
@@ -11,26 +12,26 @@ use std::ops::{Add, AddAssign, Sub};
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct Time(pub u64);
 
-/// A length of virtual time, in microseconds.
+/// A duration of virtual time, in microseconds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct Span(pub u64);
 
-/// What a process reads from its wall clock: microseconds since the Unix epoch.
+/// A process's wall-clock time, in microseconds since the Unix epoch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct Wall(pub u64);
 
-/// Milliseconds on a process's wall clock (or a length of such time). Signed, because the protocol
-/// subtracts freely and 0 means "never" (§2.1).
+/// A wall-clock timestamp or duration in milliseconds. It is signed because the protocol subtracts
+/// timestamps freely, and 0 means "never" (§2.1).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct Millis(pub i64);
 
-/// The number of an event: its identity, its place among events of the same time, and what later
-/// events name as their cause. A cause has a smaller number than what it causes.
+/// The sequence number of an event. It breaks ties between simultaneous events and identifies
+/// causes, which always have a lower number than their effects.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct EventId(pub u64);
 
 impl EventId {
-    /// The cause of what nothing in the run has caused.
+    /// The cause recorded for events that originate outside the simulation.
     pub const OUTSIDE: EventId = EventId(0);
 }
 
@@ -38,7 +39,7 @@ impl Time {
     /// The start of the run.
     pub const ZERO: Time = Time(0);
 
-    /// The span since `earlier`, or zero if `earlier` lies in the future.
+    /// Returns the time elapsed since `earlier`, or zero if `earlier` is later than `self`.
     #[must_use]
     pub fn since(self, earlier: Time) -> Span {
         Span(self.0.saturating_sub(earlier.0))
@@ -47,7 +48,7 @@ impl Time {
 
 impl Add<Span> for Time {
     type Output = Time;
-    /// Saturates: the far future is as good as never.
+    /// Adds a span, saturating at the maximum time.
     fn add(self, span: Span) -> Time {
         Time(self.0.saturating_add(span.0))
     }
@@ -60,52 +61,52 @@ impl AddAssign<Span> for Time {
 }
 
 impl Span {
-    /// No time at all.
+    /// A span of zero length.
     pub const ZERO: Span = Span(0);
 
-    /// A span of whole microseconds.
+    /// Creates a span from microseconds.
     #[must_use]
     pub const fn micros(us: u64) -> Span {
         Span(us)
     }
 
-    /// A span of whole milliseconds.
+    /// Creates a span from milliseconds.
     #[must_use]
     pub const fn millis(ms: u64) -> Span {
         Span(ms.saturating_mul(1_000))
     }
 
-    /// A span of whole seconds.
+    /// Creates a span from seconds.
     #[must_use]
     pub const fn secs(s: u64) -> Span {
         Span(s.saturating_mul(1_000_000))
     }
 
-    /// Twice as long, so many times.
+    /// Returns the span multiplied by `2^times`, saturating on overflow.
     #[must_use]
     pub const fn doubled(self, times: u32) -> Span {
         Span(self.0.saturating_mul(1 << times))
     }
 
-    /// So many times as long.
+    /// Returns the span multiplied by `factor`, saturating on overflow.
     #[must_use]
     pub const fn times(self, factor: u64) -> Span {
         Span(self.0.saturating_mul(factor))
     }
 
-    /// Half as long, rounded down.
+    /// Returns half the span, rounded down.
     #[must_use]
     pub const fn half(self) -> Span {
         Span(self.0 / 2)
     }
 
-    /// Microseconds.
+    /// Returns the span in microseconds.
     #[must_use]
     pub const fn as_micros(self) -> u64 {
         self.0
     }
 
-    /// Whole milliseconds, rounded down.
+    /// Returns the span in whole milliseconds, rounded down.
     #[must_use]
     pub const fn as_millis(self) -> u64 {
         self.0 / 1_000
@@ -120,13 +121,13 @@ impl Add for Span {
 }
 
 impl Wall {
-    /// Redis's `mstime()` (§0.3.1).
+    /// Returns the time in milliseconds, like `mstime()` in Redis (§0.3.1).
     #[must_use]
     pub const fn millis(self) -> Millis {
         Millis((self.0 / 1_000) as i64)
     }
 
-    /// Whole Unix seconds.
+    /// Returns the Unix time in whole seconds.
     #[must_use]
     pub const fn secs(self) -> i64 {
         (self.0 / 1_000_000) as i64
@@ -141,34 +142,30 @@ impl Add<Span> for Wall {
 }
 
 impl Millis {
-    /// "Never", the initial value of every time stamp of the protocol (§2.1).
+    /// The initial value of every protocol timestamp, meaning that it was never set (§2.1).
     pub const NEVER: Millis = Millis(0);
 
-    /// Whether this time stamp was never set.
     #[must_use]
     pub const fn is_never(self) -> bool {
         self.0 == 0
     }
 
-    /// This length of time so many times over.
     #[must_use]
     pub const fn times(self, factor: i64) -> Millis {
         Millis(self.0.saturating_mul(factor))
     }
 
-    /// Half of this length of time, rounded down.
     #[must_use]
     pub const fn half(self) -> Millis {
         Millis(self.0 / 2)
     }
 
-    /// Whole seconds.
     #[must_use]
     pub const fn secs(self) -> i64 {
         self.0 / 1_000
     }
 
-    /// This length of time, which is not negative, as one of the simulation.
+    /// Converts a non-negative duration to a [`Span`].
     #[must_use]
     pub const fn span(self) -> Span {
         Span::millis(self.0.unsigned_abs())
@@ -196,7 +193,8 @@ impl fmt::Display for Millis {
 }
 
 impl fmt::Display for Span {
-    /// The shortest exact spelling that scenario files accept: `250us`, `3ms`, `1500ms`, `5s`.
+    /// Formats the span in the largest exact unit, as accepted in scenario files: `250us`,
+    /// `1500ms`, `5s`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.0 {
             us if us % 1_000_000 == 0 => write!(f, "{}s", us / 1_000_000),

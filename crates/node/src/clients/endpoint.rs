@@ -1,23 +1,22 @@
-//! What clients are told to connect to: the address of a node, or its host name (since Redis 7.0).
+//! The endpoint that redirects and CLUSTER SLOTS report for a node: its IP address or, since Redis
+//! 7.0, its hostname.
 
 use crate::Node;
 use crate::config::Config;
 use crate::effect::Ctx;
 use crate::table::PeerIx;
 
-/// `cluster-preferred-endpoint-type`
+/// The value of `cluster-preferred-endpoint-type`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum EndpointKind {
-    /// The address.
     Ip,
-    /// The host name, or a question mark if the node has none.
+    /// The hostname, or `?` if the node has none.
     HostName,
-    /// Nothing: clients use the address that they have connected to.
+    /// An empty endpoint. Clients reuse the address they are connected to.
     Unknown,
 }
 
 impl EndpointKind {
-    /// What a node prefers.
     pub(crate) fn preferred(config: &Config) -> EndpointKind {
         match config.kept.get("cluster-preferred-endpoint-type").map(String::as_str) {
             Some("hostname") => EndpointKind::HostName,
@@ -26,7 +25,7 @@ impl EndpointKind {
         }
     }
 
-    /// What a node calls another one, or itself.
+    /// Returns the endpoint that `node` reports for the peer `ix`.
     pub(crate) fn name(self, node: &Node, ctx: &Ctx<'_>, ix: PeerIx) -> String {
         match self {
             EndpointKind::Ip => ctx.ids.endpoint(node.bus.table.endpoint(ix)).ip_text(),

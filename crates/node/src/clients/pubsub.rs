@@ -1,7 +1,6 @@
-//! The subscribers of each channel of this node.
+//! Pub/sub subscriptions of a node's own clients.
 //!
-//! What is published travels to other nodes over the bus (§4.7); this is only about the clients of one
-//! process.
+//! Messages reach other nodes over the cluster bus (§4.7), which is handled elsewhere.
 
 use std::collections::BTreeMap;
 
@@ -13,19 +12,16 @@ use sim_store::text::glob;
 
 pub(crate) type Listeners = BTreeMap<Vec<u8>, Vec<LinkId>>;
 
-/// All subscriptions. Listeners of one channel are in the order of subscription.
+/// The subscribers of each channel and pattern, in subscription order.
 #[derive(Debug, Clone, Default)]
 pub struct Subscriptions {
-    /// By the channel's exact name.
     pub channels: Listeners,
-    /// By glob pattern.
     pub patterns: Listeners,
-    /// By the exact name of a channel that belongs to a shard.
     pub shard_channels: Listeners,
 }
 
 impl Subscriptions {
-    /// Forgets a client that is gone.
+    /// Removes all subscriptions of a client.
     pub(crate) fn leave(&mut self, link: LinkId, client: &Client) {
         for channel in &client.channels {
             remove(&mut self.channels, channel, link);
@@ -39,12 +35,11 @@ impl Subscriptions {
     }
 }
 
-/// Adds a listener.
 pub(crate) fn add(listeners: &mut Listeners, name: &[u8], link: LinkId) {
     listeners.entry(name.to_vec()).or_default().push(link);
 }
 
-/// Removes a listener.
+/// Removes a subscriber, and drops the entry if it was the last one.
 pub(crate) fn remove(listeners: &mut Listeners, name: &[u8], link: LinkId) {
     if let Some(links) = listeners.get_mut(name) {
         links.retain(|&other| other != link);
@@ -55,8 +50,8 @@ pub(crate) fn remove(listeners: &mut Listeners, name: &[u8], link: LinkId) {
 }
 
 impl Node {
-    /// Gives a published message to this node's own listeners, those of the channel first; returns how
-    /// many there were (§4.7).
+    /// Delivers a message to local channel subscribers, then to pattern subscribers. Returns the
+    /// number of deliveries (§4.7).
     pub(crate) fn deliver(&mut self, ctx: &mut Ctx<'_>, channel: &[u8], message: &[u8]) -> usize {
         let subscriptions = &self.clients.subscriptions;
         let mut receivers = 0;
@@ -78,7 +73,7 @@ impl Node {
         receivers
     }
 
-    /// Gives a message to this node's own listeners to a channel of the shard; returns how many there were.
+    /// Delivers a message to the local subscribers of a shard channel, and returns their number.
     pub(crate) fn deliver_in_shard(
         &mut self,
         ctx: &mut Ctx<'_>,
@@ -100,7 +95,7 @@ fn bulks(parts: &[&[u8]]) -> Reply {
 }
 
 impl Subscriptions {
-    /// Returns an upper bound of the number of deliveries of a message.
+    /// Returns an upper bound on the number of deliveries of a message.
     pub(crate) fn audience(&self, channel: &[u8]) -> usize {
         let direct = [&self.channels, &self.shard_channels].map(|channels| channels.get(channel));
         let patterns = self.patterns.values();

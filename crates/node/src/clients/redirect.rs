@@ -1,7 +1,8 @@
-//! Whether this node serves the keys of a command, or which one does (§11).
+//! Decides whether this node serves a command's keys or redirects the client, like `getNodeByQuery`
+//! (§11).
 //!
-//! Decided from this node's own view of the slots alone; that view may be wrong, and then the client
-//! is sent to the wrong node, as in Redis.
+//! The decision uses only the local view of slot ownership. If that view is stale, the client is
+//! sent to the wrong node, as in Redis.
 
 use crate::Node;
 use crate::clients::client::Standing;
@@ -13,28 +14,27 @@ use sim_store::keys::keyspace::Key;
 use sim_store::rules::Rule;
 use sim_store::slot::Slot;
 
-/// Why a command is not served here.
+/// The reason this node cannot serve a command.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Redirect {
-    /// Its keys are in different slots.
+    /// The keys hash to different slots.
     CrossSlot,
-    /// Some of its keys are here, some are not yet.
+    /// The slot is being migrated, and only some of the keys are on this node.
     TryAgain,
-    /// The slot is mine again, and old keys are being deleted.
+    /// This node owns the slot again but is still deleting its stale keys.
     Trimming,
     /// The slot has no owner.
     NotServed,
-    /// The cluster is down.
     Down,
-    /// The cluster is down and this is not a read.
+    /// The cluster is down and only allows reads.
     DownForWrites,
     /// Another node owns the slot.
     Moved(Slot, PeerIx),
-    /// The slot is being moved to another node, and not all keys are here any more.
+    /// The slot is migrating, and a key is missing from this node.
     Ask(Slot, PeerIx),
 }
 
-/// What the keys of a command have in common.
+/// A summary of a command's keys, used to decide on a redirect.
 #[derive(Debug, Default)]
 struct KeyFacts<'a> {
     first: &'a [u8],
@@ -44,12 +44,12 @@ struct KeyFacts<'a> {
     importing: bool,
     multiple: bool,
     missing: bool,
-    /// At least one of them is here. Only looked for while a slot is open.
+    /// True if at least one key exists locally. Only computed for a migrating or importing slot.
     present: bool,
 }
 
 impl Redirect {
-    /// The error that the client gets (§11.2-§11.8).
+    /// Returns the error reply for this redirect (§11.2-§11.8).
     pub(crate) fn text(self, node: &Node, ctx: &Ctx<'_>) -> String {
         let fixed = match self {
             Redirect::CrossSlot => "CROSSSLOT Keys in request don't hash to the same slot",
@@ -73,8 +73,8 @@ fn pointer(code: &str, slot: Slot, to: PeerIx, node: &Node, ctx: &Ctx<'_>) -> St
     format!("{code} {slot} {name}:{port}")
 }
 
-/// Whether a command, or the transaction that it executes, is served here (§11.2); if so, the slot of
-/// its keys.
+/// Checks that this node serves the keys of a command, or of the whole transaction for EXEC.
+/// Returns their slot (§11.2).
 pub(crate) fn check(
     node: &mut Node,
     client: LinkId,
@@ -101,8 +101,8 @@ pub(crate) fn check(
     Ok(Some(target.0))
 }
 
-/// Where a client must go on waiting for a key, if not here (§11.13). One that only reads, and has said that a
-/// replica will do, may wait at one.
+/// Returns the redirect for a blocked client whose key is no longer served here (§11.13). If
+/// `reads` is set, a READONLY client may stay blocked on a replica.
 pub(crate) fn of_waiting(node: &Node, key: &[u8], reads: bool) -> Option<Redirect> {
     if !node.in_cluster_mode() {
         return None;
@@ -120,7 +120,7 @@ pub(crate) fn of_waiting(node: &Node, key: &[u8], reads: bool) -> Option<Redirec
     }
 }
 
-/// Takes the keys of one command into account (§11.2).
+/// Adds the keys of one command to the summary (§11.2).
 fn look_at<'a>(
     node: &mut Node,
     spec: &Spec,
@@ -143,7 +143,7 @@ fn look_at<'a>(
                     keys.migrating.is_none() && node.bus.slots.importing.contains_key(&slot);
             }
             Some((first, _)) if first != slot => return Err(Redirect::CrossSlot),
-            // Several keys of one slot; naming one key twice does no harm to what follows.
+            // Repeating the first key does not count as a multi-key request.
             Some(_) => keys.multiple |= keys.first != key.bytes,
         }
         if (keys.migrating.is_some() || keys.importing) && !is_about_shard_channels(spec) {
@@ -155,7 +155,7 @@ fn look_at<'a>(
     Ok(())
 }
 
-/// The node that serves, now that slot and owner are known (§11.3-§11.8).
+/// Applies the redirect rules once the slot and its owner are known (§11.3-§11.8).
 fn decide(
     node: &Node,
     client: LinkId,
@@ -210,8 +210,8 @@ mod tests {
 
     const OK: &str = "OK";
 
-    /// Three masters and a replica of the first, all of one opinion. Keys in `{b}` (3300) belong to
-    /// the first, in `{a}` (15495) to the third.
+    /// Returns a converged cluster of three masters and one replica of node 0. Node 0 owns `{b}`
+    /// (slot 3300) and node 2 owns `{a}` (slot 15495).
     fn formed() -> Lab {
         let mut lab = Lab::formed(3, 1, 5_000);
         lab.run(3_000);
@@ -230,7 +230,7 @@ mod tests {
         crate::lab::id(node).to_string()
     }
 
-    /// Opens slot 3300 between its owner, node 0, and node 1.
+    /// Starts migrating slot 3300 from node 0 to node 1.
     fn open_slot(lab: &mut Lab) {
         assert_eq!(said(lab, 0, &format!("CLUSTER SETSLOT 3300 MIGRATING {}", id(1))), OK);
         assert_eq!(said(lab, 1, &format!("CLUSTER SETSLOT 3300 IMPORTING {}", id(0))), OK);
@@ -292,7 +292,7 @@ mod tests {
         open_slot(&mut lab);
         assert_eq!(said(&mut lab, 0, "GET {b}here"), "v");
         assert_eq!(said(&mut lab, 0, "GET {b}gone"), "ASK 3300 10.0.0.2:7000");
-        // 6.2.3 does not say TRYAGAIN when only some keys are missing.
+        // Redis 6.2.3 replies ASK, not TRYAGAIN, when only some keys are missing.
         assert_eq!(said(&mut lab, 0, "MGET {b}here {b}gone"), "ASK 3300 10.0.0.2:7000");
         assert_eq!(said(&mut lab, 2, "GET {b}gone"), "MOVED 3300 10.0.0.1:7000");
     }
@@ -383,7 +383,7 @@ mod tests {
     fn min_replicas_guard_writes_only() {
         let mut lab = formed();
         lab.ask(0, "CONFIG SET min-replicas-to-write 1");
-        assert_eq!(said(&mut lab, 0, "SET {b} v"), OK, "it has one");
+        assert_eq!(said(&mut lab, 0, "SET {b} v"), OK, "node 0 has a replica");
         lab.ask(1, "CONFIG SET min-replicas-to-write 1");
         let refusal = "NOREPLICAS Not enough good replicas to write.";
         assert_eq!(said(&mut lab, 1, "SET k v"), refusal);
@@ -399,8 +399,8 @@ mod tests {
         assert!(said(&mut lab, 1, "FLUSHALL").starts_with("NOREPLICAS"));
         assert_eq!(said(&mut lab, 1, "SET {b} v"), moved, "not NOREPLICAS");
         lab.ask(1, "CLIENT PAUSE 100000 WRITE");
-        assert_eq!(said(&mut lab, 1, "SET {b} v"), moved, "and not later");
-        assert_eq!(said(&mut lab, 1, "PING"), "PONG", "what has no keys is served anywhere");
+        assert_eq!(said(&mut lab, 1, "SET {b} v"), moved, "the redirect is not paused");
+        assert_eq!(said(&mut lab, 1, "PING"), "PONG", "keyless commands are never redirected");
     }
 
     #[test]

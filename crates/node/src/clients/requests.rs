@@ -1,13 +1,13 @@
-//! Which client has asked for what is being done, as the log of Valkey tells it.
+//! Describes the client behind the current command, for Valkey's log messages.
 
 use crate::Node;
 use crate::clients::command::client_list::{client_address, own_address};
 
-/// The file descriptor that CLIENT LIST shows, too.
+/// The fixed file descriptor number, matching CLIENT LIST.
 const DESCRIPTOR: u32 = 8;
 
 impl Node {
-    /// The client whose command is carried out. What it calls itself is not for the log.
+    /// Describes the current client, with its name and user redacted.
     pub(crate) fn requester(&self) -> String {
         let Some(link) = self.clients.speaks else { return String::new() };
         let id = self.clients.get(link).map_or(0, |client| client.registration.id);

@@ -1,4 +1,4 @@
-//! What passes for the keys of each slot (CLUSTER SLOT-STATS), as Redis 8.2 and Valkey 8.0 count it.
+//! Per-slot counters for CLUSTER SLOT-STATS, computed as in Redis 8.2 and Valkey 8.0.
 
 use std::collections::BTreeMap;
 
@@ -12,33 +12,33 @@ use sim_store::resp3::Reply;
 use sim_store::slot::Slot;
 use sim_store::time::Span;
 
-/// What has passed for a slot since it came to this node.
+/// The traffic of a slot since this node acquired it.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct SlotTraffic {
-    /// How long its commands took, in microseconds.
+    /// Total command duration in microseconds.
     pub micros: u64,
-    /// Bytes of commands.
+    /// Bytes received in commands.
     pub input: u64,
-    /// Bytes of replies, and of what replicas were sent.
+    /// Bytes sent in replies and to replicas.
     pub output: u64,
 }
 
-/// The slots for which something has passed. Nothing is counted unless `cluster-slot-stats-enabled` is on.
+/// Counters for each slot with traffic. Empty unless `cluster-slot-stats-enabled` is set.
 pub type SlotTraffics = BTreeMap<Slot, SlotTraffic>;
 
 impl Node {
-    /// Counts a command that was accepted, be it only for a transaction.
+    /// Adds the size of an executed or queued command to its slot's input counter.
     pub(super) fn count_slot_input(&mut self, spec: &Spec, command: &Args, slot: Slot) {
         if !self.config.counts_slots() {
             return;
         }
         let bytes = |command: &Args| command_bytes(command.iter().map(Vec::len));
-        // MULTI counts when its slot is known.
+        // MULTI has no slot of its own, so it is counted together with EXEC.
         let multi = if spec.name == "exec" { bytes(&args(["MULTI"])) } else { 0 };
         self.clients.slot_traffic.entry(slot).or_default().input += bytes(command) + multi;
     }
 
-    /// Remembers how long a command is that has to wait. It counts if it gets what it waits for.
+    /// Records the size of a blocked command, which is only counted if it is eventually served.
     pub(super) fn note_waiting(&mut self, client: LinkId, command: &Args) {
         if self.config.counts_slots()
             && let Some(client) = self.clients.get_mut(client)
@@ -47,7 +47,7 @@ impl Node {
         }
     }
 
-    /// Counts a command that has got what it was waiting for.
+    /// Counts the input and output of a blocked command that has been served.
     pub(super) fn count_slot_wait(&mut self, client: LinkId, key: &[u8], reply: &Reply) {
         if !self.config.counts_slots() {
             return;
@@ -58,8 +58,8 @@ impl Node {
         traffic.output += reply_bytes(reply);
     }
 
-    /// Counts what a command has come to: its outcome, the messages that it sent, how long it took, and how much of it
-    /// went to the replicas.
+    /// Adds a command's duration, replies, published messages and replicated bytes to its slot's
+    /// counters.
     pub(super) fn count_slot_output(
         &mut self,
         ctx: &Ctx<'_>,
@@ -94,7 +94,7 @@ impl Node {
         traffic.micros += took.as_micros();
     }
 
-    /// What has passed for slots that are another node's now is forgotten.
+    /// Drops the counters of slots that this shard no longer owns.
     pub(super) fn forget_lost_slots(&mut self) {
         let bus = &self.bus;
         let me = bus.slot_speaker(bus.myself).unwrap_or(bus.myself);
@@ -102,7 +102,8 @@ impl Node {
     }
 }
 
-/// The replies of a transaction count each time that a further one is there, and once more at the end.
+/// Returns the bytes counted for an EXEC reply. The reply so far is counted again after each
+/// command, and once more at the end.
 fn transaction_bytes(replies: &[Reply]) -> u64 {
     let head = reply_bytes(&Reply::Array(Vec::new())) - 1;
     let head = head + replies.len().to_string().len() as u64;

@@ -1,4 +1,4 @@
-//! Client side caching: which clients may have which keys in memory, and telling them that these have changed.
+//! Client-side caching: tracks which keys each client has read and sends invalidation messages.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,43 +8,43 @@ use crate::effect::{Ctx, LinkId};
 use sim_store::keys::footprint::{Footprint, MemoryTally};
 use sim_store::resp3::Reply;
 
-/// Which of the keys that a client reads are remembered.
+/// The OPTIN/OPTOUT mode, which selects the reads to track.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(crate) enum TrackedReads {
     #[default]
     All,
-    /// Those of a command after CLIENT CACHING YES.
+    /// Only track the command that follows CLIENT CACHING YES.
     OptIn,
-    /// All but those of a command after CLIENT CACHING NO.
+    /// Track everything except the command that follows CLIENT CACHING NO.
     OptOut,
 }
 
-/// What a client has said with CLIENT TRACKING.
+/// A client's CLIENT TRACKING options.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(crate) struct ClientTracking {
-    /// It hears of all keys that begin so, whether it has read them or not.
+    /// The key prefixes in BCAST mode, or `None` in the default mode.
     pub(crate) prefixes: Option<BTreeSet<Vec<u8>>>,
     pub(crate) reads: TrackedReads,
-    /// It does not hear of what it changes itself.
+    /// NOLOOP: skip invalidations caused by this client's own writes.
     pub(crate) no_loop: bool,
-    /// The id of the client that hears of it instead.
+    /// The ID of the client that receives the invalidations instead.
     pub(crate) redirect: Option<u64>,
-    /// That client was gone when there was something to tell.
+    /// True if the redirect target had disconnected when an invalidation was due.
     pub(crate) is_broken: bool,
-    /// CLIENT CACHING was said: it holds for the next command.
+    /// Set by CLIENT CACHING, and valid for the next command only.
     pub(crate) caching: bool,
 }
 
-/// The keys that clients have read, and what has happened to keys since messages were last sent.
+/// The invalidation table, and the changes that have not been sent to clients yet.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct TrackedKeys {
-    /// How many clients use it.
+    /// The number of clients with tracking enabled.
     pub(crate) clients: usize,
     readers: BTreeMap<Vec<u8>, BTreeSet<LinkId>>,
-    /// The client whose command is being carried out.
+    /// The client whose command is currently executing.
     pub(crate) writer: Option<LinkId>,
     changed: Vec<(Vec<u8>, Option<LinkId>)>,
-    /// All keys were deleted.
+    /// True if the database was flushed since invalidations were last sent.
     is_flushed: bool,
 }
 
@@ -53,19 +53,19 @@ impl TrackedKeys {
         self.clients > 0
     }
 
-    /// A key was changed.
+    /// Queues an invalidation for a modified key.
     pub(crate) fn note(&mut self, key: &[u8]) {
         self.changed.push((key.to_vec(), self.writer));
     }
 
-    /// All keys were deleted.
+    /// Queues an invalidation of all keys after a flush.
     pub(crate) fn note_flush(&mut self) {
         self.is_flushed = self.is_used();
     }
 }
 
 impl Clients {
-    /// A client has read keys.
+    /// Remembers the keys that a tracking client has read.
     pub(crate) fn note_reads<'k>(&mut self, link: LinkId, keys: impl Iterator<Item = &'k Vec<u8>>) {
         let Some(tracking) = self.get(link).and_then(|client| client.tracking.as_ref()) else {
             return;
@@ -89,7 +89,7 @@ impl Clients {
 }
 
 impl Node {
-    /// Tells clients of the keys that have changed.
+    /// Sends all queued invalidation messages.
     pub(crate) fn invalidate(&mut self, ctx: &mut Ctx<'_>) {
         if std::mem::take(&mut self.clients.tracked.is_flushed) {
             self.clients.tracked.readers.clear();
@@ -119,13 +119,13 @@ impl Node {
         self.clients.iter().filter(tracks).map(|(link, _)| link).collect()
     }
 
-    /// Whether a client wants to hear of what this one has changed.
+    /// Returns true if the client should be notified of a change made by `writer`.
     fn hears_of(&self, link: LinkId, writer: Option<LinkId>) -> bool {
         let tracking = self.clients.get(link).and_then(|client| client.tracking.as_ref());
         tracking.is_some_and(|tracking| !(tracking.no_loop && writer == Some(link)))
     }
 
-    /// One message for each prefix of a client, with all keys that begin so.
+    /// Sends a BCAST client one message per prefix, listing the changed keys that match it.
     fn tell_of_prefixes(
         &mut self,
         ctx: &mut Ctx<'_>,
@@ -149,7 +149,7 @@ impl Node {
         }
     }
 
-    /// Sends a message about keys to a client, or to the one that listens for it.
+    /// Sends an invalidation message to a client or to its redirect target.
     fn tell_invalid(&mut self, ctx: &mut Ctx<'_>, link: LinkId, keys: Reply) {
         const CHANNEL: &str = "__redis__:invalidate";
         let Some(client) = self.clients.get(link) else { return };

@@ -1,5 +1,4 @@
-//! How many bytes clients, replicas and the master send and are sent, and how fast that and the commands
-//! come (INFO stats). The cluster bus does not count.
+//! Network byte counts and instantaneous rates for INFO stats. Cluster bus traffic is not included.
 
 use crate::Node;
 use crate::effect::{Ctx, Effect, Input, LinkId};
@@ -7,39 +6,37 @@ use crate::wire::replication::{ReplMessage, command_bytes, digits, line_bytes};
 use sim_store::resp3::Reply;
 use sim_store::time::Millis;
 
-/// How many samples the rates are the mean of.
+/// The number of samples that the rates are averaged over.
 const SAMPLES: usize = 16;
 
-/// How long a sample lasts.
+/// The length of one sample, in milliseconds.
 const PERIOD_MS: i64 = 100;
 
-/// What has passed since the start or since CONFIG RESETSTAT, and how fast it did lately.
+/// Total and recent network traffic since startup or CONFIG RESETSTAT.
 ///
-/// Samples are taken when something passes: in between there was nothing.
+/// Sampling is lazy: samples are only closed when there is traffic, and idle periods are filled in
+/// with zeros.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Traffic {
-    /// Bytes that were read.
     pub input: u64,
-    /// Bytes that were written.
     pub output: u64,
-    /// What had passed when the present sample began, and when that was.
+    /// The totals at the start of the current sample.
     sampled: Totals,
     sampled_at: Millis,
     samples: [Totals; SAMPLES],
     next: usize,
 }
 
-/// Something for commands, input and output.
+/// Counts of commands, input bytes and output bytes, in that order.
 type Totals = [u64; 3];
 
 impl Traffic {
-    /// Nothing has passed yet.
     #[must_use]
     pub fn since(now: Millis) -> Traffic {
         Traffic { sampled_at: now, ..Traffic::default() }
     }
 
-    /// Ends the samples that are over, after so many commands.
+    /// Closes any samples that have ended. `commands` is the total number of commands processed.
     #[inline]
     fn catch_up(&mut self, now: Millis, commands: u64) {
         if !(0..PERIOD_MS).contains(&(now - self.sampled_at).0) {
@@ -53,7 +50,7 @@ impl Traffic {
         let passed = |kind: usize| totals[kind].saturating_sub(self.sampled[kind]);
         let in_a_second = 1_000 / PERIOD_MS as u64;
         self.end_sample([0, 1, 2].map(|kind| passed(kind) * in_a_second));
-        // All that has passed did so in the first of them.
+        // All traffic since the last call belongs to the first sample, so the others are empty.
         let over = usize::try_from(elapsed / PERIOD_MS).unwrap_or(1);
         for _ in 1..over.min(SAMPLES + 1) {
             self.end_sample(Totals::default());
@@ -67,7 +64,7 @@ impl Traffic {
         self.next = (self.next + 1) % SAMPLES;
     }
 
-    /// Commands, input and output in a second.
+    /// Returns commands, input bytes and output bytes per second.
     #[must_use]
     pub fn rates(&self) -> Totals {
         let mean = |kind: usize| {
@@ -78,7 +75,7 @@ impl Traffic {
 }
 
 impl Node {
-    /// Counts what has come in.
+    /// Counts the bytes of an incoming command or replication message.
     #[inline]
     pub(crate) fn count_input(&mut self, ctx: &Ctx<'_>, input: &Input<'_>) {
         let bytes = match input {
@@ -91,7 +88,7 @@ impl Node {
         stats.traffic.input += bytes;
     }
 
-    /// Counts what a pass has sent: the effects from this one on.
+    /// Counts the bytes sent by the effects from index `from` onwards.
     #[inline]
     pub(crate) fn count_output(&mut self, ctx: &Ctx<'_>, from: usize) {
         for effect in ctx.out.effects.get(from..).unwrap_or_default() {
@@ -107,14 +104,14 @@ impl Node {
     }
 }
 
-/// Whether a message counts. What a replica says and hears before it follows the stream passes by the
-/// counters.
+/// Returns true if a replication message is counted. On the replica's side, the handshake bypasses
+/// the counters.
 fn counts(link: LinkId, message: &ReplMessage) -> bool {
     use ReplMessage::{Ack, Command, DumpPart};
     !link.is_opener() || matches!(message, Ack(_) | Command(_) | DumpPart(..))
 }
 
-/// The exact length of a reply in RESP2.
+/// Returns the exact size of a reply in RESP2.
 #[inline]
 pub(super) fn reply_bytes(reply: &Reply) -> u64 {
     match reply {
@@ -129,7 +126,7 @@ pub(super) fn reply_bytes(reply: &Reply) -> u64 {
         Reply::Array(parts) | Reply::Set(parts) | Reply::Push(parts) | Reply::Map(parts) => {
             array_bytes(parts.len(), parts)
         }
-        // Each pair loses or gains its header, `*2`.
+        // Adjust for the `*2` header of each pair, which RESP2 omits here and adds below.
         Reply::Pairs(pairs) => {
             array_bytes(2 * pairs.len(), pairs) - pairs.len() as u64 * line_bytes(1)
         }
@@ -143,7 +140,8 @@ fn bulk_bytes(len: usize) -> u64 {
     line_bytes(digits(len as u64)) + len as u64 + 2
 }
 
-/// Only arrays cost a call: the reply to COMMAND has thousands of parts.
+/// Kept out of line so that `reply_bytes` can be inlined into the loop. This matters for COMMAND,
+/// whose reply has thousands of elements.
 #[inline(never)]
 fn array_bytes(len: usize, parts: &[Reply]) -> u64 {
     line_bytes(digits(len as u64)) + parts.iter().map(reply_bytes).sum::<u64>()
@@ -196,7 +194,7 @@ mod tests {
             lab.run(100);
         }
         assert_eq!(rate(&mut lab, "instantaneous_ops_per_sec"), "50");
-        // 14 bytes there and 7 back, 50 times a second.
+        // Each PING is 14 bytes and each reply is 7, at 50 per second.
         assert_eq!(rate(&mut lab, "instantaneous_input_kbps"), "0.68");
         assert_eq!(rate(&mut lab, "instantaneous_output_kbps"), "0.34");
         lab.run(5_000);

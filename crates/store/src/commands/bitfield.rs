@@ -1,11 +1,11 @@
-//! BITFIELD: integers of any width in a string.
+//! BITFIELD and BITFIELD_RO.
 
 use crate::commands::bits::{SKIPS_UNCHANGED_BITS, bit, offset, reaching, set_bit};
 use crate::commands::{CommandError, CommandResult, Db, string};
 use crate::resp3::Reply;
 use crate::text::number;
 
-/// Where an integer is, and how it is read.
+/// The type and bit offset of an integer within a string.
 #[derive(Debug, Clone, Copy)]
 struct Bitfield {
     is_signed: bool,
@@ -13,7 +13,7 @@ struct Bitfield {
     at: usize,
 }
 
-/// What becomes of a result that a field has no room for.
+/// The OVERFLOW behaviour for results that do not fit in the field.
 #[derive(Debug, Clone, Copy, Default)]
 enum Overflow {
     #[default]
@@ -22,7 +22,7 @@ enum Overflow {
     Fail,
 }
 
-/// One thing that BITFIELD does.
+/// A BITFIELD subcommand.
 #[derive(Debug, Clone, Copy)]
 enum FieldAction {
     Get,
@@ -57,14 +57,14 @@ impl Bitfield {
         }
     }
 
-    /// What is left of a number if its higher bits are lost.
+    /// Truncates a number to the field's width, sign-extending it if the field is signed.
     fn wrap(self, number: i128) -> i128 {
         let rest = number & ((1 << self.width) - 1);
         let is_negative = self.is_signed && rest >> (self.width - 1) == 1;
         if is_negative { rest - (1 << self.width) } else { rest }
     }
 
-    /// What is written instead of a number. None is a failure.
+    /// Applies the overflow behaviour. Returns `None` if the number overflows in FAIL mode.
     fn fit(self, number: i128, overflow: Overflow) -> Option<i128> {
         let (least, greatest) = match self.is_signed {
             true => (-(1 << (self.width - 1)), (1 << (self.width - 1)) - 1),
@@ -78,7 +78,7 @@ impl Bitfield {
         }
     }
 
-    /// The last bit that an action may write.
+    /// Returns the offset of the last bit that the action writes, or `None` for GET.
     fn last_written(self, action: FieldAction) -> Option<usize> {
         (!matches!(action, FieldAction::Get)).then_some(self.at + self.width as usize - 1)
     }
@@ -115,7 +115,7 @@ fn parse(db: &Db<'_>) -> Result<Vec<(Bitfield, FieldAction)>, CommandError> {
     Ok(actions)
 }
 
-/// Carries an action out; says what to answer, and whether anything was changed.
+/// Executes one subcommand. Returns its reply and whether the value changed.
 fn act(bytes: &mut [u8], field: Bitfield, action: FieldAction) -> (Reply, bool) {
     let before = field.get(bytes);
     let (wanted, overflow, shows_old) = match action {
@@ -123,7 +123,7 @@ fn act(bytes: &mut [u8], field: Bitfield, action: FieldAction) -> (Reply, bool) 
         FieldAction::Set(number, overflow) if field.is_signed => {
             (i128::from(number), overflow, true)
         }
-        // Below zero there is nothing: it is a great number.
+        // For an unsigned field, a negative value is reinterpreted as a large positive one.
         FieldAction::Set(number, overflow) => (i128::from(number as u64), overflow, true),
         FieldAction::Increment(step, overflow) => (before + i128::from(step), overflow, false),
     };
@@ -150,13 +150,14 @@ fn carry_out(db: &mut Db<'_>, actions: &[(Bitfield, FieldAction)]) -> CommandRes
     Ok(Reply::Array(replies))
 }
 
-/// `BITFIELD key [GET type offset] [[OVERFLOW WRAP|SAT|FAIL] SET|INCRBY type offset value] …`
+/// Implements
+/// `BITFIELD key [GET type offset] [[OVERFLOW WRAP|SAT|FAIL] SET|INCRBY type offset value] …`.
 pub fn bitfield(db: &mut Db<'_>) -> CommandResult {
     let actions = parse(db)?;
     carry_out(db, &actions)
 }
 
-/// `BITFIELD_RO key [GET type offset] …`
+/// Implements `BITFIELD_RO key [GET type offset] …`.
 pub fn bitfield_ro(db: &mut Db<'_>) -> CommandResult {
     let actions = parse(db)?;
     if actions.iter().any(|(field, action)| field.last_written(*action).is_some()) {

@@ -1,4 +1,4 @@
-//! Strings as rows of bits, the highest of each byte first.
+//! Bitmap commands. Bit 0 is the most significant bit of the first byte.
 
 use crate::commands::error::{CommandResult, integer};
 use crate::commands::string::{MAX_BYTES, read, write};
@@ -18,7 +18,7 @@ const BITCOUNT_END_IS_OPTIONAL: Since = Since::VALKEY;
 /// BITOP has DIFF, DIFF1, ANDOR and ONE.
 const HAS_SET_OPERATORS: Since = Since::redis(8, 2);
 
-/// The place of a bit. `#3` is the fourth field of `width` bits.
+/// Parses a bit offset. With a `width`, `#3` means the fourth field of that many bits.
 pub(super) fn offset(word: &[u8], width: Option<u32>) -> Result<usize, CommandError> {
     let wrong = CommandError::fixed("ERR bit offset is not an integer or out of range");
     let (digits, unit) = match (word.strip_prefix(b"#"), width) {
@@ -42,7 +42,8 @@ pub(super) fn set_bit(bytes: &mut [u8], at: usize, on: bool) {
     }
 }
 
-/// A key's string, long enough to have this bit; says whether it was so before.
+/// Returns the key's string, zero-padded to include `last_bit`, and whether it was already long
+/// enough.
 pub(super) fn reaching<'c>(
     db: &'c mut Db<'_>,
     key: Key<'_>,
@@ -62,7 +63,7 @@ pub(super) fn reaching<'c>(
     Ok((bytes, is_long))
 }
 
-/// SETBIT key offset value
+/// Implements `SETBIT key offset value`.
 pub fn setbit(db: &mut Db<'_>) -> CommandResult {
     let (key, at) = (db.key(1), offset(db.word(2), None)?);
     let on = match integer(db.word(3)) {
@@ -79,13 +80,13 @@ pub fn setbit(db: &mut Db<'_>) -> CommandResult {
     Ok(Reply::Int(i64::from(before)))
 }
 
-/// GETBIT key offset
+/// Implements `GETBIT key offset`.
 pub fn getbit(db: &mut Db<'_>) -> CommandResult {
     let (key, at) = (db.key(1), offset(db.word(2), None)?);
     Ok(Reply::Int(i64::from(read(db, key)?.is_some_and(|bytes| bit(bytes, at)))))
 }
 
-/// A part of a string that BITCOUNT or BITPOS names.
+/// The range argument of BITCOUNT or BITPOS.
 #[derive(Debug, Clone, Copy, Default)]
 struct BitRange {
     start: i64,
@@ -94,7 +95,7 @@ struct BitRange {
 }
 
 impl BitRange {
-    /// Reads `[start [end [BYTE|BIT]]]`.
+    /// Parses `[start [end [BYTE|BIT]]]`.
     fn parse(words: &[Vec<u8>], release: Release) -> Result<BitRange, CommandError> {
         let in_bits = match words.get(2) {
             None => false,
@@ -110,7 +111,7 @@ impl BitRange {
         Ok(BitRange { start, end: words.get(1).map(|word| integer(word)).transpose()?, in_bits })
     }
 
-    /// The places of its bits in a string of so many bytes.
+    /// Resolves the range to bit offsets in a string of the given length.
     fn places(self, bytes: usize) -> std::ops::Range<usize> {
         let unit = if self.in_bits { 1 } else { 8 };
         let len = (bytes * 8 / unit) as i64;
@@ -125,7 +126,7 @@ impl BitRange {
     }
 }
 
-/// How many of these bits are set.
+/// Counts the set bits in a range.
 fn ones(bytes: &[u8], places: std::ops::Range<usize>) -> u32 {
     let whole = places.start.next_multiple_of(8)..places.end / 8 * 8;
     if whole.start >= whole.end {
@@ -136,7 +137,7 @@ fn ones(bytes: &[u8], places: std::ops::Range<usize>) -> u32 {
     inner.sum::<u32>() + edges.filter(|at| bit(bytes, *at)).count() as u32
 }
 
-/// `BITCOUNT key [start end [BYTE|BIT]]`
+/// Implements `BITCOUNT key [start end [BYTE|BIT]]`.
 pub fn bitcount(db: &mut Db<'_>) -> CommandResult {
     let (key, words, release) = (db.key(1), &db.args[2..], db.release);
     let range = || match words.len() {
@@ -150,7 +151,7 @@ pub fn bitcount(db: &mut Db<'_>) -> CommandResult {
     Ok(Reply::Int(ones(bytes, range()?.places(bytes.len())).into()))
 }
 
-/// `BITPOS key bit [start [end [BYTE|BIT]]]`
+/// Implements `BITPOS key bit [start [end [BYTE|BIT]]]`.
 pub fn bitpos(db: &mut Db<'_>) -> CommandResult {
     let (key, words, release) = (db.key(1), &db.args[3..], db.release);
     let wanted = match db.integer(2)? {
@@ -174,25 +175,24 @@ pub fn bitpos(db: &mut Db<'_>) -> CommandResult {
             at += 1;
         }
     }
-    // Behind the string there are zeros, unless the end was named.
+    // Without an explicit end, the string is treated as padded with zeros on the right.
     let goes_on = !wanted && range.end.is_none() && !places.is_empty();
     Ok(Reply::Int(if goes_on { places.end as i64 } else { -1 }))
 }
 
-/// How BITOP puts the bytes of strings together.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum BitOperation {
     And,
     Or,
     Xor,
     Not,
-    /// What the first string has and no other.
+    /// Bits set in the first string and in none of the others.
     Diff,
-    /// What another string has and not the first.
+    /// Bits set in any other string but not in the first.
     Diff1,
-    /// What the first string has and another one, too.
+    /// Bits set in the first string and in at least one other.
     AndOr,
-    /// What exactly one string has.
+    /// Bits set in exactly one string.
     One,
 }
 
@@ -212,7 +212,7 @@ impl BitOperation {
         })
     }
 
-    /// One byte of the result.
+    /// Computes one byte of the result.
     fn of(self, first: u8, others: impl Iterator<Item = u8>) -> u8 {
         match self {
             BitOperation::And => others.fold(first, |all, byte| all & byte),
@@ -231,7 +231,7 @@ impl BitOperation {
     }
 }
 
-/// `BITOP operation destination key [key …]`
+/// Implements `BITOP operation destination key [key …]`.
 pub fn bitop(db: &mut Db<'_>) -> CommandResult {
     let operation = BitOperation::parse(db.word(1), db.release)?;
     let (target, keys) = (db.key(2), &db.args[3..]);

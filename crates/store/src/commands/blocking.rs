@@ -1,5 +1,5 @@
-//! The state of a blocked command. A handler only describes the wait: the server parks the client, and calls the
-//! `serve` function of the data type when one of the keys changes.
+//! State for blocked commands. A handler only describes what to wait for. The server blocks the
+//! client, and calls the data type's `serve` function when one of the keys changes.
 
 use crate::commands::list::ListEnd;
 use crate::commands::sorted_set::ScoreEnd;
@@ -15,29 +15,23 @@ pub type BlockingResult = Result<BlockingOutcome, CommandError>;
 /// The outcome of the first attempt to execute a blocking command.
 #[derive(Debug)]
 pub enum BlockingOutcome {
-    /// The command has finished.
     Done(Reply),
-    /// The client has to wait.
     Blocked(KeyWait),
 }
 
 /// The data that a blocked client waits for.
 #[derive(Debug)]
 pub enum KeyWait {
-    /// Elements of a list.
     List(Popping),
-    /// Members of a sorted set.
     SortedSet(ScorePopping),
-    /// Entries of a stream.
     Stream(Reading),
 }
 
 /// A blocked XREAD or XREADGROUP.
 #[derive(Debug, Clone)]
 pub struct Reading {
-    /// The deadline, if there is one.
+    /// The deadline, or `None` to block forever.
     pub until: Option<Millis>,
-    /// The streams.
     pub keys: Vec<Vec<u8>>,
     /// For each stream, the ID after which to read.
     pub after: Vec<StreamId>,
@@ -50,20 +44,17 @@ pub struct Reading {
 /// A consumer in a consumer group.
 #[derive(Debug, Clone)]
 pub struct GroupReader {
-    /// The name of the group.
     pub group: Vec<u8>,
-    /// The name of the consumer.
     pub consumer: Vec<u8>,
     /// NOACK: entries count as acknowledged on delivery.
     pub no_ack: bool,
 }
 
-/// A pop from the first of several lists that has elements.
+/// A pop from the first non-empty list among `keys`.
 #[derive(Debug, Clone)]
 pub struct Popping {
-    /// The deadline, if there is one.
+    /// The deadline, or `None` to block forever.
     pub until: Option<Millis>,
-    /// The lists.
     pub keys: Vec<Vec<u8>>,
     pub(super) from: ListEnd,
     /// The destination of BLMOVE and BRPOPLPUSH.
@@ -72,19 +63,18 @@ pub struct Popping {
     pub count: Option<usize>,
 }
 
-/// A pop from the first of several sorted sets that has members.
+/// A pop from the first non-empty sorted set among `keys`.
 #[derive(Debug, Clone)]
 pub struct ScorePopping {
-    /// The deadline, if there is one.
+    /// The deadline, or `None` to block forever.
     pub until: Option<Millis>,
-    /// The sorted sets.
     pub keys: Vec<Vec<u8>>,
     pub(super) end: ScoreEnd,
     /// The COUNT of ZMPOP and BZMPOP.
     pub count: Option<usize>,
 }
 
-/// Parses a timeout in milliseconds and returns its deadline. A timeout of 0 has none.
+/// Parses a timeout in milliseconds and returns the deadline, or `None` for a timeout of 0.
 pub fn deadline_in_millis(timeout: &[u8], now: Millis) -> Result<Option<Millis>, CommandError> {
     let invalid = CommandError::fixed("ERR timeout is not an integer or out of range");
     deadline(number::parse(timeout).ok_or(invalid)?, now)

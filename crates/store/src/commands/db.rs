@@ -23,24 +23,26 @@ pub trait DbHost {
     /// Returns the slots whose keys KEYS, SCAN, RANDOMKEY and DBSIZE must skip.
     fn hidden_slots(&self) -> SlotSet;
 
-    /// Notifies the clients that watch, track or are blocked on a key, and counts `changes` for save points.
-    /// A command that counts none is not propagated.
+    /// Notifies clients that watch, track or are blocked on the key, and adds `changes` to the
+    /// dirty counter. A command with no changes is not propagated.
     fn touch(&mut self, key: &[u8], changes: usize);
 
-    /// Propagates a command at once.
+    /// Propagates a command immediately.
     fn propagate(&mut self, command: Args);
-    /// Propagates a command in place of the running one. Several of them form a transaction.
+    /// Propagates a command in place of the current one. Multiple calls are wrapped in a
+    /// transaction.
     fn propagate_instead(&mut self, command: Args);
 
     /// Reserves memory for stored data.
     fn reserve(&mut self, bytes: u64) -> Result<(), CommandError>;
     /// Checks that a temporary buffer or a reply fits into the memory budget.
     fn check_buffer(&mut self, bytes: u64) -> Result<(), CommandError>;
-    /// Records work that is equivalent to allocating this many bytes. Scripts pay for it.
+    /// Records work equivalent to allocating this many bytes. It is charged to the calling script's
+    /// budget.
     fn note_work(&mut self, bytes: u64);
-    /// Returns the random numbers for commands such as SPOP.
+    /// Returns the random number generator for commands such as SPOP.
     fn draws(&mut self) -> &mut Stream;
-    /// Crashes the server as a failed assertion in Redis does.
+    /// Crashes the server like a failed `serverAssert`.
     fn fail_assertion(&mut self, condition: &'static str, location: &'static str);
 
     /// Returns true if the server is a replica.
@@ -62,7 +64,6 @@ pub trait DbHost {
 
 /// A running command and the database that it works on.
 pub struct Db<'a> {
-    /// The server that executes the command.
     pub server: &'a mut dyn DbHost,
     /// The name of the command, in lowercase.
     pub name: &'static str,
@@ -121,7 +122,7 @@ impl<'a> Db<'a> {
         self.keys_mut().value_mut(key)
     }
 
-    /// Returns true if a key exists, for a command that writes.
+    /// Returns true if a key exists, without counting a keyspace hit or miss.
     pub fn exists<'k>(&mut self, key: impl Into<Key<'k>>) -> bool {
         self.write(key).is_some()
     }

@@ -1,4 +1,4 @@
-//! ZRANDMEMBER and HRANDFIELD: what they are asked, and drawing places.
+//! Argument parsing and sampling shared by ZRANDMEMBER and HRANDFIELD.
 
 use std::collections::BTreeMap;
 
@@ -7,16 +7,16 @@ use crate::keys::footprint::{ELEMENT_BYTES, Footprint};
 use crate::keys::value::Value;
 use crate::text::number;
 
-/// How many elements are wanted, and whether with what belongs to them.
+/// The `count` and WITHSCORES/WITHVALUES arguments.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct DrawQuestion {
-    /// None is one, which is not in an array. If it is negative, elements may repeat.
+    /// `None` returns a single element instead of an array. A negative count allows duplicates.
     pub(super) count: Option<i64>,
     pub(super) in_pairs: bool,
 }
 
 impl DrawQuestion {
-    /// Reads `[count [keyword]]` behind the key.
+    /// Parses the `[count [keyword]]` arguments after the key.
     pub(super) fn parse(db: &Db<'_>, keyword: &str) -> Result<DrawQuestion, CommandError> {
         let Some(count) = db.args.get(2) else {
             return Ok(DrawQuestion { count: None, in_pairs: false });
@@ -40,7 +40,8 @@ impl DrawQuestion {
 }
 
 impl Db<'_> {
-    /// Draws positions among the `len` elements at the command's key. They can repeat if the count is negative.
+    /// Picks random indices among the `len` elements at the command's key. Indices may repeat if
+    /// the count is negative.
     pub(super) fn draw_places(
         &mut self,
         len: usize,
@@ -53,7 +54,7 @@ impl Db<'_> {
         }
         if count >= 0 {
             let count = usize::try_from(count).unwrap_or(usize::MAX).min(len);
-            // The places that were exchanged with others, as when cards are shuffled.
+            // A partial Fisher-Yates shuffle that only stores the swapped indices.
             let mut exchanged = BTreeMap::new();
             let place = |exchanged: &BTreeMap<usize, usize>, at| *exchanged.get(&at).unwrap_or(&at);
             return Ok((0..count)
@@ -66,7 +67,7 @@ impl Db<'_> {
                 .collect());
         }
         let count = count.unsigned_abs();
-        // The positions take eight bytes each.
+        // Each index takes eight bytes.
         self.check_elements(count, size_of::<u64>())?;
         let draws = self.server.draws();
         let drawn: Vec<usize> = (0..count).map(|_| draws.below(len as u32) as usize).collect();

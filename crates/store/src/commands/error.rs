@@ -36,7 +36,6 @@ impl CommandError {
     /// The key holds another data type.
     pub const WRONG_TYPE: CommandError =
         CommandError::fixed("WRONGTYPE Operation against a key holding the wrong kind of value");
-    /// The key does not exist.
     pub const NO_SUCH_KEY: CommandError = CommandError::fixed("ERR no such key");
     /// Source and destination are the same key.
     pub const SAME_OBJECT: CommandError =
@@ -50,20 +49,19 @@ impl CommandError {
         CommandError::fixed("NOREPLICAS Not enough good replicas to write.");
     /// The user name or the password is wrong.
     pub const BAD_PASSWORD: CommandError = CommandError::fixed(BAD_PASSWORD);
-    /// The client has not authenticated.
     pub const NOT_AUTHENTICATED: CommandError = CommandError::fixed(NOT_AUTHENTICATED);
     /// Only database 0 is modelled.
     pub const OTHER_DATABASE: CommandError =
         CommandError::fixed("ERR databases other than 0 are not modelled here");
-    /// The database index is out of range.
     pub const NO_SUCH_DATABASE: CommandError = CommandError::fixed("ERR DB index is out of range");
 
-    /// Creates an error from a constant text that includes the code.
+    /// Creates an error from a constant message that includes the error code.
     pub const fn fixed(text: &'static str) -> CommandError {
         CommandError(Cow::Borrowed(text))
     }
 
-    /// Creates an error from a text that includes the code. Line breaks become spaces, as a reply is one line.
+    /// Creates an error from a message that includes the error code. Line breaks are replaced with
+    /// spaces because an error reply is a single line.
     pub fn coded(text: impl fmt::Display) -> CommandError {
         let mut text = text.to_string();
         if text.bytes().any(|byte| matches!(byte, b'\r' | b'\n')) {
@@ -87,7 +85,7 @@ impl CommandError {
         CommandError::err(format_args!("wrong number of arguments for '{command}' command"))
     }
 
-    /// Returns the error of Redis 6.2 for an unknown subcommand or a wrong number of arguments (§9.0.1).
+    /// Returns Redis 6.2's error for an unknown subcommand or a wrong number of arguments (§9.0.1).
     pub fn subcommand(args: &[Vec<u8>]) -> CommandError {
         CommandError::err(format_args!(
             "Unknown subcommand or wrong number of arguments for '{}'. Try {} HELP.",
@@ -118,7 +116,7 @@ pub fn database(argument: &[u8]) -> Result<i32, CommandError> {
     i32::try_from(integer(argument)?).map_err(|_| CommandError::NOT_AN_INT)
 }
 
-/// The default of `databases`.
+/// The valid database indices with the default `databases` setting.
 const DATABASES: std::ops::Range<i32> = 0..16;
 
 /// Checks a database index, and returns true if it is 0, the only database that can hold keys here.

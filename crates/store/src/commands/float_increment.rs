@@ -7,7 +7,7 @@ use crate::text::long_double::{LongDouble, LongDoubleText};
 
 const NOT_FINITE: CommandError = CommandError::fixed("ERR increment would produce NaN or Infinity");
 
-/// A sum as text. There is none if any of it is infinite.
+/// Adds two long doubles and formats the result. Fails if an operand or the sum is infinite.
 fn sum(before: LongDoubleText, step: LongDoubleText) -> Result<String, CommandError> {
     let (LongDoubleText::Finite(before), LongDoubleText::Finite(step)) = (before, step) else {
         return Err(NOT_FINITE);
@@ -15,7 +15,7 @@ fn sum(before: LongDoubleText, step: LongDoubleText) -> Result<String, CommandEr
     before.plus(step).map(LongDouble::print).ok_or(NOT_FINITE)
 }
 
-/// INCRBYFLOAT key increment
+/// Implements `INCRBYFLOAT key increment`.
 pub fn incrbyfloat(db: &mut Db<'_>) -> CommandResult {
     let key = db.key(1);
     let before = match db.write(key) {
@@ -27,12 +27,12 @@ pub fn incrbyfloat(db: &mut Db<'_>) -> CommandResult {
     let after = sum(before, LongDouble::parse(db.word(2)).ok_or(CommandError::NOT_A_FLOAT)?)?;
     db.keys_mut().insert_string(key, after.as_bytes());
     db.touched(&key);
-    // Replicas need not add in the same way.
+    // Propagate as SET so that differences in float precision cannot make replicas diverge.
     db.propagate_instead([b"SET", key.bytes, after.as_bytes(), b"KEEPTTL"]);
     Ok(Reply::bulk(after))
 }
 
-/// HINCRBYFLOAT key field increment
+/// Implements `HINCRBYFLOAT key field increment`.
 pub fn hincrbyfloat(db: &mut Db<'_>) -> CommandResult {
     let (key, field) = (db.key(1), db.word(2));
     let step = LongDouble::parse(db.word(3)).ok_or(CommandError::NOT_A_FLOAT)?;

@@ -1,4 +1,4 @@
-//! Hashes.
+//! Hash commands.
 
 use crate::commands::draw::DrawQuestion;
 use crate::commands::{CommandError, CommandResult, Db};
@@ -24,7 +24,7 @@ pub(super) fn replace(
     Ok(())
 }
 
-/// Sets fields, in a new hash if there is none; returns how many are new.
+/// Sets fields, creating the hash if needed. Returns the number of new fields.
 pub(super) fn put(db: &mut Db<'_>, key: Key<'_>, pairs: &[Vec<u8>]) -> Result<usize, CommandError> {
     let hash = write_or_create(db, key)?;
     let new = pairs.chunks_exact(2).filter(|pair| hash.insert(&pair[0], &pair[1])).count();
@@ -39,18 +39,18 @@ fn put_all(db: &mut Db<'_>) -> Result<usize, CommandError> {
     put(db, db.key(1), &db.args[2..])
 }
 
-/// `HSET key field value [field value …]`
+/// Implements `HSET key field value [field value …]`.
 pub fn hset(db: &mut Db<'_>) -> CommandResult {
     Ok(Reply::Int(put_all(db)? as i64))
 }
 
-/// `HMSET key field value [field value …]`
+/// Implements `HMSET key field value [field value …]`.
 pub fn hmset(db: &mut Db<'_>) -> CommandResult {
     put_all(db)?;
     Ok(Reply::ok())
 }
 
-/// HSETNX key field value
+/// Implements `HSETNX key field value`.
 pub fn hsetnx(db: &mut Db<'_>) -> CommandResult {
     let (key, field) = (db.key(1), db.word(2));
     if write(db, key)?.is_some_and(|hash| hash.fields.contains_key(field)) {
@@ -60,7 +60,7 @@ pub fn hsetnx(db: &mut Db<'_>) -> CommandResult {
     Ok(Reply::Int(1))
 }
 
-/// HGET key field
+/// Implements `HGET key field`.
 pub fn hget(db: &mut Db<'_>) -> CommandResult {
     let (key, field) = (db.key(1), db.word(2));
     Ok(field_of(read(db, key)?, field))
@@ -70,7 +70,7 @@ fn field_of(hash: Option<&Hash>, field: &[u8]) -> Reply {
     hash.and_then(|hash| hash.fields.get(field)).map_or(Reply::Nil, Reply::bulk)
 }
 
-/// `HMGET key field [field …]`
+/// Implements `HMGET key field [field …]`.
 pub fn hmget(db: &mut Db<'_>) -> CommandResult {
     values(db, &db.args[2..])
 }
@@ -83,7 +83,7 @@ pub(super) fn values(db: &mut Db<'_>, fields: &[Vec<u8>]) -> CommandResult {
     Ok(Reply::Array(fields.iter().map(|field| field_of(hash, field)).collect()))
 }
 
-/// `HDEL key field [field …]`
+/// Implements `HDEL key field [field …]`.
 pub fn hdel(db: &mut Db<'_>) -> CommandResult {
     let (key, fields) = (db.key(1), &db.args[2..]);
     let Some(hash) = write(db, key)? else { return Ok(Reply::Int(0)) };
@@ -95,20 +95,19 @@ pub fn hdel(db: &mut Db<'_>) -> CommandResult {
     Ok(Reply::Int(deleted as i64))
 }
 
-/// HLEN key
 pub fn hlen(db: &mut Db<'_>) -> CommandResult {
     let key = db.key(1);
     Ok(Reply::Int(read(db, key)?.map_or(0, |hash| hash.fields.len()) as i64))
 }
 
-/// HSTRLEN key field
+/// Implements `HSTRLEN key field`.
 pub fn hstrlen(db: &mut Db<'_>) -> CommandResult {
     let (key, field) = (db.key(1), db.word(2));
     let value = read(db, key)?.and_then(|hash| hash.fields.get(field));
     Ok(Reply::Int(value.map_or(0, Vec::len) as i64))
 }
 
-/// HEXISTS key field
+/// Implements `HEXISTS key field`.
 pub fn hexists(db: &mut Db<'_>) -> CommandResult {
     let (key, field) = (db.key(1), db.word(2));
     let found = read(db, key)?.is_some_and(|hash| hash.fields.contains_key(field));
@@ -126,22 +125,19 @@ fn all(db: &mut Db<'_>, fields: bool, values: bool) -> CommandResult {
     Ok(if fields && values { Reply::Map(shown.collect()) } else { Reply::Array(shown.collect()) })
 }
 
-/// HKEYS key
 pub fn hkeys(db: &mut Db<'_>) -> CommandResult {
     all(db, true, false)
 }
 
-/// HVALS key
 pub fn hvals(db: &mut Db<'_>) -> CommandResult {
     all(db, false, true)
 }
 
-/// HGETALL key
 pub fn hgetall(db: &mut Db<'_>) -> CommandResult {
     all(db, true, true)
 }
 
-/// HINCRBY key field increment
+/// Implements `HINCRBY key field increment`.
 pub fn hincrby(db: &mut Db<'_>) -> CommandResult {
     let (key, field) = (db.key(1), db.word(2));
     let step = db.integer(3)?;
@@ -158,7 +154,7 @@ pub fn hincrby(db: &mut Db<'_>) -> CommandResult {
     Ok(Reply::Int(after))
 }
 
-/// `HRANDFIELD key [count [WITHVALUES]]`: a negative count may repeat fields.
+/// Implements `HRANDFIELD key [count [WITHVALUES]]`. A negative count allows duplicates.
 pub fn hrandfield(db: &mut Db<'_>) -> CommandResult {
     let key = db.key(1);
     let question = DrawQuestion::parse(db, "withvalues")?;

@@ -1,4 +1,4 @@
-//! PFADD, PFCOUNT and PFMERGE: counting different things, about.
+//! HyperLogLog commands: PFADD, PFCOUNT and PFMERGE.
 
 use crate::commands::string::{read, write};
 use crate::commands::{CommandError, CommandResult, Db};
@@ -16,7 +16,7 @@ fn parse(bytes: &[u8]) -> Result<HyperLogLog, CommandError> {
     })
 }
 
-/// `PFADD key [element …]`
+/// Implements `PFADD key [element …]`.
 pub fn pfadd(db: &mut Db<'_>) -> CommandResult {
     let (key, elements) = (db.key(1), &db.args[2..]);
     let found = write(db, key)?.map(|bytes| parse(bytes)).transpose()?;
@@ -33,7 +33,7 @@ pub fn pfadd(db: &mut Db<'_>) -> CommandResult {
     Ok(Reply::Int(i64::from(changes > 0)))
 }
 
-/// `PFCOUNT key [key …]`
+/// Implements `PFCOUNT key [key …]`.
 pub fn pfcount(db: &mut Db<'_>) -> CommandResult {
     let mut all = Vec::new();
     for key in &db.args[1..] {
@@ -50,7 +50,7 @@ pub fn pfcount(db: &mut Db<'_>) -> CommandResult {
         return Ok(Reply::Int(count as i64));
     }
     let count = one.count();
-    // The string of a replica changes with that of its master only.
+    // A replica only updates the cached cardinality when its master does.
     if !db.server.is_replica() || db.server.is_from_master() {
         one.remember(count);
         let key = db.key(1);
@@ -61,7 +61,7 @@ pub fn pfcount(db: &mut Db<'_>) -> CommandResult {
     Ok(Reply::Int(count as i64))
 }
 
-/// `PFMERGE destination [source …]`
+/// Implements `PFMERGE destination [source …]`.
 pub fn pfmerge(db: &mut Db<'_>) -> CommandResult {
     let key = db.key(1);
     let mut sum = HyperLogLog::default();
@@ -75,7 +75,7 @@ pub fn pfmerge(db: &mut Db<'_>) -> CommandResult {
     if all.iter().any(HyperLogLog::is_dense) {
         sum.make_dense();
     }
-    // One register after the other, so that the runs are those of a real server.
+    // Merge register by register so that the sparse encoding matches a real server's.
     let mut greatest = HyperLogLog::default();
     greatest.make_dense();
     all.iter().for_each(|one| greatest.merge(one));

@@ -1,4 +1,4 @@
-//! Keys whatever they hold: deleting, renaming, expiring, counting.
+//! Commands that work on keys of any type, such as DEL, RENAME and EXPIRE.
 
 use crate::commands::error::{self, CommandResult, text};
 use crate::commands::{CommandError, Db, TimeUnit};
@@ -13,7 +13,7 @@ use crate::time::Millis;
 /// Replicas receive a Unix time instead of a relative TTL.
 pub(super) const PROPAGATES_ABSOLUTE_TTL: Since = Since::redis(7, 0);
 
-/// `DEL key [key …]`; from outside, UNLINK looks the same.
+/// Implements DEL and UNLINK, which are indistinguishable to clients.
 pub fn del(db: &mut Db<'_>) -> CommandResult {
     let mut deleted = 0;
     for key in &db.args[1..] {
@@ -23,13 +23,13 @@ pub fn del(db: &mut Db<'_>) -> CommandResult {
     Ok(Reply::Int(deleted))
 }
 
-/// `EXISTS key [key …]` and `TOUCH key [key …]`
+/// Implements EXISTS and TOUCH.
 pub fn exists(db: &mut Db<'_>) -> CommandResult {
     let keys = &db.args[1..];
     Ok(Reply::Int(keys.iter().filter(|key| db.read(*key).is_some()).count() as i64))
 }
 
-/// KEYS pattern
+/// Implements `KEYS pattern`.
 pub fn keys(db: &mut Db<'_>) -> CommandResult {
     let pattern = db.word(1);
     let now = db.now;
@@ -43,7 +43,6 @@ pub fn keys(db: &mut Db<'_>) -> CommandResult {
     Ok(Reply::Array(matching.map(|(key, _)| Reply::bulk(key)).collect()))
 }
 
-/// RANDOMKEY
 pub fn randomkey(db: &mut Db<'_>) -> CommandResult {
     /// A replica that holds only expired keys gives up after this many attempts.
     const DRAWS: u32 = 100;
@@ -70,7 +69,6 @@ pub fn randomkey(db: &mut Db<'_>) -> CommandResult {
     Ok(Reply::Nil)
 }
 
-/// DBSIZE
 pub fn dbsize(db: &mut Db<'_>) -> CommandResult {
     Ok(Reply::Int(count_seen(db) as i64))
 }
@@ -85,13 +83,13 @@ fn count_seen(db: &Db<'_>) -> usize {
 /// The conditions under which the EXPIRE commands change a TTL.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct ExpireOptions {
-    /// NX: it has none.
+    /// NX: only if there is no TTL.
     absent: bool,
-    /// XX: it has one.
+    /// XX: only if there is a TTL.
     present: bool,
-    /// GT: the new one is later. None is later than all.
+    /// GT: only if the new expiry is later. A missing TTL counts as infinite.
     later: bool,
-    /// LT: the new one is earlier.
+    /// LT: only if the new expiry is earlier.
     earlier: bool,
 }
 
@@ -131,7 +129,7 @@ impl ExpireOptions {
     }
 }
 
-/// `EXPIRE|PEXPIRE|EXPIREAT|PEXPIREAT key time [NX|XX|GT|LT]`
+/// Implements `EXPIRE|PEXPIRE|EXPIREAT|PEXPIREAT key time [NX|XX|GT|LT]`.
 pub fn expire(db: &mut Db<'_>, unit: TimeUnit) -> CommandResult {
     let key = db.word(1);
     let time = db.integer(2)?;
@@ -159,7 +157,8 @@ pub fn expire(db: &mut Db<'_>, unit: TimeUnit) -> CommandResult {
     Ok(Reply::Int(1))
 }
 
-/// `TTL|PTTL|EXPIRETIME|PEXPIRETIME key`: -2 if the key does not exist, and -1 if it does not expire.
+/// Implements TTL, PTTL, EXPIRETIME and PEXPIRETIME. Replies -2 if the key does not exist and -1 if
+/// it has no TTL.
 pub fn ttl(db: &mut Db<'_>, unit: TimeUnit) -> CommandResult {
     let key = db.word(1);
     if db.read(key).is_none() {
@@ -177,7 +176,6 @@ pub fn ttl(db: &mut Db<'_>, unit: TimeUnit) -> CommandResult {
     }))
 }
 
-/// PERSIST key
 pub fn persist(db: &mut Db<'_>) -> CommandResult {
     let key = db.word(1);
     let persisted = db.exists(key) && db.keys_mut().set_expiry(key, None).is_some();
@@ -187,24 +185,24 @@ pub fn persist(db: &mut Db<'_>) -> CommandResult {
     Ok(Reply::Int(i64::from(persisted)))
 }
 
-/// TYPE key
 pub fn type_of(db: &mut Db<'_>) -> CommandResult {
     let key = db.word(1);
     Ok(Reply::Status(db.read(key).map_or("none", Value::type_name).to_owned()))
 }
 
-/// RENAME key newkey
+/// Implements `RENAME key newkey`.
 pub fn rename(db: &mut Db<'_>) -> CommandResult {
     rename_to(db, true)?;
     Ok(Reply::ok())
 }
 
-/// RENAMENX key newkey
+/// Implements `RENAMENX key newkey`.
 pub fn renamenx(db: &mut Db<'_>) -> CommandResult {
     Ok(Reply::Int(i64::from(rename_to(db, false)?)))
 }
 
-/// Renames a key, over another if `overwrite`; says whether it did.
+/// Renames a key and returns true on success. An existing destination is only replaced if
+/// `overwrite` is set.
 fn rename_to(db: &mut Db<'_>, overwrite: bool) -> Result<bool, CommandError> {
     let (from, to) = (db.word(1), db.word(2));
     if !db.exists(from) {
@@ -222,7 +220,7 @@ fn rename_to(db: &mut Db<'_>, overwrite: bool) -> Result<bool, CommandError> {
     Ok(true)
 }
 
-/// `COPY source destination [DB 0] [REPLACE]`
+/// Implements `COPY source destination [DB 0] [REPLACE]`.
 pub fn copy(db: &mut Db<'_>) -> CommandResult {
     let (from, to) = (db.word(1), db.word(2));
     let mut replace = false;
@@ -263,7 +261,7 @@ pub fn copy(db: &mut Db<'_>) -> CommandResult {
     Ok(Reply::Int(1))
 }
 
-/// OBJECT ENCODING|FREQ|IDLETIME|REFCOUNT key
+/// Implements `OBJECT ENCODING|FREQ|IDLETIME|REFCOUNT key`.
 pub fn object(db: &mut Db<'_>) -> CommandResult {
     if db.args.len() == 2 && db.is(1, "help") {
         return Ok(db.server.help());
@@ -274,7 +272,7 @@ pub fn object(db: &mut Db<'_>) -> CommandResult {
     }
     let key = db.word(2);
     let release = db.release;
-    // It does not count as a lookup.
+    // OBJECT does not count as a keyspace hit or miss.
     let expired = db.expire_if_needed(key);
     let Some(entry) = db.keys().get(key).filter(|_| !expired) else { return Ok(Reply::Nil) };
     match text(db.word(1)).to_ascii_lowercase().as_str() {
@@ -289,7 +287,8 @@ pub fn object(db: &mut Db<'_>) -> CommandResult {
     }
 }
 
-/// Small numbers are shared by all keys that hold them and by the server itself.
+/// Returns the OBJECT REFCOUNT of a value. Small integers are shared objects, which report
+/// `i32::MAX`.
 pub fn references(entry: &StoredValue) -> i64 {
     const SHARED: std::ops::Range<i64> = 0..10_000;
     let Value::String(bytes) = &entry.value else { return 1 };

@@ -1,21 +1,20 @@
-//! LCS and STRALGO LCS: the longest text that two strings have in common, with gaps.
+//! LCS and STRALGO LCS, which compute the longest common subsequence of two strings.
 
 use crate::commands::string::MAX_BYTES;
 use crate::commands::{CommandError, CommandResult, Db};
 use crate::keys::keyspace::Value;
 use crate::resp3::Reply;
 
-/// What is wanted of the common text.
 #[derive(Debug, Clone, Copy, Default)]
 struct LcsOptions {
     only_length: bool,
-    /// Where its pieces are.
+    /// The IDX option: reply with the match positions.
     only_places: bool,
     with_lengths: bool,
     least_length: i64,
 }
 
-/// A piece of both strings: where it begins in each, and its length.
+/// A contiguous match, with its start offset in each string.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct CommonPiece {
     first: usize,
@@ -24,7 +23,7 @@ struct CommonPiece {
 }
 
 impl LcsOptions {
-    /// Takes an option; says how many words it has, if it is one.
+    /// Parses one option and returns the number of arguments consumed.
     fn take(&mut self, db: &Db<'_>, at: usize) -> Result<usize, CommandError> {
         match db.word(at).to_ascii_lowercase().as_slice() {
             b"len" => self.only_length = true,
@@ -52,7 +51,7 @@ impl LcsOptions {
             ));
         }
         db.server.check_buffer(table * size_of::<u32>() as u64)?;
-        // Filling the table is work for which a script has to pay.
+        // Charge the cost of filling the table to the calling script's budget.
         db.server.note_work(table * 32);
         let pieces = pieces(first, second);
         let len = Reply::Int(pieces.iter().map(|piece| piece.len).sum::<usize>() as i64);
@@ -78,10 +77,10 @@ impl LcsOptions {
     }
 }
 
-/// The pieces of the common text, the last one first.
+/// Returns the contiguous matches that make up the LCS, last one first.
 fn pieces(first: &[u8], second: &[u8]) -> Vec<CommonPiece> {
     let width = second.len() + 1;
-    // The length of the text that the beginnings of both strings have in common.
+    // The dynamic programming table of LCS lengths for every pair of prefixes.
     let mut lengths = vec![0_u32; (first.len() + 1) * width];
     for (row, one) in first.iter().enumerate() {
         for (column, other) in second.iter().enumerate() {
@@ -111,7 +110,7 @@ fn pieces(first: &[u8], second: &[u8]) -> Vec<CommonPiece> {
     pieces
 }
 
-/// The string of a key; an empty one if it is not there.
+/// Returns the string at a key, treating a missing key as empty.
 fn string(db: &mut Db<'_>, at: usize) -> Result<Vec<u8>, CommandError> {
     match db.read(db.word(at)) {
         None => Ok(Vec::new()),
@@ -120,7 +119,7 @@ fn string(db: &mut Db<'_>, at: usize) -> Result<Vec<u8>, CommandError> {
     }
 }
 
-/// `LCS key key [LEN] [IDX] [MINMATCHLEN length] [WITHMATCHLEN]`
+/// Implements `LCS key key [LEN] [IDX] [MINMATCHLEN length] [WITHMATCHLEN]`.
 pub fn lcs(db: &mut Db<'_>) -> CommandResult {
     let (first, second) = (string(db, 1)?, string(db, 2)?);
     let (mut options, mut at) = (LcsOptions::default(), 3);
@@ -130,7 +129,7 @@ pub fn lcs(db: &mut Db<'_>) -> CommandResult {
     options.answer(db, &first, &second)
 }
 
-/// `STRALGO LCS KEYS key key|STRINGS text text [option …]`, the name of LCS before Redis 7
+/// Implements STRALGO LCS, which Redis 7 replaced with LCS.
 pub fn stralgo(db: &mut Db<'_>) -> CommandResult {
     if !db.is(1, "lcs") {
         return Err(CommandError::SYNTAX);

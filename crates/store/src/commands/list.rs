@@ -1,4 +1,4 @@
-//! Lists.
+//! List commands.
 
 use crate::commands::error::{self, CommandResult, integer};
 use crate::commands::{CommandError, Db};
@@ -6,12 +6,10 @@ use crate::keys::keyspace::{Key, Value};
 pub(super) use crate::keys::list::List;
 use crate::resp3::Reply;
 
-/// An end of a list.
+/// The LEFT (head) or RIGHT (tail) end of a list.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ListEnd {
-    /// LEFT
     Head,
-    /// RIGHT
     Tail,
 }
 
@@ -26,7 +24,7 @@ impl ListEnd {
         }
     }
 
-    /// The command that pops from it.
+    /// Returns the name of the command that pops from this end.
     pub(super) fn pop_word(self) -> &'static str {
         match self {
             ListEnd::Head => "LPOP",
@@ -34,7 +32,7 @@ impl ListEnd {
         }
     }
 
-    /// The word for it.
+    /// Returns the LMOVE keyword for this end.
     pub(super) fn word(self) -> &'static str {
         match self {
             ListEnd::Head => "LEFT",
@@ -59,14 +57,14 @@ impl ListEnd {
 
 accessors!(List, List);
 
-/// Counts `changes` to a list, and deletes its key if nothing is left of it.
+/// Records `changes` to a list, and deletes the key if the list is now empty.
 pub(super) fn changed<'k>(db: &mut Db<'_>, key: impl Into<Key<'k>>, changes: usize) {
     let key = key.into();
     db.remove_if_empty(key);
     db.server.touch(&key, changes);
 }
 
-/// `LPUSH|RPUSH key element [element …]`
+/// Implements `LPUSH|RPUSH key element [element …]`.
 pub fn push(db: &mut Db<'_>, end: ListEnd) -> CommandResult {
     let key = db.key(1);
     let elements = &db.args[2..];
@@ -79,12 +77,12 @@ pub fn push(db: &mut Db<'_>, end: ListEnd) -> CommandResult {
     Ok(Reply::Int(len as i64))
 }
 
-/// `LPUSHX|RPUSHX key element [element …]`
+/// Implements `LPUSHX|RPUSHX key element [element …]`.
 pub fn push_existing(db: &mut Db<'_>, end: ListEnd) -> CommandResult {
     if write(db, db.key(1))?.is_none() { Ok(Reply::Int(0)) } else { push(db, end) }
 }
 
-/// LINSERT key BEFORE|AFTER pivot element
+/// Implements `LINSERT key BEFORE|AFTER pivot element`.
 pub fn linsert(db: &mut Db<'_>) -> CommandResult {
     let after = match (db.is(2, "after"), db.is(2, "before")) {
         (false, false) => return Err(CommandError::SYNTAX),
@@ -99,19 +97,18 @@ pub fn linsert(db: &mut Db<'_>) -> CommandResult {
     Ok(Reply::Int(len as i64))
 }
 
-/// LLEN key
 pub fn llen(db: &mut Db<'_>) -> CommandResult {
     let key = db.key(1);
     Ok(Reply::Int(read(db, key)?.map_or(0, List::len) as i64))
 }
 
-/// The place that an index means; negative ones count from the tail.
+/// Resolves an index, counting negative values from the tail. Returns `None` if it is out of range.
 fn place(index: i64, len: usize) -> Option<usize> {
     let index = if index < 0 { index + len as i64 } else { index };
     usize::try_from(index).ok().filter(|&index| index < len)
 }
 
-/// The places from `start` to `end`, both included; negative ones count from the tail.
+/// Resolves an inclusive index range, counting negative values from the tail.
 pub(super) fn places(start: i64, end: i64, len: usize) -> std::ops::Range<usize> {
     let from_tail = |index: i64| if index < 0 { index.saturating_add(len as i64) } else { index };
     let start = from_tail(start).max(0);
@@ -119,7 +116,7 @@ pub(super) fn places(start: i64, end: i64, len: usize) -> std::ops::Range<usize>
     if start > end { 0..0 } else { start as usize..end as usize + 1 }
 }
 
-/// LINDEX key index
+/// Implements `LINDEX key index`.
 pub fn lindex(db: &mut Db<'_>) -> CommandResult {
     let (key, index) = (db.key(1), db.word(2));
     let Some(list) = read(db, key)? else { return Ok(Reply::Nil) };
@@ -127,7 +124,7 @@ pub fn lindex(db: &mut Db<'_>) -> CommandResult {
     Ok(at.and_then(|at| list.get(at)).map_or(Reply::Nil, Reply::bulk))
 }
 
-/// LSET key index element
+/// Implements `LSET key index element`.
 pub fn lset(db: &mut Db<'_>) -> CommandResult {
     let (key, index, element) = (db.key(1), db.word(2), db.word(3));
     let list = write(db, key)?.ok_or(CommandError::NO_SUCH_KEY)?;
@@ -138,7 +135,7 @@ pub fn lset(db: &mut Db<'_>) -> CommandResult {
     Ok(Reply::ok())
 }
 
-/// `LPOP|RPOP key [count]`
+/// Implements `LPOP|RPOP key [count]`.
 pub fn pop(db: &mut Db<'_>, end: ListEnd) -> CommandResult {
     let key = db.key(1);
     let count = match db.args {
@@ -159,7 +156,7 @@ pub fn pop(db: &mut Db<'_>, end: ListEnd) -> CommandResult {
     })
 }
 
-/// LRANGE key start stop
+/// Implements `LRANGE key start stop`.
 pub fn lrange(db: &mut Db<'_>) -> CommandResult {
     let key = db.key(1);
     let (start, end) = (db.integer(2)?, db.integer(3)?);
@@ -168,7 +165,7 @@ pub fn lrange(db: &mut Db<'_>) -> CommandResult {
     Ok(Reply::Array(list.range(range).map(Reply::bulk).collect()))
 }
 
-/// LTRIM key start stop
+/// Implements `LTRIM key start stop`.
 pub fn ltrim(db: &mut Db<'_>) -> CommandResult {
     let key = db.key(1);
     let (start, end) = (db.integer(2)?, db.integer(3)?);
@@ -180,7 +177,6 @@ pub fn ltrim(db: &mut Db<'_>) -> CommandResult {
     Ok(Reply::ok())
 }
 
-/// The options of LPOS.
 struct LposOptions {
     rank: i64,
     count: Option<usize>,
@@ -222,7 +218,7 @@ fn search(db: &Db<'_>) -> Result<LposOptions, CommandError> {
     Ok(search)
 }
 
-/// `LPOS key element [RANK rank] [COUNT count] [MAXLEN length]`
+/// Implements `LPOS key element [RANK rank] [COUNT count] [MAXLEN length]`.
 pub fn lpos(db: &mut Db<'_>) -> CommandResult {
     let search = search(db)?;
     let (key, element) = (db.key(1), db.word(2));
@@ -248,7 +244,7 @@ pub fn lpos(db: &mut Db<'_>) -> CommandResult {
     })
 }
 
-/// LREM key count element
+/// Implements `LREM key count element`.
 pub fn lrem(db: &mut Db<'_>) -> CommandResult {
     let (key, element) = (db.key(1), db.word(3));
     let count = db.integer(2)?;
@@ -269,7 +265,7 @@ pub fn lrem(db: &mut Db<'_>) -> CommandResult {
     Ok(Reply::Int(doomed.len() as i64))
 }
 
-/// `RPOPLPUSH source destination`, and the common part of LMOVE and BLMOVE
+/// Implements RPOPLPUSH, and the part shared by LMOVE and BLMOVE.
 pub fn move_element(db: &mut Db<'_>, from: ListEnd, to: ListEnd) -> CommandResult {
     let (source, target) = (db.key(1), db.key(2));
     if write(db, source)?.is_none() {
@@ -285,7 +281,7 @@ pub fn move_element(db: &mut Db<'_>, from: ListEnd, to: ListEnd) -> CommandResul
     Ok(Reply::Bulk(element))
 }
 
-/// LMOVE source destination LEFT|RIGHT LEFT|RIGHT
+/// Implements `LMOVE source destination LEFT|RIGHT LEFT|RIGHT`.
 pub fn lmove(db: &mut Db<'_>) -> CommandResult {
     let (from, to) = (ListEnd::parse(db.word(3))?, ListEnd::parse(db.word(4))?);
     move_element(db, from, to)

@@ -8,7 +8,7 @@ use crate::resp::{Args, args};
 use crate::resp3::Reply;
 use crate::time::Millis;
 
-/// Pops from a list that is not empty. Returns the reply and the command for the replicas.
+/// Pops from a non-empty list. Returns the reply and the command to propagate.
 fn pop(list: &mut List, key: &[u8], popping: &Popping) -> (Reply, Args) {
     let mut words = args([popping.from.pop_word().as_bytes(), key]);
     let popped = match popping.count.map(|count| count.min(list.len())) {
@@ -43,7 +43,7 @@ fn pop_or_block(db: &mut Db<'_>, popping: Popping) -> BlockingResult {
     })
 }
 
-/// `BLPOP|BRPOP key [key …] timeout`
+/// Implements `BLPOP|BRPOP key [key …] timeout`.
 pub fn pop_one_or_block(db: &mut Db<'_>, from: ListEnd) -> BlockingResult {
     let last = db.args.len() - 1;
     let (until, keys) = (db.deadline_in_seconds(last)?, db.args[1..last].to_vec());
@@ -55,19 +55,19 @@ fn multi_pop(db: &Db<'_>, first: usize, until: Option<Millis>) -> Result<Popping
     Ok(Popping { until, keys, from, target: None, count: Some(count) })
 }
 
-/// `LMPOP numkeys key [key …] LEFT|RIGHT [COUNT count]`
+/// Implements `LMPOP numkeys key [key …] LEFT|RIGHT [COUNT count]`.
 pub fn lmpop(db: &mut Db<'_>) -> CommandResult {
     let popping = multi_pop(db, 1, None)?;
     Ok(pop_first(db, &popping)?.unwrap_or(Reply::NilArray))
 }
 
-/// `BLMPOP timeout numkeys key [key …] LEFT|RIGHT [COUNT count]`
+/// Implements `BLMPOP timeout numkeys key [key …] LEFT|RIGHT [COUNT count]`.
 pub fn blmpop(db: &mut Db<'_>) -> BlockingResult {
     let popping = multi_pop(db, 2, db.deadline_in_seconds(1)?)?;
     pop_or_block(db, popping)
 }
 
-/// `BRPOPLPUSH source destination timeout`, and the common part of BLMOVE
+/// Implements BRPOPLPUSH and the core of BLMOVE.
 pub fn move_or_block(db: &mut Db<'_>, from: ListEnd, to: ListEnd) -> BlockingResult {
     let until = db.deadline_in_seconds(db.args.len() - 1)?;
     let (source, target) = (db.word(1), db.word(2));
@@ -94,7 +94,7 @@ fn propagate_move(db: &mut Db<'_>, source: &[u8], target: &[u8], from: ListEnd, 
     }
 }
 
-/// `BLMOVE source destination LEFT|RIGHT LEFT|RIGHT timeout`
+/// Implements `BLMOVE source destination LEFT|RIGHT LEFT|RIGHT timeout`.
 pub fn blmove(db: &mut Db<'_>) -> BlockingResult {
     move_or_block(db, ListEnd::parse(db.word(3))?, ListEnd::parse(db.word(4))?)
 }

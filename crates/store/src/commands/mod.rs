@@ -1,10 +1,10 @@
-//! The commands of the data types.
+//! Commands for the Redis data types.
 //!
-//! A handler gets a [`Db`]: its arguments, the keyspace, and the few services that it needs from the [`DbHost`]. The
-//! server has already checked arity, permissions and the slot of the keys.
+//! Each handler takes a [`Db`], which provides the arguments, the keyspace and the services of the
+//! [`DbHost`]. The server has already checked arity, permissions and key slots.
 
-/// Defines `read`, `write` and `write_or_create` for a data type: they return the value of a key, or WRONGTYPE for
-/// another type.
+/// Defines `read`, `write` and `write_or_create` for a data type. They return the key's value, or
+/// WRONGTYPE if it has another type.
 macro_rules! accessors {
     ($variant:ident, $type:ty) => {
         pub(super) fn read<'d>(
@@ -68,11 +68,9 @@ pub use db::{Db, DbHost};
 pub use error::{CommandError, CommandResult};
 pub use time_unit::TimeUnit;
 
-/// The order in which a command goes through a sorted set or a stream.
+/// The iteration order over a sorted set or a stream.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Direction {
-    /// Ascending.
     Forward,
-    /// Descending.
     Reverse,
 }

@@ -1,8 +1,7 @@
-//! SCAN and its like.
+//! SCAN, SSCAN, HSCAN and ZSCAN.
 //!
-//! The cursor of Redis is a position in a hash table; here it is a position in the order of keys. It is
-//! the number of keys that were passed, so a key that is added or deleted before it may be seen twice
-//! or not at all, while Redis only ever repeats.
+//! In Redis the cursor is a hash table bucket. Here it is an index into the ordered keys, so adding
+//! or deleting an earlier key can repeat or skip a key. Redis may repeat keys but never skips them.
 
 use crate::commands::error::{CommandResult, integer};
 use crate::commands::sorted_set::printed;
@@ -13,7 +12,6 @@ use crate::resp3::Reply;
 use crate::slot::Slot;
 use crate::text::glob;
 
-/// The options of SCAN and its like.
 struct ScanOptions<'a> {
     count: usize,
     pattern: Option<&'a [u8]>,
@@ -48,7 +46,7 @@ impl ScanOptions<'_> {
     }
 }
 
-/// A cursor; a negative one wraps around, as C reads it.
+/// Parses a cursor. Negative values wrap around, as with `strtoul`.
 fn cursor(word: &[u8]) -> Result<usize, CommandError> {
     let invalid = CommandError::fixed("ERR invalid cursor");
     let (digits, negative) = match word.strip_prefix(b"-") {
@@ -64,7 +62,7 @@ fn page(cursor: usize, elements: Vec<Reply>) -> Reply {
     Reply::Array(vec![Reply::bulk(cursor.to_string()), Reply::Array(elements)])
 }
 
-/// `SCAN cursor [MATCH pattern] [COUNT count] [TYPE type]`
+/// Implements `SCAN cursor [MATCH pattern] [COUNT count] [TYPE type]`.
 pub fn scan(db: &mut Db<'_>) -> CommandResult {
     let cursor = cursor(db.word(1))?;
     let options = options(&db.args[2..], true)?;
@@ -83,7 +81,7 @@ pub fn scan(db: &mut Db<'_>) -> CommandResult {
     Ok(page(if next < keys.len() { next } else { 0 }, seen))
 }
 
-/// `SSCAN key cursor [MATCH pattern] [COUNT count]`
+/// Implements `SSCAN key cursor [MATCH pattern] [COUNT count]`.
 pub fn sscan(db: &mut Db<'_>) -> CommandResult {
     let cursor = cursor(db.word(2))?;
     let Some(value) = db.read(&db.args[1]) else { return Ok(page(0, Vec::new())) };
@@ -95,7 +93,7 @@ pub fn sscan(db: &mut Db<'_>) -> CommandResult {
     Ok(page(next, seen.map(Reply::bulk).collect()))
 }
 
-/// `HSCAN key cursor [MATCH pattern] [COUNT count]`
+/// Implements `HSCAN key cursor [MATCH pattern] [COUNT count]`.
 pub fn hscan(db: &mut Db<'_>) -> CommandResult {
     let cursor = cursor(db.word(2))?;
     let args = db.args;
@@ -110,7 +108,7 @@ pub fn hscan(db: &mut Db<'_>) -> CommandResult {
     Ok(page(next, seen.collect()))
 }
 
-/// `ZSCAN key cursor [MATCH pattern] [COUNT count]`
+/// Implements `ZSCAN key cursor [MATCH pattern] [COUNT count]`.
 pub fn zscan(db: &mut Db<'_>) -> CommandResult {
     let cursor = cursor(db.word(2))?;
     let (args, release) = (db.args, db.release);
@@ -124,7 +122,8 @@ pub fn zscan(db: &mut Db<'_>) -> CommandResult {
     Ok(page(next, seen.collect()))
 }
 
-/// Which elements one call shows, and the next cursor. Small encodings are shown whole.
+/// Returns the next cursor and the range of elements for this call. Compact encodings are returned
+/// in a single call.
 fn window(cursor: usize, count: usize, len: usize, whole: bool) -> (usize, std::ops::Range<usize>) {
     if whole {
         return (0, 0..len);

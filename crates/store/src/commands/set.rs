@@ -1,4 +1,4 @@
-//! Sets.
+//! Set commands.
 
 use std::collections::BTreeSet;
 
@@ -10,7 +10,7 @@ use crate::resp3::Reply;
 
 accessors!(Set, Set);
 
-/// `SADD key member [member …]`
+/// Implements `SADD key member [member …]`.
 pub fn sadd(db: &mut Db<'_>) -> CommandResult {
     let (key, members) = (db.key(1), &db.args[2..]);
     let set = write_or_create(db, key)?;
@@ -19,7 +19,7 @@ pub fn sadd(db: &mut Db<'_>) -> CommandResult {
     Ok(Reply::Int(added as i64))
 }
 
-/// `SREM key member [member …]`
+/// Implements `SREM key member [member …]`.
 pub fn srem(db: &mut Db<'_>) -> CommandResult {
     let (key, members) = (db.key(1), &db.args[2..]);
     let set = write(db, key)?;
@@ -28,7 +28,7 @@ pub fn srem(db: &mut Db<'_>) -> CommandResult {
     Ok(Reply::Int(removed as i64))
 }
 
-/// SMOVE source destination member
+/// Implements `SMOVE source destination member`.
 pub fn smove(db: &mut Db<'_>) -> CommandResult {
     let (source, target, member) = (db.key(1), db.key(2), db.word(3));
     if !db.exists(source) {
@@ -48,13 +48,13 @@ pub fn smove(db: &mut Db<'_>) -> CommandResult {
     Ok(Reply::Int(1))
 }
 
-/// SISMEMBER key member
+/// Implements `SISMEMBER key member`.
 pub fn sismember(db: &mut Db<'_>) -> CommandResult {
     let (key, member) = (db.key(1), db.word(2));
     Ok(Reply::Int(i64::from(read(db, key)?.is_some_and(|set| set.contains(member)))))
 }
 
-/// `SMISMEMBER key member [member …]`
+/// Implements `SMISMEMBER key member [member …]`.
 pub fn smismember(db: &mut Db<'_>) -> CommandResult {
     let (key, members) = (db.key(1), &db.args[2..]);
     let set = read(db, key)?;
@@ -62,13 +62,11 @@ pub fn smismember(db: &mut Db<'_>) -> CommandResult {
     Ok(Reply::Array(members.iter().map(|member| Reply::Int(i64::from(found(member)))).collect()))
 }
 
-/// SCARD key
 pub fn scard(db: &mut Db<'_>) -> CommandResult {
     let key = db.key(1);
     Ok(Reply::Int(read(db, key)?.map_or(0, Set::len) as i64))
 }
 
-/// SMEMBERS key
 pub fn smembers(db: &mut Db<'_>) -> CommandResult {
     let key = db.key(1);
     Ok(Reply::Set(bulks(read(db, key)?.map(Set::members).unwrap_or_default())))
@@ -78,7 +76,7 @@ fn bulks(members: impl IntoIterator<Item = Vec<u8>>) -> Vec<Reply> {
     members.into_iter().map(Reply::Bulk).collect()
 }
 
-/// Draws different members.
+/// Picks up to `count` distinct members at random.
 fn draw(db: &mut Db<'_>, mut members: Vec<Vec<u8>>, count: usize) -> Vec<Vec<u8>> {
     let count = count.min(members.len());
     for at in 0..count {
@@ -90,7 +88,7 @@ fn draw(db: &mut Db<'_>, mut members: Vec<Vec<u8>>, count: usize) -> Vec<Vec<u8>
     members
 }
 
-/// `SPOP key [count]`
+/// Implements `SPOP key [count]`.
 pub fn spop(db: &mut Db<'_>) -> CommandResult {
     let key = db.key(1);
     let count = match db.args {
@@ -119,7 +117,7 @@ pub fn spop(db: &mut Db<'_>) -> CommandResult {
     })
 }
 
-/// `SRANDMEMBER key [count]`: a negative count may repeat members.
+/// Implements `SRANDMEMBER key [count]`. A negative count allows duplicates.
 pub fn srandmember(db: &mut Db<'_>) -> CommandResult {
     let key = db.key(1);
     let count = match db.args {
@@ -132,7 +130,7 @@ pub fn srandmember(db: &mut Db<'_>) -> CommandResult {
         None => draw(db, members, 1).pop().map_or(Reply::Nil, Reply::Bulk),
         Some(count @ 0..) => Reply::Array(bulks(draw(db, members, count as usize))),
         Some(_) if members.is_empty() => Reply::Array(Vec::new()),
-        // The length of the reply would be negative.
+        // Negating this count overflows, which trips an assertion in Redis.
         Some(i64::MIN) => {
             db.server.fail_assertion("length >= 0", "networking.c:739");
             Reply::Nil
@@ -148,24 +146,22 @@ pub fn srandmember(db: &mut Db<'_>) -> CommandResult {
     })
 }
 
-/// How sets or sorted sets are combined.
+/// A set operation on sets or sorted sets.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Combination {
-    /// The members of all sets.
     Intersection,
-    /// The members of any set.
     Union,
-    /// The members of the first set that no other has.
+    /// The members of the first set that are in none of the others.
     Difference,
 }
 
-/// Puts the sets of several keys together. The result is in the order of a set.
+/// Applies a set operation to the sets stored at `keys`.
 fn combine(db: &mut Db<'_>, keys: &[Vec<u8>], operation: Combination) -> Result<Set, CommandError> {
     let mut result: Option<BTreeSet<Vec<u8>>> = None;
     for key in keys {
         let set = read(db, key.into())?;
         if set.is_none() && operation == Combination::Intersection {
-            // Redis does not look at the keys behind.
+            // Like Redis, return early without type-checking the remaining keys.
             return Ok(Set::default());
         }
         let members: BTreeSet<Vec<u8>> =
@@ -184,19 +180,19 @@ fn combine(db: &mut Db<'_>, keys: &[Vec<u8>], operation: Combination) -> Result<
     Ok(set)
 }
 
-/// `SINTER|SUNION|SDIFF key [key …]`
+/// Implements `SINTER|SUNION|SDIFF key [key …]`.
 pub fn combine_and_reply(db: &mut Db<'_>, operation: Combination) -> CommandResult {
     Ok(Reply::Set(bulks(combine(db, &db.args[1..], operation)?.members())))
 }
 
-/// `SINTERSTORE|SUNIONSTORE|SDIFFSTORE destination key [key …]`
+/// Implements `SINTERSTORE|SUNIONSTORE|SDIFFSTORE destination key [key …]`.
 pub fn combine_and_store(db: &mut Db<'_>, operation: Combination) -> CommandResult {
     let target = db.key(1);
     let set = combine(db, &db.args[2..], operation)?;
     db.store(target, set.len(), Value::Set(set))
 }
 
-/// `SINTERCARD numkeys key [key …] [LIMIT limit]`
+/// Implements `SINTERCARD numkeys key [key …] [LIMIT limit]`.
 pub fn sintercard(db: &mut Db<'_>) -> CommandResult {
     let keys = error::counted(db.word(1))?;
     let end = keys.checked_add(2).filter(|&end| end <= db.args.len());

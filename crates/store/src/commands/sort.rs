@@ -1,4 +1,4 @@
-//! SORT: the elements of a list, a set or a sorted set, by themselves or by what other keys say of them.
+//! SORT and SORT_RO.
 
 use std::cmp::Ordering;
 use std::ops::Range;
@@ -13,24 +13,23 @@ use crate::text::float;
 
 const ALLOWS_SAME_SLOT_PATTERNS: Since = Since::redis(7, 4).and_valkey(7, 2);
 
-/// What SORT was asked.
 #[derive(Debug, Default)]
 struct SortQuestion<'a> {
     descending: bool,
-    /// By bytes, not by number.
+    /// Compare lexicographically instead of numerically.
     alpha: bool,
-    /// How many elements are left out, and how many are shown at most; all if that is negative.
+    /// The LIMIT offset and count. A negative count means no limit.
     limit: Option<(i64, i64)>,
     by: Option<&'a [u8]>,
     get: Vec<&'a [u8]>,
     target: Option<&'a [u8]>,
 }
 
-/// What an element is compared by.
+/// The sort key of an element.
 #[derive(Debug, Clone, PartialEq, PartialOrd)]
 enum SortWeight {
     Number(f64),
-    /// Nothing comes before everything.
+    /// A missing value sorts first.
     Text(Option<Vec<u8>>),
 }
 
@@ -72,12 +71,12 @@ impl<'a> SortQuestion<'a> {
         Ok(question)
     }
 
-    /// Whether the elements stay in their order: a pattern without a star says the same of all.
+    /// Returns true if sorting is skipped, which is the case for a BY pattern without `*`.
     fn keeps_order(&self) -> bool {
         self.by.is_some_and(|pattern| !pattern.contains(&b'*'))
     }
 
-    /// Which elements of so many are wanted.
+    /// Returns the range that LIMIT selects from `len` elements.
     fn places(&self, len: usize) -> Range<usize> {
         let Some((skip, count)) = self.limit else { return 0..len };
         let start = usize::try_from(skip).unwrap_or(0).min(len);
@@ -86,7 +85,8 @@ impl<'a> SortQuestion<'a> {
     }
 }
 
-/// In a cluster, the keys of a pattern may be elsewhere. Later releases see whether they are not.
+/// Rejects BY and GET patterns in cluster mode. Later releases allow patterns that always hash to
+/// the sorted key's slot.
 fn check_slot(db: &Db<'_>, option: &str, pattern: &[u8]) -> Result<(), CommandError> {
     if !db.server.is_sharded() {
         return Ok(());
@@ -105,7 +105,7 @@ fn check_slot(db: &Db<'_>, option: &str, pattern: &[u8]) -> Result<(), CommandEr
     )))
 }
 
-/// The slot of all keys of a pattern, if it is certain.
+/// Returns the slot of a pattern whose hash tag comes before the `*`.
 fn slot_of_pattern(pattern: &[u8]) -> Option<Slot> {
     let star = pattern.iter().position(|byte| *byte == b'*').unwrap_or(pattern.len());
     let open = pattern[..star].iter().position(|byte| *byte == b'{')?;
@@ -113,7 +113,8 @@ fn slot_of_pattern(pattern: &[u8]) -> Option<Slot> {
     (length > 0).then(|| Slot::of_key(&pattern[..star]))
 }
 
-/// What a pattern says of an element: a string, or after `->` a field of a hash. `#` is the element itself.
+/// Substitutes `element` into a pattern and returns that string, or the hash field named after
+/// `->`. The pattern `#` returns the element itself.
 fn look_up(db: &mut Db<'_>, pattern: &[u8], element: &[u8]) -> Option<Vec<u8>> {
     if pattern == b"#" {
         return Some(element.to_vec());
@@ -129,7 +130,7 @@ fn look_up(db: &mut Db<'_>, pattern: &[u8], element: &[u8]) -> Option<Vec<u8>> {
     }
 }
 
-/// The elements of a key in their own order.
+/// Returns the elements of a list, set or sorted set in their stored order.
 fn elements(db: &mut Db<'_>, descending: bool) -> Result<Vec<Vec<u8>>, CommandError> {
     let key = db.key(1);
     Ok(match db.read(key) {
@@ -181,20 +182,20 @@ fn sorted(
         elements.into_iter().map(weigh).collect::<Result<_, CommandError>>()?;
     weighed.sort_by(|(one, first), (other, second)| {
         let order = one.partial_cmp(other).unwrap_or(Ordering::Equal);
-        // Equal numbers go by the bytes of their elements.
+        // Break numeric ties by comparing the elements themselves.
         let order = if question.alpha { order } else { order.then_with(|| first.cmp(second)) };
         if question.descending { order.reverse() } else { order }
     });
     Ok(weighed.into_iter().map(|(_, element)| element).collect())
 }
 
-/// `SORT key [BY pattern] [LIMIT offset count] [GET pattern …] [ASC|DESC] [ALPHA] [STORE destination]`
+/// Syntax: `SORT key [BY pattern] [LIMIT offset count] [GET pattern …] [ASC|DESC] [ALPHA] [STORE destination]`.
 pub fn sort(db: &mut Db<'_>) -> CommandResult {
     let mut question = SortQuestion::parse(db)?;
     let mut found = elements(db, question.keeps_order() && question.descending)?;
     let is_set = matches!(db.keys().get(db.key(1)).map(|it| &it.value), Some(Value::Set(_)));
     if question.keeps_order() && is_set && question.target.is_some() {
-        // A set has no order that replicas would find, too.
+        // Set order is unspecified, so sort anyway to store the same list on replicas.
         (question.by, question.alpha) = (None, true);
     }
     if !question.keeps_order() {

@@ -1,4 +1,4 @@
-//! Strings.
+//! String commands.
 
 use crate::commands::key::PROPAGATES_ABSOLUTE_TTL;
 use crate::commands::{CommandError, CommandResult, Db, TimeUnit};
@@ -8,7 +8,7 @@ use crate::resp3::Reply;
 use crate::text::number;
 use crate::time::Millis;
 
-/// The longest string (`proto-max-bulk-len`).
+/// The maximum length of a string (`proto-max-bulk-len`).
 pub(super) const MAX_BYTES: i64 = 512 << 20;
 
 accessors!(String, Vec<u8>);
@@ -20,7 +20,7 @@ fn bulk_or_nil(bytes: Option<&Vec<u8>>) -> Reply {
 /// The TTL option of SET and GETEX.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 enum Expiry {
-    /// SET takes it away, GETEX leaves it.
+    /// No TTL option. SET clears the TTL and GETEX keeps it.
     #[default]
     Unsaid,
     /// KEEPTTL, or GETEX's PERSIST.
@@ -39,7 +39,7 @@ struct SetOptions {
 }
 
 impl SetOptions {
-    /// Reads the words from `at` on.
+    /// Parses the options starting at index `at`.
     fn parse(db: &Db<'_>, at: usize, keyword: &str, set: bool) -> Result<SetOptions, CommandError> {
         let mut options = SetOptions::default();
         let mut at = at;
@@ -63,7 +63,8 @@ impl SetOptions {
         Ok(options)
     }
 
-    /// Reads one of EX, PX, EXAT, PXAT at `at`. Said twice, the last one holds.
+    /// Parses EX, PX, EXAT or PXAT at index `at`. If the same option is repeated, the last value
+    /// wins.
     fn time(&self, db: &Db<'_>, at: usize) -> Result<Expiry, CommandError> {
         let unit = TimeUnit::named(db.word(at)).filter(|_| at + 1 < db.args.len());
         let unit = unit.ok_or(CommandError::SYNTAX)?;
@@ -91,7 +92,7 @@ fn deadline(db: &Db<'_>, word: usize, unit: TimeUnit) -> Result<Millis, CommandE
     unit.deadline(number, db.now).filter(|_| number > 0).ok_or_else(invalid)
 }
 
-/// `SET key value [NX|XX] [GET] [EX s|PX ms|EXAT s|PXAT ms|KEEPTTL]`
+/// Implements `SET key value [NX|XX] [GET] [EX s|PX ms|EXAT s|PXAT ms|KEEPTTL]`.
 pub fn set(db: &mut Db<'_>) -> CommandResult {
     let (key, value) = (db.key(1), db.word(2));
     if db.args.len() == 3 {
@@ -136,7 +137,7 @@ fn propagate_set(db: &mut Db<'_>, key: &[u8], value: &[u8], expiry: Expiry, dead
     db.propagate_instead([b"SET", key, value, keyword.as_bytes(), number.as_bytes()]);
 }
 
-/// SETNX key value
+/// Implements `SETNX key value`.
 pub fn setnx(db: &mut Db<'_>) -> CommandResult {
     let key = db.key(1);
     if db.exists(key) {
@@ -146,7 +147,7 @@ pub fn setnx(db: &mut Db<'_>) -> CommandResult {
     Ok(Reply::Int(1))
 }
 
-/// `SETEX|PSETEX key time value`
+/// Implements `SETEX|PSETEX key time value`.
 pub fn set_with_expiry(db: &mut Db<'_>, unit: TimeUnit) -> CommandResult {
     let deadline = deadline(db, 2, unit)?;
     let key = db.key(1);
@@ -156,13 +157,12 @@ pub fn set_with_expiry(db: &mut Db<'_>, unit: TimeUnit) -> CommandResult {
     Ok(Reply::ok())
 }
 
-/// GET key
 pub fn get(db: &mut Db<'_>) -> CommandResult {
     let key = db.key(1);
     Ok(bulk_or_nil(read(db, key)?))
 }
 
-/// `GETEX key [EX s|PX ms|EXAT s|PXAT ms|PERSIST]`
+/// Implements `GETEX key [EX s|PX ms|EXAT s|PXAT ms|PERSIST]`.
 pub fn getex(db: &mut Db<'_>) -> CommandResult {
     let key = db.key(1);
     let options = SetOptions::parse(db, 2, "persist", false)?;
@@ -192,7 +192,6 @@ pub fn getex(db: &mut Db<'_>) -> CommandResult {
     Ok(reply)
 }
 
-/// GETDEL key
 pub fn getdel(db: &mut Db<'_>) -> CommandResult {
     let key = db.key(1);
     let reply = bulk_or_nil(read(db, key)?);
@@ -201,7 +200,7 @@ pub fn getdel(db: &mut Db<'_>) -> CommandResult {
     Ok(reply)
 }
 
-/// GETSET key value
+/// Implements `GETSET key value`.
 pub fn getset(db: &mut Db<'_>) -> CommandResult {
     let key = db.key(1);
     let reply = bulk_or_nil(read(db, key)?);
@@ -210,7 +209,7 @@ pub fn getset(db: &mut Db<'_>) -> CommandResult {
     Ok(reply)
 }
 
-/// SETRANGE key offset value
+/// Implements `SETRANGE key offset value`.
 pub fn setrange(db: &mut Db<'_>) -> CommandResult {
     let (key, piece) = (db.key(1), db.word(3));
     let offset = db.integer(2)?;
@@ -227,7 +226,7 @@ pub fn setrange(db: &mut Db<'_>) -> CommandResult {
         ));
     }
     db.reserve_string(&key, offset as usize + piece.len())?;
-    // It is small: the limit was checked.
+    // The cast cannot overflow because the size was checked above.
     let offset = offset as usize;
     let bytes = write_or_create(db, key)?;
     if bytes.len() < offset + piece.len() {
@@ -240,7 +239,7 @@ pub fn setrange(db: &mut Db<'_>) -> CommandResult {
     Ok(Reply::Int(length as i64))
 }
 
-/// GETRANGE key start end; SUBSTR is its older name.
+/// Implements GETRANGE and its old name, SUBSTR.
 pub fn getrange(db: &mut Db<'_>) -> CommandResult {
     let key = db.key(1);
     let (start, end) = (db.integer(2)?, db.integer(3)?);
@@ -257,7 +256,7 @@ pub fn getrange(db: &mut Db<'_>) -> CommandResult {
     Ok(Reply::bulk(&bytes[start as usize..=end as usize]))
 }
 
-/// `MGET key [key …]`
+/// Implements `MGET key [key …]`.
 pub fn mget(db: &mut Db<'_>) -> CommandResult {
     let keys = &db.args[1..];
     let values = keys.iter().map(|key| match db.read(key) {
@@ -267,7 +266,7 @@ pub fn mget(db: &mut Db<'_>) -> CommandResult {
     Ok(Reply::Array(values.collect()))
 }
 
-/// The keys and values of MSET and MSETNX.
+/// Returns the key-value arguments of MSET or MSETNX, checking that they come in pairs.
 fn pairs<'a>(db: &Db<'a>) -> Result<&'a [Vec<u8>], CommandError> {
     if db.args.len().is_multiple_of(2) {
         return Err(CommandError::fixed("ERR wrong number of arguments for MSET"));
@@ -275,7 +274,7 @@ fn pairs<'a>(db: &Db<'a>) -> Result<&'a [Vec<u8>], CommandError> {
     Ok(&db.args[1..])
 }
 
-/// `MSET key value [key value …]`
+/// Implements `MSET key value [key value …]`.
 pub fn mset(db: &mut Db<'_>) -> CommandResult {
     for pair in pairs(db)?.chunks_exact(2) {
         db.put_string(&pair[0], &pair[1]);
@@ -283,7 +282,7 @@ pub fn mset(db: &mut Db<'_>) -> CommandResult {
     Ok(Reply::ok())
 }
 
-/// `MSETNX key value [key value …]`
+/// Implements `MSETNX key value [key value …]`.
 pub fn msetnx(db: &mut Db<'_>) -> CommandResult {
     let pairs = pairs(db)?;
     if pairs.chunks_exact(2).any(|pair| db.exists(&pair[0])) {
@@ -295,7 +294,7 @@ pub fn msetnx(db: &mut Db<'_>) -> CommandResult {
     Ok(Reply::Int(1))
 }
 
-/// `INCR|DECR key`, and the common part of INCRBY and DECRBY
+/// Adds `step` to an integer value, for INCR, DECR, INCRBY and DECRBY.
 pub fn add(db: &mut Db<'_>, step: i64) -> CommandResult {
     let key = db.key(1);
     db.expire_if_needed(key);
@@ -322,20 +321,20 @@ pub fn add(db: &mut Db<'_>, step: i64) -> CommandResult {
     Ok(Reply::Int(after))
 }
 
-/// INCRBY key increment
+/// Implements `INCRBY key increment`.
 pub fn incrby(db: &mut Db<'_>) -> CommandResult {
     let step = db.integer(2)?;
     add(db, step)
 }
 
-/// DECRBY key decrement
+/// Implements `DECRBY key decrement`.
 pub fn decrby(db: &mut Db<'_>) -> CommandResult {
-    // The smallest number has no opposite; negating it gives itself, as in C.
+    // Negating `i64::MIN` wraps around to itself, as it does in Redis.
     let step = db.integer(2)?.wrapping_neg();
     add(db, step)
 }
 
-/// APPEND key value
+/// Implements `APPEND key value`.
 pub fn append(db: &mut Db<'_>) -> CommandResult {
     let (key, tail) = (db.key(1), db.word(2));
     let length = match write(db, key)? {
@@ -355,7 +354,6 @@ pub fn append(db: &mut Db<'_>) -> CommandResult {
     Ok(Reply::Int(length as i64))
 }
 
-/// STRLEN key
 pub fn strlen(db: &mut Db<'_>) -> CommandResult {
     let key = db.key(1);
     Ok(Reply::Int(read(db, key)?.map_or(0, Vec::len) as i64))

@@ -1,11 +1,11 @@
-//! The four ways in which a command states an expiry time.
+//! The EX, PX, EXAT and PXAT forms of an expiry time.
 
 use crate::time::Millis;
 
 /// The unit and the origin of an expiry argument.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct TimeUnit {
-    /// The length of the unit.
+    /// The length of the unit in milliseconds.
     pub(super) millis: i64,
     /// Whether the argument is a Unix time.
     pub(super) is_absolute: bool,
@@ -30,7 +30,7 @@ impl TimeUnit {
             .find_map(|(name, unit)| word.eq_ignore_ascii_case(name.as_bytes()).then_some(unit))
     }
 
-    /// Returns the time from which the argument counts.
+    /// Returns the time that the argument is relative to.
     pub(super) fn origin(self, now: Millis) -> Millis {
         if self.is_absolute { Millis(0) } else { now }
     }

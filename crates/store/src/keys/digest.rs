@@ -1,4 +1,4 @@
-//! A fingerprint of keys and values that does not depend on the order of keys (DEBUG DIGEST).
+//! DEBUG DIGEST, a hash of the dataset that does not depend on key order.
 
 use std::fmt;
 
@@ -7,25 +7,25 @@ use sha1_smol::Sha1;
 use crate::keys::keyspace::{Keyspace, StoredValue, Value};
 use crate::text::float;
 
-/// 20 bytes that are different for different data.
+/// A 20-byte digest built from SHA-1 hashes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Digest([u8; 20]);
 
 impl Digest {
-    /// Adds something whose place does not matter.
+    /// XORs in the hash of `bytes`. The order of calls does not affect the result.
     fn xor(&mut self, bytes: &[u8]) {
         for (mine, other) in self.0.iter_mut().zip(Sha1::from(bytes).digest().bytes()) {
             *mine ^= other;
         }
     }
 
-    /// Adds something whose place matters.
+    /// Mixes in the hash of `bytes`. The order of calls affects the result.
     fn mix(&mut self, bytes: &[u8]) {
         self.xor(bytes);
         self.0 = Sha1::from(self.0).digest().bytes();
     }
 
-    /// Adds two things that belong together, and whose place does not matter.
+    /// Adds a name-value pair, independently of its position among other pairs.
     fn add_pair(&mut self, name: &[u8], value: impl AsRef<[u8]>) {
         let mut pair = Digest::default();
         pair.mix(name);
@@ -69,7 +69,7 @@ fn type_number(value: &Value) -> u32 {
     }
 }
 
-/// The digest of a value and of whether it has a time to die; zero for none.
+/// Returns the digest of a value and of whether it has a TTL. A missing key gives all zeros.
 #[must_use]
 pub fn of_entry(entry: Option<&StoredValue>) -> Digest {
     let mut digest = Digest::default();
@@ -79,14 +79,14 @@ pub fn of_entry(entry: Option<&StoredValue>) -> Digest {
     digest
 }
 
-/// The digest of all keys; zero if there are none.
+/// Returns the digest of the whole keyspace, or all zeros if it is empty.
 #[must_use]
 pub fn of_keys(keys: &Keyspace) -> Digest {
     let mut all = Digest::default();
     if keys.is_empty() {
         return all;
     }
-    // The number of the database.
+    // Redis mixes in the database number first.
     all.mix(&0_u32.to_be_bytes());
     for (key, entry) in keys.iter() {
         let mut one = Digest::default();

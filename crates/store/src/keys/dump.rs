@@ -1,8 +1,7 @@
-//! An RDB file: all keys as of one moment, as they lie on a disk or travel from a master to a replica
-//! that starts anew (A.9).
+//! RDB snapshots, as saved to disk or sent to a replica in a full resync (A.9).
 //!
-//! A file is written, sent and loaded in parts. Where they end is where a process that loads it looks
-//! at what has come in meanwhile.
+//! A snapshot is written, transferred and loaded in parts. A loading server processes pending
+//! events at each part boundary.
 
 use crate::id::NodeIx;
 use crate::keys::keyspace::{Keyspace, StoredValue};
@@ -10,62 +9,62 @@ use crate::keys::rdb;
 use crate::slot::Slot;
 use crate::time::Span;
 
-/// The keys of one moment and the size of their file.
+/// A snapshot of the keyspace, with the size and layout of its RDB file.
 #[derive(Debug, Clone)]
 pub struct Dump {
-    /// The keys. They know when they were saved, and where in which replication history.
+    /// The keys, including the save time and the replication position.
     pub keys: Keyspace,
-    /// What its master was moving, if the file says that.
+    /// The master's migrating and importing slots, if the file includes them.
     pub open_slots: OpenSlots,
     marks: Vec<Mark>,
 }
 
-/// The open slots of a master, each with the node at the other side, as it sends them with its data set.
+/// The migrating and importing slots that a master sends with a snapshot.
 #[derive(Debug, Clone, Default)]
 pub struct OpenSlots {
-    /// Each slot with its target.
+    /// Migrating slots and their target nodes.
     pub migrating: Vec<(Slot, NodeIx)>,
-    /// Each slot with its source.
+    /// Importing slots and their source nodes.
     pub importing: Vec<(Slot, NodeIx)>,
 }
 
-/// A place in a file, between two keys.
+/// A position between two keys in an RDB file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Mark {
-    /// How many bytes are before it.
+    /// The number of bytes before this position.
     pub bytes: u64,
-    /// How many keys are before it.
+    /// The number of keys before this position.
     pub keys: usize,
 }
 
-/// How many bytes a child collects before it hands them on.
+/// The number of bytes that the child process buffers before writing.
 const BLOCK_BYTES: u64 = 16 << 10;
-/// How many bytes a part has: so often a process that is loading serves its clients
+/// The size of a part. A loading server serves clients once per part
 /// (`loading-process-events-interval-bytes`).
 const PART_BYTES: u64 = 2 << 20;
-/// How many bytes of a file are written, sent or loaded in a microsecond.
+/// The throughput for writing, sending or loading an RDB file, in bytes per microsecond.
 const BYTES_PER_MICRO: u64 = 100;
-/// What takes less is done at once: it is not worth an event.
+/// Work shorter than this completes immediately instead of scheduling an event.
 pub const NOTICEABLE: Span = Span::millis(1);
 
-/// What a file says about the memory that it needed: 2.58 Mb.
+/// The `used-mem` field of an RDB file, which Redis logs as 2.58 Mb.
 pub const MEMORY_WHEN_CREATED: u64 = 2_705_326;
 
-/// The file of 6.2.3 without keys and without a word about replication: header, six facts about the
-/// server, end mark, checksum.
+/// The size of an empty Redis 6.2.3 RDB file without replication info: header, AUX fields, EOF
+/// marker and checksum.
 const EMPTY_BYTES: u64 = 92;
-/// What it says about replication, apart from the offset: together 175 bytes at offset 0 (A.9).
+/// The size of the replication AUX fields, excluding the offset. An empty file at offset 0 totals
+/// 175 bytes (A.9).
 const REPLICATION_BYTES: u64 = 81;
-/// A type before a time to die, and the time.
+/// The size of the expiry opcode and its timestamp.
 const EXPIRY_BYTES: u64 = 9;
 
-/// How long it takes to write, send or load so many bytes of a file.
+/// Returns the time it takes to write, send or load `bytes` of an RDB file.
 pub const fn handling_time(bytes: u64) -> Span {
     Span::micros(bytes / BYTES_PER_MICRO)
 }
 
 impl Dump {
-    /// The file of these keys.
     #[must_use]
     pub fn new(keys: Keyspace) -> Dump {
         let head = EMPTY_BYTES + replication_bytes(&keys) + head_bytes(&keys);
@@ -73,31 +72,32 @@ impl Dump {
         Dump { keys, open_slots: OpenSlots::default(), marks }
     }
 
-    /// The file, byte by byte.
+    /// Serialises the snapshot in RDB format.
     #[must_use]
     pub fn file(&self) -> Vec<u8> {
         rdb::file(&self.keys)
     }
 
-    /// The size of the file.
+    /// Returns the file size in bytes.
     #[must_use]
     pub fn bytes(&self) -> u64 {
         self.end().bytes
     }
 
-    /// The size of the file without what it says about replication: the head of an append-only file.
+    /// Returns the size without the replication fields, as used for an AOF preamble.
     #[must_use]
     pub fn bytes_of_keys(&self) -> u64 {
         self.bytes() - replication_bytes(&self.keys)
     }
 
-    /// Where the parts of the file end. The last one is the end of the file.
+    /// Returns the end of each part. The last one is the end of the file.
     #[must_use]
     pub fn marks(&self) -> &[Mark] {
         &self.marks
     }
 
-    /// What a child writes before it hands anything on: a block, or all if that is less.
+    /// Returns the end of the first block that the child process writes, or of the file if it is
+    /// smaller.
     #[must_use]
     pub fn first_block(&self) -> Mark {
         let mut block = Mark { bytes: self.end().bytes.min(EMPTY_BYTES), keys: 0 };
@@ -114,21 +114,20 @@ impl Dump {
         self.marks.last().copied().unwrap_or(Mark { bytes: EMPTY_BYTES, keys: 0 })
     }
 
-    /// Where a part begins.
+    /// Returns the start of a part.
     #[must_use]
     pub fn part_begins(&self, part: usize) -> Mark {
         let before = part.checked_sub(1).and_then(|before| self.marks.get(before));
         before.copied().unwrap_or(Mark { bytes: 0, keys: 0 })
     }
 
-    /// How many bytes and keys are in a part.
+    /// Returns the number of bytes and keys in a part.
     #[must_use]
     pub fn part(&self, part: usize) -> Mark {
         let (begin, end) = (self.part_begins(part), self.marks[part]);
         Mark { bytes: end.bytes - begin.bytes, keys: end.keys - begin.keys }
     }
 
-    /// Whether this part is the last one.
     #[must_use]
     pub fn is_last(&self, part: usize) -> bool {
         part + 1 == self.marks.len()
@@ -141,7 +140,8 @@ fn replication_bytes(keys: &Keyspace) -> u64 {
     })
 }
 
-/// What stands before the keys: libraries of functions, and if there are keys, a database number and two counts.
+/// Returns the size of the function libraries, plus the SELECTDB and RESIZEDB opcodes if there are
+/// keys.
 fn head_bytes(keys: &Keyspace) -> u64 {
     let libraries = keys.libraries.0.values();
     let libraries: u64 = libraries.map(|library| 1 + rdb::string_bytes(&library.code)).sum();
@@ -151,8 +151,7 @@ fn head_bytes(keys: &Keyspace) -> u64 {
     libraries + 2 + 1 + rdb::length_bytes(keys.len()) + rdb::length_bytes(keys.expiring())
 }
 
-/// The ends of the parts of a file with so many bytes beside its keys. Long strings are counted
-/// uncompressed.
+/// Splits a file with `head` bytes of overhead into parts. Strings are counted uncompressed.
 fn marks(keys: &Keyspace, head: u64) -> Vec<Mark> {
     let mut marks = Vec::new();
     let mut at = Mark { bytes: head, keys: 0 };
@@ -196,8 +195,8 @@ mod tests {
 
     #[test]
     fn a_data_set_is_as_long_as_the_real_one_was() {
-        // Recorded: 304 bytes for 18 keys such as `k7` and `k42` with the value `v` at offset 541,
-        // 50 bytes of key names in all, by a server whose version text is one byte longer.
+        // A real server wrote 304 bytes for 18 keys (50 bytes of names, each with the value `v`) at
+        // offset 541. Its version string was one byte longer.
         let mut keys = at(541);
         for number in (2..6).chain(10..24) {
             keys.insert(format!("k{number}").as_bytes(), Value::String(b"v".to_vec()));

@@ -16,21 +16,19 @@ pub const ELEMENT_BYTES: u64 = 64;
 /// A running total of logical sizes.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct MemoryTally {
-    /// The logical size.
     pub bytes: u64,
-    /// The number of objects visited, which is the cost of counting.
+    /// The number of objects visited, which measures the cost of the count itself.
     pub objects: u64,
 }
 
 impl MemoryTally {
-    /// Adds one object with a payload of this length.
+    /// Adds one object with a payload of `length` bytes.
     #[inline]
     pub fn object(&mut self, length: usize) {
         self.bytes += ELEMENT_BYTES + length as u64;
         self.objects += 1;
     }
 
-    /// Adds each of `items`.
     #[inline]
     pub fn all<'a, T: Footprint + ?Sized + 'a>(&mut self, items: impl IntoIterator<Item = &'a T>) {
         items.into_iter().for_each(|item| item.tally(self));
@@ -158,7 +156,7 @@ pub fn make_room(string: &mut Vec<u8>, length: usize) {
 pub fn zero_extend(string: &mut Vec<u8>, length: usize) {
     const ZEROS: [u8; SMALL_STRING] = [0; SMALL_STRING];
     make_room(string, length);
-    // Unlike `resize`, this is fast in a debug build, too.
+    // Unlike `resize`, this is also fast in debug builds.
     while string.len() < length {
         string.extend_from_slice(&ZEROS[..ZEROS.len().min(length - string.len())]);
     }

@@ -1,65 +1,63 @@
-//! Places on the earth as scores of sorted sets: longitude and latitude, bit by bit in turn.
+//! Geohash encoding, which interleaves longitude and latitude bits into a sorted set score.
 
 use std::ops::Range;
 
-/// The bits of longitude and of latitude in a score.
+/// The number of bits per coordinate in a score.
 const STEPS: u32 = 26;
-/// How far north and south places can be.
+/// The maximum latitude, as in the Web Mercator projection.
 const LATITUDE: f64 = 85.051_128_78;
 const LONGITUDE: f64 = 180.0;
-/// In metres.
+/// The Earth's radius in metres.
 const EARTH_RADIUS: f64 = 6_372_797.560_856;
-/// Half the way around the earth on its map, in metres.
+/// Half the Earth's circumference in the Mercator projection, in metres.
 const HALF_WAY: f64 = 20_037_726.37;
 
-/// A place, in degrees.
+/// A position in degrees.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct GeoPoint {
-    /// To the east.
     pub longitude: f64,
-    /// To the north.
     pub latitude: f64,
 }
 
-/// What is around a place.
+/// A search area centred on a point.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub enum GeoShape {
-    /// With this radius, in metres.
+    /// A circle with the given radius in metres.
     Circle(f64),
-    /// With this width and height, in metres.
+    /// A box with the given width and height in metres.
     Box(f64, f64),
 }
 
 impl GeoPoint {
-    /// Whether it can be stored.
+    /// Returns true if the coordinates are within the supported range.
     #[must_use]
     pub fn is_on_the_map(self) -> bool {
         self.longitude.abs() <= LONGITUDE && self.latitude.abs() <= LATITUDE
     }
 
-    /// The score that stands for it.
+    /// Encodes the point as a 52-bit geohash score.
     #[must_use]
     pub fn score(self) -> u64 {
         GeoCell::of(self, LATITUDE, STEPS).bits()
     }
 
-    /// The place that a score stands for: the middle of all that have it.
+    /// Decodes a score to the centre of its geohash cell.
     #[must_use]
     pub fn of_score(score: f64) -> GeoPoint {
         GeoCell::of_bits(score as u64).middle()
     }
 
-    /// Its usual name of eleven letters.
+    /// Returns the standard 11-character geohash string.
     #[must_use]
     pub fn name(self) -> String {
         const LETTERS: &[u8; 32] = b"0123456789bcdefghjkmnpqrstuvwxyz";
         let bits = GeoCell::of(self, 90.0, STEPS).bits();
         let letters = (1..=10).map(|number| bits >> (2 * STEPS - 5 * number) & 0x1f);
-        // There are no bits for the last one.
+        // 52 bits only fill ten characters, so the eleventh is always zero.
         letters.chain([0]).map(|letter| char::from(LETTERS[letter as usize])).collect()
     }
 
-    /// How far it is to another place, in metres.
+    /// Returns the haversine distance to `other` in metres.
     #[must_use]
     pub fn distance(self, other: GeoPoint) -> f64 {
         let (latitude, other_latitude) = (self.latitude.to_radians(), other.latitude.to_radians());
@@ -69,7 +67,7 @@ impl GeoPoint {
         2.0 * EARTH_RADIUS * a.sqrt().asin()
     }
 
-    /// How far another place is, if it is in a shape around this one.
+    /// Returns the distance to `other` if it lies within `shape` centred on this point.
     #[must_use]
     pub fn distance_within(self, shape: GeoShape, other: GeoPoint) -> Option<f64> {
         let distance = self.distance(other);
@@ -85,7 +83,8 @@ impl GeoPoint {
         is_within.then_some(distance)
     }
 
-    /// The scores that places in a shape around this one can have, in the order in which a server looks through them.
+    /// Returns the score ranges that cover `shape` around this point, in the order Redis searches
+    /// them.
     #[must_use]
     pub fn scores_around(self, shape: GeoShape) -> Vec<Range<f64>> {
         let (half_width, half_height, radius) = match shape {
@@ -122,15 +121,15 @@ impl GeoPoint {
         ];
         let cells = neighbours.into_iter().filter(|(is_needed, ..)| *is_needed);
         let mut cells: Vec<GeoCell> = cells.map(|(_, x, y)| cell.neighbour(x, y)).collect();
-        // On a coarse map, neighbours in opposite directions are the same.
+        // At low precision, opposite neighbours wrap around to the same cell.
         cells.dedup();
         cells.into_iter().map(GeoCell::scores).collect()
     }
 
-    /// The corners in the south west and in the north east of what is so far away at most.
+    /// Returns the south-west and north-east corners of the bounding box.
     fn limits(self, half_width: f64, half_height: f64) -> (GeoPoint, GeoPoint) {
         let latitude = (half_height / EARTH_RADIUS).to_degrees();
-        // Of both parallels the one that is nearer to the pole reaches over more degrees.
+        // Use the edge nearer the pole, where the same width spans more degrees.
         let parallel = self.latitude + if self.latitude < 0.0 { -latitude } else { latitude };
         let longitude = (half_width / EARTH_RADIUS / parallel.to_radians().cos()).to_degrees();
         let corner = |sign: f64| GeoPoint {
@@ -141,7 +140,7 @@ impl GeoPoint {
     }
 }
 
-/// How fine the map has to be so that a circle is in a cell and its neighbours.
+/// Estimates the precision at which a cell and its neighbours cover `radius`.
 fn steps(radius: f64, latitude: f64) -> u32 {
     if radius == 0.0 {
         return STEPS;
@@ -155,7 +154,7 @@ fn steps(radius: f64, latitude: f64) -> u32 {
     (steps - 2 - near_the_pole).clamp(1, STEPS as i32) as u32
 }
 
-/// A cell of a map with two to the power of `steps` columns and rows.
+/// A cell in a grid of `2^steps` columns and rows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct GeoCell {
     column: u32,
@@ -173,7 +172,7 @@ impl GeoCell {
         }
     }
 
-    /// Column and row, bit by bit in turn.
+    /// Interleaves the bits of the column and the row.
     fn bits(self) -> u64 {
         let bit = |number: u32, at: u32| u64::from(number >> at & 1);
         (0..=STEPS).fold(0, |bits, at| {
@@ -188,7 +187,7 @@ impl GeoCell {
         GeoCell { column: every_other(bits >> 1), row: every_other(bits), steps: STEPS }
     }
 
-    /// The corners in the south west and in the north east.
+    /// Returns the south-west and north-east corners.
     fn corners(self) -> (GeoPoint, GeoPoint) {
         let cells = f64::from(1 << self.steps);
         let corner = |more: u32| GeoPoint {
@@ -206,7 +205,8 @@ impl GeoCell {
         }
     }
 
-    /// The cell that is so many columns to the east and rows to the north, around the earth.
+    /// Returns the cell `columns` to the east and `rows` to the north, wrapping around at the
+    /// edges.
     fn neighbour(self, columns: i32, rows: i32) -> GeoCell {
         let last = (1 << self.steps) - 1;
         GeoCell {
@@ -216,7 +216,7 @@ impl GeoCell {
         }
     }
 
-    /// Whether the cells around it reach as far as this.
+    /// Returns true if the neighbouring cells cover the bounding box.
     fn neighbours_reach(self, (south_west, north_east): (GeoPoint, GeoPoint)) -> bool {
         let (west, _) = self.neighbour(-1, 0).corners();
         let (south, _) = self.neighbour(0, -1).corners();
@@ -228,7 +228,7 @@ impl GeoCell {
             && north.latitude >= north_east.latitude
     }
 
-    /// The scores of places in it.
+    /// Returns the range of scores within this cell.
     fn scores(self) -> Range<f64> {
         let unit = 2 * (STEPS - self.steps);
         (self.bits() << unit) as f64..((self.bits() + 1) << unit) as f64

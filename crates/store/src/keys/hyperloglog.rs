@@ -1,28 +1,29 @@
-//! HyperLogLogs: strings that tell how many different things were added to them, about.
+//! The HyperLogLog cardinality estimator, byte-compatible with Redis.
 //!
-//! Each of 16,384 registers holds the longest row of zeros that a hash ended with. As long as few are set they are written
-//! as runs of equal registers, later with six bits each. The bytes are those of a real server, runs included.
+//! Each of the 16,384 registers records the longest run of trailing zeros among its hashes. The
+//! sparse encoding stores runs of equal registers, and is converted to the dense encoding of six
+//! bits per register as it fills up.
 
 use std::iter::repeat_n;
 
 const REGISTERS: usize = 1 << REGISTER_BITS;
-/// So many bits of a hash choose the register.
+/// The number of hash bits that select the register.
 const REGISTER_BITS: u32 = 14;
-/// The bits of a hash that are left.
+/// The number of hash bits used to count zeros.
 const PATTERN_BITS: usize = 50;
 const HEADER_BYTES: usize = 16;
 const MAGIC: &[u8] = b"HYLL";
 const DENSE_BYTES: usize = REGISTERS * 6 / 8;
-/// Runs that take more bytes than this become dense (`hll-sparse-max-bytes`).
+/// The size above which the sparse encoding is converted to dense (`hll-sparse-max-bytes`).
 const SPARSE_BYTES: usize = 3_000;
-/// The greatest value of a run.
+/// The largest register value that the sparse encoding can hold.
 const SPARSE_VALUE: u8 = 32;
-/// The longest run of a value that is not zero.
+/// The maximum length of a run of non-zero registers.
 const SPARSE_RUN: usize = 4;
-/// The last byte of the remembered number has this bit if the number is old.
+/// Set in the last byte of the cached cardinality when the cache is stale.
 const IS_OLD: u8 = 0x80;
 
-/// Equal registers that follow each other.
+/// A run of consecutive registers with the same value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct RegisterRun {
     value: u8,
@@ -31,25 +32,25 @@ struct RegisterRun {
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum Registers {
-    /// Six bits each, the lowest first.
+    /// Six bits per register, least significant bit first.
     Dense(Vec<u8>),
     Sparse(Vec<RegisterRun>),
 }
 
-/// A string that was read.
+/// A decoded HyperLogLog.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct HyperLogLog {
     registers: Registers,
-    /// How many things there were when that was last asked, lowest byte first.
+    /// The cached cardinality, in little-endian order.
     remembered: [u8; 8],
 }
 
-/// Why a string cannot be read.
+/// The reason a string is not a valid HyperLogLog.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum BadHyperLogLog {
-    /// It is something else.
+    /// The header or the length is wrong.
     Other,
-    /// Its registers make no sense.
+    /// The sparse registers are corrupt.
     Corrupted,
 }
 
@@ -61,10 +62,7 @@ impl Default for HyperLogLog {
 }
 
 impl HyperLogLog {
-    /// Reads a string.
-    ///
-    /// # Errors
-    /// If it is none, or damaged.
+    /// Decodes a HyperLogLog from a string value.
     pub fn parse(bytes: &[u8]) -> Result<HyperLogLog, BadHyperLogLog> {
         let (header, body) = bytes.split_at_checked(HEADER_BYTES).ok_or(BadHyperLogLog::Other)?;
         let remembered = header[8..].try_into().map_err(|_| BadHyperLogLog::Other)?;
@@ -77,7 +75,7 @@ impl HyperLogLog {
         Ok(HyperLogLog { registers, remembered })
     }
 
-    /// The string.
+    /// Encodes the HyperLogLog as a string value.
     #[must_use]
     pub fn write(&self) -> Vec<u8> {
         let mut out = MAGIC.to_vec();
@@ -90,13 +88,12 @@ impl HyperLogLog {
         out
     }
 
-    /// Whether registers have six bits each.
     #[must_use]
     pub fn is_dense(&self) -> bool {
         matches!(self.registers, Registers::Dense(_))
     }
 
-    /// Adds a thing; says whether a register has changed.
+    /// Adds an element. Returns true if a register changed.
     pub fn add(&mut self, thing: &[u8]) -> bool {
         let hash = hash(thing);
         let register = hash as usize % REGISTERS;
@@ -104,7 +101,7 @@ impl HyperLogLog {
         self.raise(register, pattern.trailing_zeros() as u8 + 1)
     }
 
-    /// Gives a register at least this value; says whether it was less.
+    /// Raises a register to at least `value`. Returns true if it changed.
     fn raise(&mut self, register: usize, value: u8) -> bool {
         if let Registers::Sparse(runs) = &mut self.registers {
             let Some(is_changed) = raise_in_runs(runs, register, value) else {
@@ -128,7 +125,7 @@ impl HyperLogLog {
         is_less
     }
 
-    /// Gives each register six bits.
+    /// Converts to the dense encoding.
     pub fn make_dense(&mut self) {
         if self.is_dense() {
             return;
@@ -151,7 +148,7 @@ impl HyperLogLog {
         }
     }
 
-    /// Adds all that was added to another one.
+    /// Merges `other` by taking the maximum of each register.
     pub fn merge(&mut self, other: &HyperLogLog) {
         for (register, value) in other.registers().into_iter().enumerate() {
             if value > 0 {
@@ -160,26 +157,25 @@ impl HyperLogLog {
         }
     }
 
-    /// The number that was found when that was last asked, if nothing has changed since.
+    /// Returns the cached cardinality, if it is still valid.
     #[must_use]
     pub fn remembered(&self) -> Option<u64> {
         (self.remembered[7] & IS_OLD == 0).then(|| u64::from_le_bytes(self.remembered))
     }
 
-    /// Something was added: the number is old.
+    /// Marks the cached cardinality as stale.
     pub fn forget(&mut self) {
         self.remembered[7] |= IS_OLD;
     }
 
-    /// Remembers the number.
     pub fn remember(&mut self, count: u64) {
         self.remembered = count.to_le_bytes();
     }
 
-    /// How many different things were added, about.
+    /// Estimates the number of distinct elements.
     #[must_use]
     pub fn count(&self) -> u64 {
-        /// Half the inverse of the natural logarithm of two.
+        /// The constant `1 / (2 ln 2)`.
         const ALPHA: f64 = 0.721_347_520_444_481_7;
         let mut with_value = [0_u32; 64];
         self.registers().into_iter().for_each(|value| with_value[usize::from(value)] += 1);
@@ -195,7 +191,7 @@ impl HyperLogLog {
 }
 
 impl RegisterRun {
-    /// How many bytes it takes.
+    /// Returns the encoded size of the run.
     fn bytes(self) -> usize {
         if self.value == 0 && self.len > 64 { 2 } else { 1 }
     }
@@ -225,9 +221,10 @@ fn parse_runs(bytes: &[u8]) -> Option<Vec<RegisterRun>> {
     (runs.iter().map(|run| run.len).sum::<usize>() == REGISTERS).then_some(runs)
 }
 
-/// Gives a register at least this value; says whether it was less, or nothing if runs do not suffice any more.
+/// Raises a register in the sparse encoding. Returns whether it changed, or `None` if the dense
+/// encoding is needed.
 fn raise_in_runs(runs: &mut Vec<RegisterRun>, register: usize, value: u8) -> Option<bool> {
-    /// So many runs are looked at for equal neighbours.
+    /// The number of runs to scan when merging adjacent equal values, as in Redis.
     const LOOKED_AT: usize = 5;
     if value > SPARSE_VALUE {
         return None;
@@ -271,7 +268,7 @@ fn dense_register(bytes: &[u8], register: usize) -> u8 {
     (two >> shift & 0x3f) as u8
 }
 
-/// What registers with the value zero add to the estimate.
+/// The correction term for registers that are zero.
 fn sigma(mut x: f64) -> f64 {
     if x >= 1.0 {
         return f64::INFINITY;
@@ -288,7 +285,7 @@ fn sigma(mut x: f64) -> f64 {
     }
 }
 
-/// What registers with the greatest value add to it.
+/// The correction term for registers at their maximum value.
 fn tau(mut x: f64) -> f64 {
     if x <= 0.0 || x >= 1.0 {
         return 0.0;
@@ -305,7 +302,7 @@ fn tau(mut x: f64) -> f64 {
     }
 }
 
-/// MurmurHash64A.
+/// Computes MurmurHash64A with the seed that Redis uses.
 fn hash(bytes: &[u8]) -> u64 {
     const SEED: u64 = 0xadc8_3b19;
     const FACTOR: u64 = 0xc6a4_a793_5bd1_e995;

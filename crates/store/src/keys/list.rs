@@ -1,29 +1,26 @@
-//! Lists. A copy shares the parts of a list that neither has changed since, so that a save, or the memory of
-//! what an append-only file holds, costs no copy of all elements.
+//! A chunked copy-on-write list. Clones share unchanged chunks, so snapshots and the AOF journal do
+//! not copy every element.
 
 use std::collections::VecDeque;
 use std::fmt;
 use std::ops::Range;
 use std::sync::Arc;
 
-/// So many elements are copied at most when one of them is changed that a copy shares.
+/// The chunk size, which bounds the number of elements copied on a write.
 const PART: usize = 128;
 
-/// The elements of a list, head first.
 #[derive(Clone, Default)]
 pub struct List {
-    /// All but the first and the last part are full, so that an element is found by its place. None is empty.
+    /// No chunk is empty, and all but the first and last are full, so indexing takes constant time.
     parts: VecDeque<Arc<VecDeque<Vec<u8>>>>,
 }
 
 impl List {
-    /// A list without elements.
     #[must_use]
     pub fn new() -> List {
         List::default()
     }
 
-    /// How many elements it has.
     #[must_use]
     pub fn len(&self) -> usize {
         match (self.parts.front(), self.parts.back()) {
@@ -34,13 +31,12 @@ impl List {
         }
     }
 
-    /// Whether it has no elements.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.parts.is_empty()
     }
 
-    /// The part that an element is in, and its place there.
+    /// Returns the chunk index and the offset within it for element `at`.
     fn place(&self, at: usize) -> (usize, usize) {
         match self.parts.front().map_or(0, |first| first.len()) {
             first if at < first => (0, at),
@@ -48,14 +44,14 @@ impl List {
         }
     }
 
-    /// The element at a place; the head is at 0.
+    /// Returns the element at index `at`, counting from the head.
     #[must_use]
     pub fn get(&self, at: usize) -> Option<&Vec<u8>> {
         let (part, at) = self.place(at);
         self.parts.get(part)?.get(at)
     }
 
-    /// Puts another element in the place of one; says whether there was one.
+    /// Replaces the element at index `at`. Returns false if the index is out of range.
     pub fn set(&mut self, at: usize, element: Vec<u8>) -> bool {
         let (part, at) = self.place(at);
         let part = self.parts.get_mut(part).map(Arc::make_mut);
@@ -64,7 +60,7 @@ impl List {
         true
     }
 
-    /// The elements at these places, which the list must have.
+    /// Iterates over a range of indices, which must be in bounds.
     pub fn range(
         &self,
         places: Range<usize>,
@@ -75,12 +71,10 @@ impl List {
         })
     }
 
-    /// All elements.
     pub fn iter(&self) -> impl ExactSizeIterator<Item = &Vec<u8>> + DoubleEndedIterator {
         self.range(0..self.len())
     }
 
-    /// Adds an element in front of the head.
     pub fn push_front(&mut self, element: Vec<u8>) {
         if self.parts.front().is_none_or(|first| first.len() == PART) {
             self.parts.push_front(Arc::default());
@@ -90,7 +84,6 @@ impl List {
         }
     }
 
-    /// Adds an element behind the tail.
     pub fn push_back(&mut self, element: Vec<u8>) {
         if self.parts.back().is_none_or(|last| last.len() == PART) {
             self.parts.push_back(Arc::default());
@@ -100,7 +93,6 @@ impl List {
         }
     }
 
-    /// Takes the head off.
     pub fn pop_front(&mut self) -> Option<Vec<u8>> {
         let first = Arc::make_mut(self.parts.front_mut()?);
         let element = first.pop_front();
@@ -110,7 +102,6 @@ impl List {
         element
     }
 
-    /// Takes the tail off.
     pub fn pop_back(&mut self) -> Option<Vec<u8>> {
         let last = Arc::make_mut(self.parts.back_mut()?);
         let element = last.pop_back();
@@ -120,14 +111,14 @@ impl List {
         element
     }
 
-    /// Puts an element in front of the one at a place.
+    /// Inserts an element before index `at`.
     pub fn insert(&mut self, at: usize, element: Vec<u8>) {
         let behind: Vec<Vec<u8>> = (at..self.len()).filter_map(|_| self.pop_back()).collect();
         self.push_back(element);
         behind.into_iter().rev().for_each(|element| self.push_back(element));
     }
 
-    /// Keeps only the elements at these places.
+    /// Removes all elements outside the range.
     pub fn trim(&mut self, places: Range<usize>) {
         (places.end..self.len()).for_each(|_| drop(self.pop_back()));
         (0..places.start).for_each(|_| drop(self.pop_front()));

@@ -1,7 +1,7 @@
-//! The data set: values of every type, kept by slot, and the form in which they lie in a file.
+//! The dataset: value types, the keyspace and the RDB format.
 //!
-//! What is decided here: what a key holds, when it dies, and how many bytes it takes in an RDB file.
-//! What must not be known here: clients, other nodes.
+//! This module covers values, expiry and serialised sizes. It has no dependency on clients or other
+//! nodes.
 
 pub mod digest;
 pub mod dump;

@@ -1,4 +1,4 @@
-//! Which state of a data set this is: a place in a replication history.
+//! Replication IDs and offsets.
 
 use std::fmt;
 use std::str::FromStr;
@@ -6,28 +6,27 @@ use std::str::FromStr;
 use crate::id::{BadNodeId, NodeId};
 use crate::rng::Stream;
 
-/// The name of a replication history: 40 hexadecimal digits, as a node id has (§0.5). Two servers
-/// with the same name and the same offset hold the same data.
+/// A replication ID of 40 hex digits, in the same format as a node ID (§0.5). Two servers with the
+/// same ID and offset have the same data.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ReplicationId(NodeId);
 
 impl ReplicationId {
-    /// What is printed where there is no id.
+    /// The placeholder printed when there is no ID.
     pub const NONE: &str = "0000000000000000000000000000000000000000";
 
-    /// The name of a history that begins now.
+    /// Generates the ID for a new replication history.
     #[must_use]
     pub fn random(stream: &mut Stream) -> ReplicationId {
         ReplicationId(NodeId::random(stream))
     }
 }
 
-/// A place in a replication history: everything up to `offset` is known.
+/// A replication ID and offset, which together identify a state of the dataset.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Position {
-    /// The history.
     pub id: ReplicationId,
-    /// How many bytes of it are known.
+    /// The number of bytes of the replication stream processed so far.
     pub offset: u64,
 }
 

@@ -1,26 +1,25 @@
-//! A sorted row of things, each of which is found by its place or by what it is compared with.
+//! A chunked sorted vector that supports both indexing and binary search.
 //!
-//! A copy shares the parts of a row that neither has changed since, as with [lists](super::list).
+//! Chunks are copy-on-write, as in [lists](super::list), so clones share unchanged data.
 
 use std::fmt;
 use std::ops::Range;
 use std::sync::Arc;
 
-/// A part that has grown to this length is cut in half.
+/// A chunk is split in half when it reaches this length.
 const PART: usize = 512;
 
-/// Things in their order.
+/// A sequence whose order is maintained by the caller.
 #[derive(Clone)]
 pub struct Row<T> {
-    /// None is empty.
+    /// No chunk is empty.
     parts: Vec<RowPart<T>>,
     len: usize,
 }
 
-/// A few neighbours.
 #[derive(Clone)]
 struct RowPart<T> {
-    /// Their number: to add these up is quicker than to look into all parts.
+    /// Cached so that summing lengths does not dereference every chunk.
     len: usize,
     things: Arc<Vec<T>>,
 }
@@ -38,19 +37,18 @@ impl<T> Default for Row<T> {
 }
 
 impl<T: Clone> Row<T> {
-    /// How many things there are.
     #[must_use]
     pub fn len(&self) -> usize {
         self.len
     }
 
-    /// Whether there are none.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.len == 0
     }
 
-    /// The part that a place is in, and where it is there. The place behind the last thing is in the last part.
+    /// Returns the chunk index and offset for position `at`. The end position maps to the last
+    /// chunk.
     fn find(&self, at: usize) -> (usize, usize) {
         let mut rest = at;
         for (number, part) in self.parts.iter().enumerate() {
@@ -62,7 +60,8 @@ impl<T: Clone> Row<T> {
         (0, 0)
     }
 
-    /// How many things are in front. `is_in_front` must be true for these and false for all others.
+    /// Returns the number of leading elements that satisfy the predicate, like
+    /// `slice::partition_point`.
     pub fn count_in_front(&self, is_in_front: impl Fn(&T) -> bool) -> usize {
         let is_whole = |part: &RowPart<T>| part.things.last().is_some_and(&is_in_front);
         let whole = self.parts.partition_point(is_whole);
@@ -70,20 +69,19 @@ impl<T: Clone> Row<T> {
         before + self.parts.get(whole).map_or(0, |part| part.things.partition_point(is_in_front))
     }
 
-    /// The thing at a place.
     #[must_use]
     pub fn get(&self, at: usize) -> Option<&T> {
         let (part, at) = self.find(at);
         self.parts.get(part)?.things.get(at)
     }
 
-    /// The thing at a place, to be changed so that it still belongs there.
+    /// Returns an element for modification. The caller must not change its sort order.
     pub fn get_mut(&mut self, at: usize) -> Option<&mut T> {
         let (part, at) = self.find(at);
         Arc::make_mut(&mut self.parts.get_mut(part)?.things).get_mut(at)
     }
 
-    /// Puts a thing in the place where it belongs.
+    /// Inserts an element at index `at`.
     pub fn insert(&mut self, at: usize, thing: T) {
         let (number, at) = self.find(at);
         self.len += 1;
@@ -100,7 +98,7 @@ impl<T: Clone> Row<T> {
         }
     }
 
-    /// Takes the thing at a place out.
+    /// Removes and returns the element at index `at`.
     pub fn remove(&mut self, at: usize) -> Option<T> {
         let (number, at) = self.find(at);
         let part = self.parts.get_mut(number).filter(|part| at < part.len)?;
@@ -113,7 +111,7 @@ impl<T: Clone> Row<T> {
         Some(thing)
     }
 
-    /// The things at these places, which the row must have.
+    /// Iterates over a range of indices, which must be in bounds.
     pub fn range(&self, places: Range<usize>) -> impl DoubleEndedIterator<Item = &T> {
         let ((first, start), (last, end)) = (self.find(places.start), self.find(places.end));
         let parts = self.parts.get(first..=last).unwrap_or_default();
@@ -124,7 +122,6 @@ impl<T: Clone> Row<T> {
         })
     }
 
-    /// All things.
     pub fn iter(&self) -> impl DoubleEndedIterator<Item = &T> {
         self.parts.iter().flat_map(|part| part.things.iter())
     }

@@ -1,4 +1,4 @@
-//! Sorted sets: members with scores, in the order of scores, and of bytes where these are equal.
+//! Sorted sets, ordered by score and then by member bytes.
 
 use std::cmp::Ordering;
 use std::ops::Range;
@@ -6,17 +6,15 @@ use std::sync::Arc;
 
 use crate::keys::row::Row;
 
-/// A sorted set of at most this many members is a ziplist (`zset-max-ziplist-entries`), …
+/// The maximum number of members in the ziplist encoding (`zset-max-ziplist-entries`).
 const ZIPLIST_MEMBERS: usize = 128;
-/// … if none of them is longer than this (`zset-max-ziplist-value`).
+/// The maximum member length in the ziplist encoding (`zset-max-ziplist-value`).
 const ZIPLIST_MEMBER_BYTES: usize = 64;
 
-/// A member and its score.
 #[derive(Debug, Clone)]
 pub struct ScoredMember {
     /// The score, which is never `NaN`.
     pub score: f64,
-    /// The member.
     pub member: Arc<[u8]>,
 }
 
@@ -32,35 +30,32 @@ impl PartialEq for ScoredMember {
     }
 }
 
-// No score is `NaN`.
+// Scores are never `NaN`, so equality is reflexive.
 impl Eq for ScoredMember {}
 
-/// A sorted set; once it is too large for a ziplist it stays a skip list.
+/// A sorted set. Once it has been converted to a skiplist, it is never converted back.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct SortedSet {
-    /// In the order of scores.
     by_score: Row<ScoredMember>,
-    /// In the order of bytes, to look scores up.
+    /// The same members sorted by bytes, for score lookups.
     by_member: Row<ScoredMember>,
-    /// Whether it has outgrown the ziplist.
+    /// True if the set has outgrown the ziplist encoding.
     pub is_large: bool,
 }
 
-/// An end of an interval of scores or members.
+/// A bound of a score range or a lexicographic range.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub enum IntervalEnd<T> {
-    /// In front of everything.
+    /// Less than every value (`-`).
     Front,
-    /// Behind everything.
+    /// Greater than every value (`+`).
     Back,
-    /// This, which belongs to the interval.
     With(T),
-    /// This, which does not belong to it.
     Without(T),
 }
 
 impl<T: PartialOrd + Copy> IntervalEnd<T> {
-    /// Whether something is in front of an interval that begins here.
+    /// Returns true if the value is below this lower bound.
     fn begins_behind(self, it: T) -> bool {
         match self {
             IntervalEnd::Front => false,
@@ -70,7 +65,7 @@ impl<T: PartialOrd + Copy> IntervalEnd<T> {
         }
     }
 
-    /// Whether something is not yet behind an interval that ends here.
+    /// Returns true if the value is within this upper bound.
     fn reaches(self, it: T) -> bool {
         match self {
             IntervalEnd::Front => false,
@@ -82,19 +77,17 @@ impl<T: PartialOrd + Copy> IntervalEnd<T> {
 }
 
 impl SortedSet {
-    /// How many members it has.
     #[must_use]
     pub fn len(&self) -> usize {
         self.by_score.len()
     }
 
-    /// Whether it has no members.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.by_score.is_empty()
     }
 
-    /// Where a member stands in the order of bytes, or would stand, and the member if it is there.
+    /// Returns the member's index or insertion point in `by_member`, and the member if it exists.
     fn look_up(&self, member: &[u8]) -> (usize, Option<&ScoredMember>) {
         let at = self.by_member.count_in_front(|other| *other.member < *member);
         (at, self.by_member.get(at).filter(|found| *found.member == *member))
@@ -105,19 +98,18 @@ impl SortedSet {
         self.by_score.count_in_front(|other| order(other) == Some(Ordering::Less))
     }
 
-    /// The score of a member.
     #[must_use]
     pub fn score(&self, member: &[u8]) -> Option<f64> {
         self.look_up(member).1.map(|found| found.score)
     }
 
-    /// How many members are in front of this one.
+    /// Returns the member's zero-based rank in score order.
     #[must_use]
     pub fn rank(&self, member: &[u8]) -> Option<usize> {
         self.look_up(member).1.map(|found| self.count_in_front(found))
     }
 
-    /// Gives a member a score, which is not `NaN`; returns the one that it had.
+    /// Sets a member's score, which must not be `NaN`. Returns the previous score.
     pub fn insert(&mut self, member: &[u8], score: f64) -> Option<f64> {
         let (at, found) = self.look_up(member);
         let before = found.cloned();
@@ -138,7 +130,7 @@ impl SortedSet {
         before.map(|before| before.score)
     }
 
-    /// Removes a member; returns the score that it had.
+    /// Removes a member and returns its score.
     pub fn remove(&mut self, member: &[u8]) -> Option<f64> {
         let (at, found) = self.look_up(member);
         found?;
@@ -147,30 +139,29 @@ impl SortedSet {
         Some(removed.score)
     }
 
-    /// Removes the member at a place.
+    /// Removes the member with rank `at`.
     pub fn remove_at(&mut self, at: usize) -> Option<ScoredMember> {
         let removed = self.by_score.remove(at)?;
         self.by_member.remove(self.look_up(&removed.member).0);
         Some(removed)
     }
 
-    /// The member at a place.
+    /// Returns the member with rank `at`.
     #[must_use]
     pub fn get(&self, at: usize) -> Option<&ScoredMember> {
         self.by_score.get(at)
     }
 
-    /// All members.
     pub fn iter(&self) -> impl DoubleEndedIterator<Item = &ScoredMember> {
         self.by_score.iter()
     }
 
-    /// The members at these places, which the set must have.
+    /// Iterates over a range of ranks, which must be in bounds.
     pub fn range(&self, places: Range<usize>) -> impl DoubleEndedIterator<Item = &ScoredMember> {
         self.by_score.range(places)
     }
 
-    /// The places of members with these scores.
+    /// Returns the ranks of the members within a score range.
     #[must_use]
     pub fn with_scores(&self, [from, to]: [IntervalEnd<f64>; 2]) -> Range<usize> {
         let start = self.by_score.count_in_front(|it| from.begins_behind(it.score));
@@ -178,7 +169,8 @@ impl SortedSet {
         start..end.max(start)
     }
 
-    /// The places of members between two others. All scores must be equal, so that the order is that of bytes.
+    /// Returns the ranks of the members within a lexicographic range. The result is only meaningful
+    /// if all scores are equal.
     #[must_use]
     pub fn between(&self, [from, to]: [IntervalEnd<&[u8]>; 2]) -> Range<usize> {
         let start = self.by_score.count_in_front(|it| from.begins_behind(&it.member));

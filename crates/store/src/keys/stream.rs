@@ -1,4 +1,4 @@
-//! Streams: items in the order of their ids, to which only newer ones are added.
+//! Streams: append-only sequences of entries with increasing IDs.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt;
@@ -6,25 +6,22 @@ use std::fmt;
 use crate::keys::rdb::item_bytes;
 use crate::keys::stream_group::StreamGroup;
 
-/// A node of a real stream has no more items than this (`stream-node-max-entries`), …
+/// The maximum number of entries in a node (`stream-node-max-entries`).
 pub(crate) const NODE_ITEMS: usize = 100;
-/// … and gets no more once it has this many bytes (`stream-node-max-bytes`).
+/// The size at which a node stops accepting entries (`stream-node-max-bytes`).
 const NODE_BYTES: usize = 4_096;
 
-/// The id of an item: a time in milliseconds and a number within it.
+/// A stream entry ID: a timestamp in milliseconds and a sequence number.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
 pub struct StreamId {
-    /// The time.
     pub ms: u64,
-    /// The number.
     pub seq: u64,
 }
 
 impl StreamId {
-    /// The greatest of all.
     pub const MAX: StreamId = StreamId { ms: u64::MAX, seq: u64::MAX };
 
-    /// Reads `ms-seq`, or `ms` alone.
+    /// Parses `ms-seq`, or `ms` alone with `missing_seq` as the sequence number.
     #[must_use]
     pub fn parse(text: &[u8], missing_seq: u64) -> Option<StreamId> {
         let text = std::str::from_utf8(text).ok()?;
@@ -39,7 +36,7 @@ impl StreamId {
         Some(StreamId { ms: number(ms)?, seq: seq.map_or(Some(missing_seq), number)? })
     }
 
-    /// The one behind it, if there is one.
+    /// Returns the next ID, or `None` on overflow.
     #[must_use]
     pub fn next(self) -> Option<StreamId> {
         match self.seq.checked_add(1) {
@@ -48,7 +45,7 @@ impl StreamId {
         }
     }
 
-    /// The one before it, if there is one.
+    /// Returns the previous ID, or `None` for `0-0`.
     #[must_use]
     pub fn previous(self) -> Option<StreamId> {
         match self.seq.checked_sub(1) {
@@ -57,7 +54,7 @@ impl StreamId {
         }
     }
 
-    /// Its bytes in the order in which they are compared.
+    /// Encodes the ID in big-endian order, so that the bytes sort like the IDs.
     #[must_use]
     pub fn bytes(self) -> [u8; 16] {
         let mut bytes = [0; 16];
@@ -66,7 +63,7 @@ impl StreamId {
         bytes
     }
 
-    /// Reads these bytes.
+    /// Decodes the output of [`StreamId::bytes`].
     #[must_use]
     pub fn of_bytes(bytes: &[u8]) -> Option<StreamId> {
         let ([ms, seq], []) = bytes.as_chunks::<8>() else { return None };
@@ -80,44 +77,42 @@ impl fmt::Display for StreamId {
     }
 }
 
-/// An item.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Item {
-    /// Its id.
     pub id: StreamId,
-    /// Its fields and values, in turn.
+    /// Alternating field names and values.
     pub words: Vec<Vec<u8>>,
 }
 
-/// What a real stream keeps together: some neighbours. Where a stream is trimmed to about a length, only whole nodes go.
+/// The bookkeeping for one listpack node of a real stream. Approximate trimming only removes whole
+/// nodes.
 #[derive(Debug, Clone)]
 pub struct StreamNode {
-    /// The first item that there was in it.
+    /// The master entry, which is the first one added to the node.
     pub master: Item,
-    /// How many of its items are still there.
+    /// The number of live entries.
     pub items: usize,
-    /// How many there were.
+    /// The number of entries ever added, including deleted ones.
     added: usize,
     bytes: usize,
 }
 
-/// A stream.
 #[derive(Debug, Clone, Default)]
 pub struct Stream {
-    /// The items, oldest first.
+    /// The entries, oldest first.
     items: VecDeque<Item>,
     nodes: VecDeque<StreamNode>,
-    /// The greatest id that there ever was.
+    /// The highest ID ever added.
     pub last_id: StreamId,
-    /// The greatest id of an item that was deleted by itself.
+    /// The highest ID removed by XDEL.
     pub last_deleted: StreamId,
-    /// How many items were ever added.
+    /// The total number of entries ever added.
     pub added: u64,
-    /// The groups of readers, by name.
+    /// The consumer groups, by name.
     pub groups: BTreeMap<Vec<u8>, StreamGroup>,
 }
 
-// How the items are kept, and what was once there, is not what is there.
+// Equality ignores the node layout and the counters of deleted entries.
 impl PartialEq for Stream {
     fn eq(&self, other: &Stream) -> bool {
         self.last_id == other.last_id && self.items == other.items && self.groups == other.groups
@@ -126,34 +121,31 @@ impl PartialEq for Stream {
 
 impl Eq for Stream {}
 
-/// Which items are cut off at the old end of a stream.
+/// The trimming strategy of XADD and XTRIM.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum StreamLimit {
-    /// All but the newest so many.
+    /// MAXLEN: keep this many of the newest entries.
     Length(usize),
-    /// Those before this id.
+    /// MINID: remove the entries before this ID.
     Id(StreamId),
 }
 
 impl Stream {
-    /// How many items it has.
     #[must_use]
     pub fn len(&self) -> usize {
         self.items.len()
     }
 
-    /// Whether it has no items.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.items.is_empty()
     }
 
-    /// All items, oldest first.
     pub fn iter(&self) -> impl DoubleEndedIterator<Item = &Item> + ExactSizeIterator {
         self.items.iter()
     }
 
-    /// Its nodes, each with its items.
+    /// Iterates over the nodes and their entries.
     pub fn nodes(
         &self,
     ) -> impl ExactSizeIterator<Item = (&StreamNode, impl Iterator<Item = &Item>)> {
@@ -164,7 +156,7 @@ impl Stream {
         })
     }
 
-    /// The id of an item that is added now without one; none if there are no ids left.
+    /// Returns the ID that `XADD *` would generate, or `None` if the IDs are exhausted.
     #[must_use]
     pub fn next_id(&self, now_ms: u64) -> Option<StreamId> {
         match now_ms > self.last_id.ms {
@@ -173,7 +165,7 @@ impl Stream {
         }
     }
 
-    /// Adds an item; says whether its id is great enough.
+    /// Appends an entry. Returns false if its ID is not greater than the last one.
     pub fn add(&mut self, id: StreamId, words: Vec<Vec<u8>>) -> bool {
         let newer = id > self.last_id;
         if newer {
@@ -184,7 +176,7 @@ impl Stream {
         newer
     }
 
-    /// Puts an item behind the others: into the last node if that has room.
+    /// Appends an entry, starting a new node if the last one is full.
     fn push(&mut self, item: Item) {
         let has_room = |node: &&mut StreamNode| node.added < NODE_ITEMS && node.bytes < NODE_BYTES;
         match self.nodes.back_mut().filter(has_room) {
@@ -206,7 +198,7 @@ impl Stream {
         self.items.push_back(item);
     }
 
-    /// Puts a node behind the others, as it was read. Says whether its items follow those that are there.
+    /// Appends a node loaded from an RDB payload. Returns false if its IDs are out of order.
     pub(crate) fn push_node(&mut self, items: Vec<Item>, added: usize, bytes: usize) -> bool {
         let Some(master) = items.first().cloned() else { return true };
         let follows = self.items.back().is_none_or(|last| last.id < master.id);
@@ -216,7 +208,8 @@ impl Stream {
         follows && is_sorted
     }
 
-    /// How many items there had ever been up to this id, if that is certain.
+    /// Returns the number of entries ever added up to `id`, or `None` if deletions make that
+    /// unknown.
     fn place_of_all(&self, id: StreamId) -> Option<u64> {
         let (len, first) = (self.items.len() as u64, self.items.front().map(|item| item.id));
         match first {
@@ -231,12 +224,13 @@ impl Stream {
         }
     }
 
-    /// Whether an item behind this one was deleted by itself.
+    /// Returns true if XDEL has removed an entry at or after `id`.
     fn has_gap_behind(&self, id: StreamId) -> bool {
         !self.items.is_empty() && self.last_deleted > StreamId::default() && self.last_deleted >= id
     }
 
-    /// How many items there had ever been up to one that a group reads now as the last of `count`.
+    /// Returns the group's `entries-read` counter after it reads `count` more entries ending at
+    /// `id`.
     #[must_use]
     pub fn count_up_to(&self, id: StreamId, group: &StreamGroup, count: u64) -> Option<u64> {
         match group.read {
@@ -245,7 +239,7 @@ impl Stream {
         }
     }
 
-    /// How many items a group has not read yet, if that is certain.
+    /// Returns the number of entries the group has not read, or `None` if that is unknown.
     #[must_use]
     pub fn lag(&self, group: &StreamGroup) -> Option<u64> {
         let read = match group.read {
@@ -256,30 +250,29 @@ impl Stream {
         read.map(|read| self.added.saturating_sub(read))
     }
 
-    /// How many items are in front of this id.
+    /// Returns the index of the first entry with an ID of at least `id`.
     fn place(&self, id: StreamId) -> usize {
         self.items.partition_point(|item| item.id < id)
     }
 
-    /// The item of this id.
     #[must_use]
     pub fn get(&self, id: StreamId) -> Option<&Item> {
         self.items.get(self.place(id)).filter(|item| item.id == id)
     }
 
-    /// The items from one id to another, both included.
+    /// Iterates over the entries in `from..=to`.
     pub fn range(&self, from: StreamId, to: StreamId) -> impl DoubleEndedIterator<Item = &Item> {
         let start = self.place(from);
         let end = self.items.partition_point(|item| item.id <= to);
         self.items.range(start..end.max(start))
     }
 
-    /// The items behind this id.
+    /// Iterates over the entries with IDs greater than `id`.
     pub fn items_behind(&self, id: StreamId) -> impl DoubleEndedIterator<Item = &Item> {
         self.items.range(self.items.partition_point(|item| item.id <= id)..)
     }
 
-    /// Deletes an item; says whether it was there.
+    /// Deletes an entry. Returns true if it existed.
     pub fn delete(&mut self, id: StreamId) -> bool {
         let at = self.place(id);
         if self.items.get(at).is_none_or(|item| item.id != id) {
@@ -301,7 +294,8 @@ impl Stream {
         true
     }
 
-    /// Cuts old items off, or only whole nodes of them, and then at most so many. Returns how many.
+    /// Removes the oldest entries and returns their number. If `only_nodes` is set, removes only
+    /// whole nodes and at most that many entries (0 for no limit).
     pub fn trim(&mut self, limit: StreamLimit, only_nodes: Option<usize>) -> usize {
         let doomed = match limit {
             StreamLimit::Length(length) => self.items.len().saturating_sub(length),

@@ -1,24 +1,25 @@
-//! Groups of readers that share a stream: each item goes to one of them, which says when it is done with it.
+//! Consumer groups. Each entry is delivered to one consumer and stays pending until it is
+//! acknowledged.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::keys::stream::StreamId;
 use crate::time::Millis;
 
-/// A group.
 #[derive(Debug, Clone, Default)]
 pub struct StreamGroup {
-    /// The last item that was given to any reader.
+    /// The ID of the last entry delivered to any consumer.
     pub last_id: StreamId,
-    /// How many items there had ever been up to that one, if that is known.
+    /// The `entries-read` counter, if it is known.
     pub read: Option<u64>,
-    /// The items that were given to a reader which has not acknowledged them.
+    /// The pending entries list: entries that were delivered but not acknowledged.
     pub pending: BTreeMap<StreamId, PendingItem>,
-    /// The readers, by name.
+    /// The consumers, by name.
     pub consumers: BTreeMap<Vec<u8>, StreamConsumer>,
 }
 
-// Replicas do not hear of a reader that has got nothing, nor when and how often one has asked for the same items again.
+// Equality ignores state that is not replicated: idle consumers, delivery times and delivery
+// counts.
 impl PartialEq for StreamGroup {
     fn eq(&self, other: &StreamGroup) -> bool {
         let readers = |group: &StreamGroup| {
@@ -31,37 +32,35 @@ impl PartialEq for StreamGroup {
 
 impl Eq for StreamGroup {}
 
-/// An item that waits to be acknowledged.
+/// An entry that was delivered but not yet acknowledged.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PendingItem {
-    /// The reader.
     pub consumer: Vec<u8>,
-    /// When it was given to it.
+    /// The time of the last delivery.
     pub delivered: Millis,
-    /// How often it was given to any.
+    /// The number of times the entry has been delivered.
     pub deliveries: u64,
 }
 
-/// A reader.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct StreamConsumer {
-    /// When it last said anything.
+    /// The time of the consumer's last read or claim attempt.
     pub seen: Millis,
-    /// When it last got anything.
+    /// The time the consumer last received an entry.
     pub active: Option<Millis>,
-    /// What waits to be acknowledged by it.
+    /// The IDs of the consumer's pending entries.
     pub pending: BTreeSet<StreamId>,
 }
 
 impl StreamGroup {
-    /// A reader that says something now; says whether it is new.
+    /// Updates a consumer's seen time, creating it if needed. Returns true if it was created.
     pub fn see(&mut self, consumer: &[u8], now: Millis) -> bool {
         let is_new = !self.consumers.contains_key(consumer);
         self.consumers.entry(consumer.to_vec()).or_default().seen = now;
         is_new
     }
 
-    /// Gives an item to a reader, and takes it from another that had it.
+    /// Marks an entry as pending for a consumer, taking it from its previous owner if it had one.
     pub fn deliver(&mut self, id: StreamId, item: PendingItem) {
         self.acknowledge(id);
         if let Some(consumer) = self.consumers.get_mut(&item.consumer) {
@@ -70,7 +69,7 @@ impl StreamGroup {
         self.pending.insert(id, item);
     }
 
-    /// An item is done with; says whether it was waited for.
+    /// Removes an entry from the pending list. Returns true if it was pending.
     pub fn acknowledge(&mut self, id: StreamId) -> bool {
         let Some(item) = self.pending.remove(&id) else { return false };
         if let Some(consumer) = self.consumers.get_mut(&item.consumer) {
@@ -79,7 +78,7 @@ impl StreamGroup {
         true
     }
 
-    /// Deletes a reader; returns how many items waited to be acknowledged by it.
+    /// Deletes a consumer and returns the number of entries it had pending.
     pub fn delete_consumer(&mut self, consumer: &[u8]) -> Option<usize> {
         let deleted = self.consumers.remove(consumer)?;
         deleted.pending.iter().for_each(|id| drop(self.pending.remove(id)));

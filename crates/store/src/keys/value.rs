@@ -1,8 +1,8 @@
-//! What a key can hold, in the order in which Redis would show it.
+//! The value types and their encodings.
 //!
-//! The small encodings of Redis keep an order that clients can see: an intset is sorted by number, a
-//! ziplist hash keeps the order of insertion. The large ones (hash tables) have a random order; here
-//! they keep the order of bytes and of insertion instead, so that a run repeats itself.
+//! The compact encodings of Redis have an order that clients can observe: intsets are sorted
+//! numerically, and ziplist hashes keep insertion order. Hash tables have a random order in Redis,
+//! but here sets use byte order and hashes use insertion order so that runs are deterministic.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{BuildHasherDefault, DefaultHasher};
@@ -22,59 +22,53 @@ const LISTPACK_REPLACES_ZIPLIST: Since = Since::redis(7, 0);
 const SMALL_COLLECTIONS_ARE_LISTPACKS: Since = Since::redis(7, 2);
 const HAS_LISTPACKEX: Since = Since::REDIS;
 
-/// A set of at most this many integers is an intset (`set-max-intset-entries`).
+/// The maximum size of an intset (`set-max-intset-entries`).
 pub const INTSET_ENTRIES: usize = 512;
-/// A hash of at most this many fields is a ziplist (`hash-max-ziplist-entries`).
+/// The maximum number of fields in a ziplist hash (`hash-max-ziplist-entries`).
 pub const ZIPLIST_ENTRIES: usize = 512;
-/// … if no field and no value is longer than this (`hash-max-ziplist-value`).
+/// The maximum field or value length in a ziplist hash (`hash-max-ziplist-value`).
 pub const ZIPLIST_VALUE: usize = 64;
 
-/// The fields of a hash. The hasher has fixed keys: nothing here depends on the machine's entropy.
+/// The fields of a hash. The hasher uses fixed keys to keep runs deterministic.
 pub type Fields = IndexMap<Vec<u8>, Vec<u8>, BuildHasherDefault<DefaultHasher>>;
 
-/// A value.
+/// The value stored at a key.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Value {
-    /// A string.
     String(Vec<u8>),
-    /// A list, head first.
     List(List),
-    /// A set.
     Set(Set),
-    /// A sorted set.
     SortedSet(SortedSet),
-    /// A hash.
     Hash(Hash),
-    /// A stream.
     Stream(Stream),
 }
 
-/// A set; once it holds anything but integers, or too many, it stays a table.
+/// A set. It is converted to a hash table when it gets a non-integer member or grows too large, and
+/// is never converted back.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Set {
-    /// An intset.
     Integers(BTreeSet<i64>),
-    /// A hash table.
     Members(BTreeSet<Vec<u8>>),
 }
 
-/// A hash; once it is too large for a ziplist it stays a table.
+/// A hash. Once it has outgrown the ziplist encoding, it is never converted back.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Hash {
-    /// The fields in order of insertion.
+    /// The fields in insertion order.
     pub fields: Fields,
-    /// Whether it has outgrown the ziplist.
+    /// True if the hash has outgrown the ziplist encoding.
     pub table: bool,
-    /// When its fields die, if any was ever given a time for that. Few hashes have such fields, so this lies elsewhere.
+    /// The expiry times of fields, or `None` if no field ever had a TTL. Boxed because few hashes
+    /// use it.
     #[expect(
         clippy::box_collection,
-        reason = "a pointer takes the least room in those that have none"
+        reason = "boxing keeps hashes without field TTLs small"
     )]
     deadlines: Option<Box<BTreeMap<Vec<u8>, Millis>>>,
 }
 
 impl Value {
-    /// The name that TYPE gives it.
+    /// Returns the type name reported by TYPE.
     #[must_use]
     pub const fn type_name(&self) -> &'static str {
         match self {
@@ -87,10 +81,10 @@ impl Value {
         }
     }
 
-    /// The name that OBJECT ENCODING gives it.
+    /// Returns the OBJECT ENCODING name in Redis 6.2.
     #[must_use]
     pub fn encoding(&self) -> &'static str {
-        /// The longest string that Redis keeps in one piece with its header.
+        /// The maximum length of an `embstr` string.
         const EMBEDDED: usize = 44;
         match self {
             Value::String(bytes) if number::parse(bytes).is_some() => "int",
@@ -108,15 +102,15 @@ impl Value {
 }
 
 impl Value {
-    /// The name that OBJECT ENCODING gives it in this release. Since Redis 7.0 listpacks stand where ziplists were, and
-    /// since 7.2 small sets and lists are listpacks, too.
+    /// Returns the OBJECT ENCODING name in `release`. Redis 7.0 replaced ziplists with listpacks,
+    /// and 7.2 also uses listpacks for small sets and lists.
     #[must_use]
     pub fn encoding_in(&self, release: Release) -> &'static str {
-        /// A set of at most this many members is a listpack (`set-max-listpack-entries`).
+        /// The maximum size of a listpack set (`set-max-listpack-entries`).
         const SMALL_SET: usize = 128;
-        /// A list of at most so many bytes is one (`list-max-listpack-size`).
+        /// The maximum size of a listpack list in bytes (`list-max-listpack-size`).
         const SMALL_LIST: usize = 8_192;
-        /// An element takes so many bytes beside its own, about.
+        /// The approximate per-element overhead of a listpack.
         const FRAME: usize = 2;
         let is_small = match self {
             _ if !SMALL_COLLECTIONS_ARE_LISTPACKS.is_in(release) => false,
@@ -129,7 +123,7 @@ impl Value {
             }
             _ => false,
         };
-        // What a hash has once been given it keeps.
+        // A hash keeps this encoding even after its field TTLs are removed.
         if let Value::Hash(hash) = self
             && hash.deadlines.is_some()
         {
@@ -151,7 +145,6 @@ impl Default for Set {
 }
 
 impl Set {
-    /// How many members it has.
     #[must_use]
     pub fn len(&self) -> usize {
         match self {
@@ -160,13 +153,11 @@ impl Set {
         }
     }
 
-    /// Whether it has no members.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }
 
-    /// Whether it has this member.
     #[must_use]
     pub fn contains(&self, member: &[u8]) -> bool {
         match self {
@@ -175,7 +166,7 @@ impl Set {
         }
     }
 
-    /// Adds a member; says whether it is new.
+    /// Adds a member. Returns true if it was not already present.
     pub fn insert(&mut self, member: &[u8]) -> bool {
         if let Set::Integers(integers) = self {
             if let Some(integer) = number::parse(member) {
@@ -193,7 +184,7 @@ impl Set {
         }
     }
 
-    /// Removes a member; says whether it was there.
+    /// Removes a member. Returns true if it was present.
     pub fn remove(&mut self, member: &[u8]) -> bool {
         match self {
             Set::Integers(integers) => number::parse(member).is_some_and(|n| integers.remove(&n)),
@@ -201,7 +192,7 @@ impl Set {
         }
     }
 
-    /// The members in order.
+    /// Returns the members in iteration order.
     #[must_use]
     pub fn members(&self) -> Vec<Vec<u8>> {
         match self {
@@ -218,13 +209,13 @@ impl Set {
 }
 
 impl Hash {
-    /// When a field dies, if it does before the hash.
+    /// Returns a field's expiry time, if it has one.
     #[must_use]
     pub fn deadline(&self, field: &[u8]) -> Option<Millis> {
         self.deadlines.as_ref()?.get(field).copied()
     }
 
-    /// Lets a field that is there die at another time, or not by itself.
+    /// Sets or clears the expiry time of an existing field.
     pub fn set_deadline(&mut self, field: &[u8], deadline: Option<Millis>) {
         match (deadline, &mut self.deadlines) {
             (Some(deadline), deadlines) => {
@@ -235,19 +226,19 @@ impl Hash {
         }
     }
 
-    /// The fields that die by themselves, with their times.
+    /// Iterates over the fields that have a TTL, with their expiry times.
     pub fn mortal_fields(&self) -> impl Iterator<Item = (&[u8], Millis)> {
         let deadlines = self.deadlines.iter().flat_map(|deadlines| deadlines.iter());
         deadlines.map(|(field, deadline)| (field.as_slice(), *deadline))
     }
 
-    /// Deletes a field; says whether it was there.
+    /// Deletes a field. Returns true if it existed.
     pub fn remove(&mut self, field: &[u8]) -> bool {
         self.set_deadline(field, None);
         self.fields.shift_remove(field).is_some()
     }
 
-    /// Sets a field, which does not die by itself any more; says whether it is new.
+    /// Sets a field and clears its TTL. Returns true if the field is new.
     pub fn insert(&mut self, field: &[u8], value: &[u8]) -> bool {
         let new = match self.fields.get_mut(field) {
             Some(old) => {

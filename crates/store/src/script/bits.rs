@@ -1,16 +1,14 @@
-//! The library `bit`: operations on numbers of 32 bits.
+//! The Lua `bit` library, which implements 32-bit bitwise operations.
 
 use mlua::{Lua, Result, Table, Value, Variadic};
 
 use super::budget;
 
-/// Makes one number of two.
 type FoldBits = fn(i32, i32) -> i32;
-/// Moves the bits of a number by so many places.
 type ShiftBits = fn(i32, u32) -> i32;
 type ChangeBits = fn(i32) -> i32;
 
-/// The lowest 32 bits of a number.
+/// Converts a Lua number to a 32-bit integer, wrapping on overflow.
 fn bits(number: f64) -> i32 {
     const RANGE: f64 = 4_294_967_296.0;
     number.round_ties_even().rem_euclid(RANGE) as u32 as i32
@@ -48,7 +46,7 @@ pub(super) fn library(lua: &Lua) -> Result<Table> {
     Ok(table)
 }
 
-/// The last digits of a number; capitals if there shall be a negative number of them.
+/// Implements `bit.tohex`. A negative digit count selects uppercase.
 fn to_hex(_: &Lua, (number, digits): (f64, Value)) -> Result<String> {
     let digits = match digits {
         Value::Integer(digits) => digits,

@@ -10,14 +10,14 @@ use mlua::{FromLuaMulti, Function, HookTriggers, IntoLuaMulti, Lua, MultiValue, 
 
 use super::error::ScriptError;
 
-/// A script that needs more work than this counts as endless.
+/// The work budget of a script. A script that exceeds it is treated as an infinite loop.
 pub const WORK_MAX: u64 = 400_000_000;
-/// The largest Lua heap. It also keeps every token below the 1 GB at which the lexer's counters overflow
-/// (CVE-2025-46819).
+/// The maximum Lua heap size. This also keeps tokens below the 1 GB at which the lexer's counters
+/// overflow (CVE-2025-46819).
 pub(super) const HEAP_MAX: usize = 512 << 20;
-/// The deepest recursion of native code: nested JSON or MessagePack, or a backtracking pattern.
+/// The recursion limit for native code, such as nested JSON, MessagePack or pattern backtracking.
 pub(super) const DEPTH_MAX: usize = 2_000;
-/// The number of values that a C function of Lua can return (`LUAI_MAXCSTACK`).
+/// The maximum number of values that a Lua C function can return (`LUAI_MAXCSTACK`).
 pub(super) const RESULTS_MAX: usize = 8_000;
 /// Lua's message for a failed allocation.
 pub(super) const OUT_OF_MEMORY: &str = "not enough memory";
@@ -36,7 +36,7 @@ pub(super) const COMMAND_COST: usize = 200;
 pub(super) const TRACEBACK_COST: usize = 800;
 /// The cost of compiling one byte of source.
 pub(super) const SOURCE_BYTE_COST: usize = 10;
-/// The number of bytes that one unit copies. Parsing or hashing costs one unit per byte.
+/// The number of bytes copied per unit of work. Parsing and hashing cost one unit per byte.
 pub(super) const COPIED_BYTES: usize = 32;
 
 /// The remaining work and the heap limit of a script.
@@ -45,7 +45,7 @@ pub(super) struct ScriptBudget {
     left: Cell<u64>,
     heap_limit: Cell<usize>,
     is_out_of_memory: Cell<bool>,
-    /// The error of a killed script.
+    /// The error message for a killed script.
     kill_message: &'static str,
 }
 
@@ -59,7 +59,8 @@ impl ScriptBudget {
         }
     }
 
-    /// Charges the instructions of an interpreter to this budget, and makes it available to [`ScriptBudget::of`].
+    /// Installs the instruction hook that charges this budget, and registers the budget for
+    /// [`ScriptBudget::of`].
     pub(super) fn install(self: &Rc<Self>, lua: &Lua) -> Result<()> {
         lua.set_app_data(Rc::clone(self));
         let budget = Rc::clone(self);
@@ -96,7 +97,7 @@ impl ScriptBudget {
         lua.set_memory_limit(limit).map(drop)
     }
 
-    /// Checks that a buffer outside the Lua heap fits into the heap limit, too.
+    /// Checks that a buffer outside the Lua heap also fits within the heap limit.
     pub(super) fn check_buffer(&self, lua: &Lua, bytes: usize) -> Result<()> {
         match lua.used_memory().saturating_add(bytes) <= self.heap_limit.get() {
             true => Ok(()),

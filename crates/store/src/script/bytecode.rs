@@ -1,4 +1,4 @@
-//! Instruments Lua 5.1 bytecode, so that instructions whose cost depends on their operands pay for it.
+//! Instruments Lua 5.1 bytecode to charge for instructions whose cost depends on their operands.
 //!
 //! `..` and `<` on long strings, and `...` with many values, are single instructions that no hook can inspect. Each is
 //! preceded here by a call to a meter. Meters are extra upvalues and use extra registers, so a script can neither see
@@ -8,21 +8,21 @@
 
 use std::ffi::c_int;
 
-/// The meters, in the order of the parameters of the function that [`instrument`] returns.
+/// The metering functions, in the order that the chunk returned by [`instrument`] takes them.
 #[derive(Clone, Copy)]
 enum OperandMeter {
-    /// Takes one operand of a concatenation.
+    /// Called with one operand of a concatenation.
     Concat,
-    /// Takes both operands of a comparison.
+    /// Called with both operands of a comparison.
     Compare,
-    /// Takes all values of `...`.
+    /// Called with all values of `...`.
     Vararg,
 }
 
 const METERS: u32 = 3;
-/// A meter and its two arguments.
+/// Registers needed for a meter and its two arguments.
 const EXTRA_REGISTERS: u8 = 3;
-/// `MAXSTACK`
+/// Lua's `MAXSTACK`.
 const REGISTERS_MAX: u8 = 250;
 const HEADER_BYTES: usize = 12;
 /// Marks an operand as a constant rather than a register.
@@ -119,7 +119,7 @@ impl LuaInstruction {
 #[derive(Default)]
 struct LuaPrototype<'a> {
     source: &'a [u8],
-    /// The first and the last line.
+    /// The first and last source line of the function.
     span: [usize; 2],
     upvalues: u8,
     parameters: u8,
@@ -167,7 +167,7 @@ impl LuaPrototype<'_> {
         // The new position of each old instruction, including the meter calls before it.
         let mut moved = Vec::new();
         let mut jumps = Vec::new();
-        // The name from which each register was last loaded is that of a wrapped function.
+        // Tracks whether each register was last loaded from the name of a wrapped function.
         let mut is_wrapped = [false; 256];
         while let Some(&instruction) = self.code.get(moved.len()) {
             let at = moved.len();

@@ -1,4 +1,4 @@
-//! Compiles scripts and the sandbox.
+//! Compiles user scripts and the sandbox's own Lua code.
 
 use std::sync::OnceLock;
 
@@ -73,7 +73,8 @@ impl SandboxChunk {
         let bytecode = match self.bytecode.get() {
             Some(bytecode) => bytecode,
             None => {
-                // A separate interpreter, so that the first script finds the same heap as all later ones.
+                // Use a separate interpreter, so that the first script starts with the same heap as
+                // later ones.
                 let parser = Lua::new_with(StdLib::NONE, LuaOptions::new())?;
                 let bytecode = parse(&parser, self.source.as_bytes(), SANDBOX)?.dump(false);
                 self.bytecode.get_or_init(|| bytecode)

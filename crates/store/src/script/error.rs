@@ -1,30 +1,30 @@
-//! Errors that functions of the server raise in scripts.
+//! Errors raised in scripts by native functions.
 
 use mlua::{Error, Lua, Value};
 
 use super::budget::OUT_OF_MEMORY;
 
-/// An error as scripts and clients see it.
+/// An error message raised by native code.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{text}")]
 pub(super) struct ScriptError {
     pub(super) text: String,
-    /// The text begins with a code, such as `ERR`.
+    /// True if the message starts with an error code, such as `ERR`.
     pub(super) is_coded: bool,
 }
 
 impl ScriptError {
-    /// An error without any place or code.
+    /// Creates an error with no source location and no error code.
     pub(super) fn plain(text: impl Into<String>) -> Error {
         Error::external(ScriptError { text: text.into(), is_coded: false })
     }
 
-    /// An error whose text has a code.
+    /// Creates an error whose message already includes an error code.
     pub(super) fn coded(text: impl Into<String>) -> Error {
         Error::external(ScriptError { text: text.into(), is_coded: true })
     }
 
-    /// An error that begins with the line on which the function was called.
+    /// Creates an error prefixed with the caller's source location, like `luaL_error`.
     pub(super) fn located(lua: &Lua, text: &str) -> Error {
         let place = lua.inspect_stack(1, |frame| {
             let source = frame.source().short_src.map(|source| source.into_owned());
@@ -33,7 +33,7 @@ impl ScriptError {
         ScriptError::plain(place.flatten().unwrap_or_default() + text)
     }
 
-    /// What stands in an error that a script has run into, if a function of the server raised it.
+    /// Extracts the error from a Lua value, if it was raised by native code.
     pub(super) fn of(value: &Value) -> Option<ScriptError> {
         let Value::Error(error) = value else { return None };
         Some(ScriptError::from(&**error))
@@ -54,7 +54,7 @@ impl From<&Error> for ScriptError {
     }
 }
 
-/// A function was given a wrong argument.
+/// Creates a "bad argument" error, like `luaL_argerror`.
 pub(super) fn argument(lua: &Lua, at: usize, function: &str, reason: &str) -> Error {
     ScriptError::located(lua, &format!("bad argument #{at} to '{function}' ({reason})"))
 }

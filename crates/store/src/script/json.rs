@@ -1,4 +1,4 @@
-//! The library `cjson`.
+//! The Lua `cjson` library.
 
 mod decode;
 mod encode;
@@ -11,17 +11,17 @@ use mlua::{Lua, MultiValue, Result, Table, Value};
 use super::budget::{self, DEPTH_MAX, ScriptBudget, TABLE_COST};
 use super::error::{self, ScriptError};
 
-/// What scripts can set.
+/// The `cjson` options that scripts can change.
 #[derive(Debug, Clone, Copy)]
 struct JsonSettings {
-    /// A table with numbers as keys is an array unless most of its elements are missing. Is it an object then?
+    /// Encode excessively sparse arrays as objects instead of failing.
     converts_sparse: bool,
     sparse_ratio: i64,
-    /// An array that is so short may have any gaps.
+    /// Arrays up to this length are never considered too sparse.
     sparse_safe: i64,
     encode_depth: i64,
     decode_depth: i64,
-    /// How many digits numbers have.
+    /// The number of significant digits used for numbers.
     precision: i64,
     encodes_nan: bool,
 }
@@ -40,7 +40,7 @@ impl Default for JsonSettings {
     }
 }
 
-/// A setting that is a number.
+/// An accessor for a numeric setting.
 type NumberSetting = fn(&mut JsonSettings) -> &mut i64;
 
 pub(super) fn library(lua: &Lua) -> Result<Table> {
@@ -70,7 +70,8 @@ pub(super) fn library(lua: &Lua) -> Result<Table> {
     Ok(table)
 }
 
-/// Functions that change a setting if they are given something, and tell what it is.
+/// Registers the configuration functions. Each one updates its setting if given a value, and
+/// returns the current value.
 fn set_settings(lua: &Lua, table: &Table, settings: &Rc<Cell<JsonSettings>>) -> Result<()> {
     let numbers: [(&str, NumberSetting); 3] = [
         ("encode_max_depth", |settings| &mut settings.encode_depth),
@@ -108,7 +109,7 @@ fn set_settings(lua: &Lua, table: &Table, settings: &Rc<Cell<JsonSettings>>) -> 
         Ok(now.encodes_nan)
     };
     table.raw_set("encode_invalid_numbers", budget::function(lua, invalid)?)?;
-    // These change nothing that a script could see.
+    // These options are accepted but have no effect.
     for name in ["decode_invalid_numbers", "encode_keep_buffer"] {
         let same = budget::function(lua, |_, value: Option<bool>| Ok(value.unwrap_or(true)))?;
         table.raw_set(name, same)?;
@@ -116,7 +117,7 @@ fn set_settings(lua: &Lua, table: &Table, settings: &Rc<Cell<JsonSettings>>) -> 
     Ok(())
 }
 
-/// The only argument of a function.
+/// Returns the single argument of a function, or an error if there is not exactly one.
 fn only<'a>(lua: &Lua, args: &'a MultiValue, function: &str) -> Result<&'a Value> {
     match (args.front(), args.len()) {
         (Some(value), 1) => Ok(value),

@@ -1,6 +1,7 @@
-//! Libraries of functions. What a library does when it is loaded is to register them, and it can do little else.
+//! Loading of function libraries. While it loads, a library can do little more than register
+//! functions.
 //!
-//! As each run has an interpreter of its own, a library is loaded again whenever one of its functions is called.
+//! Because every call gets a fresh interpreter, the library is loaded again for each FCALL.
 
 use mlua::{Function, Lua, MultiValue, Result, Scope, Table, Value};
 
@@ -14,13 +15,13 @@ const INVALID_NAME_SUBJECT: ByRelease<&str> = ByRelease("Library", &[(Since::VAL
 /// Registered functions are validated after the library code has run.
 const VALIDATES_AFTER_LOADING: Since = Since::VALKEY;
 
-/// Whether a library or a function can have this name.
+/// Returns true if `name` is a valid library or function name.
 pub fn is_name(name: &str) -> bool {
     let is_good = |byte: u8| byte.is_ascii_alphanumeric() || byte == b'_';
     !name.is_empty() && name.bytes().all(is_good)
 }
 
-/// Why a function is not registered.
+/// Returns the error if a function has an invalid or duplicate name.
 fn refusal(name: &str, is_there: bool, release: Release) -> Option<String> {
     let what = INVALID_NAME_SUBJECT.get(release);
     match is_name(name) {
@@ -32,7 +33,8 @@ fn refusal(name: &str, is_there: bool, release: Release) -> Option<String> {
 }
 
 impl ScriptRun<'_> {
-    /// What a library finds while it is loaded: `redis` with a few members. What is registered goes into `callbacks`.
+    /// Builds the restricted `redis` table that a library sees while loading. Registered functions
+    /// are stored in `callbacks`.
     pub(super) fn library_api<'scope, 'env: 'scope>(
         &'env self,
         lua: &Lua,
@@ -61,7 +63,7 @@ impl ScriptRun<'_> {
             Ok(())
         };
         redis.raw_set("register_function", scope.create_function(register)?)?;
-        // What a library logs it logs once, when it is loaded by a client.
+        // Only log during FUNCTION LOAD, not when the library is reloaded for a call.
         let is_loaded_by_client = self.call.goal == TextUse::Library;
         let log = move |lua: &Lua, args: MultiValue| match is_loaded_by_client {
             true => self.log(lua, args),
@@ -72,7 +74,7 @@ impl ScriptRun<'_> {
         Ok(redis)
     }
 
-    /// `redis.register_function(name, callback)`, or with a table of named arguments.
+    /// Parses the arguments of `redis.register_function`, either positional or as a table.
     fn registration(&self, args: MultiValue) -> Result<(LibraryFunction, Function)> {
         let own = format!("{}.register_function", self.own_name());
         let wrong = |text: String| Err(ScriptError::coded(format!("ERR {text}")));
@@ -137,7 +139,7 @@ fn named_arguments(named: &Table, own: &str) -> Result<(LibraryFunction, Functio
     Ok((LibraryFunction { name, description, flags }, callback))
 }
 
-/// A text, or a number as text.
+/// Converts a Lua string or number to bytes.
 fn text(value: &Value) -> Option<Vec<u8>> {
     match value {
         Value::String(text) => Some(text.as_bytes().to_vec()),

@@ -270,7 +270,7 @@ function table.sort(...)
     sort(list, less and in_lua(less) or type(rawget(list, 1)) == "number" and numbers_ascending or ascending)
 end
 
--- Each coroutine has its own instruction counter, and may end before the hook has seen it.
+-- Each coroutine has its own instruction counter and may finish before the hook fires.
 local function new_counter()
     charge(native.HOOK_PERIOD)
 end

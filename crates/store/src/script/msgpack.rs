@@ -1,4 +1,4 @@
-//! The library `cmsgpack`: MessagePack.
+//! The Lua `cmsgpack` library, which implements MessagePack.
 
 use mlua::{Lua, MultiValue, Result, Table, Value};
 
@@ -7,7 +7,7 @@ use super::budget::{
 };
 use super::error::{self, ScriptError};
 
-/// What stands deeper in tables is packed as nothing.
+/// Tables nested deeper than this are encoded as nil.
 const NESTING_MAX: usize = 16;
 
 pub(super) fn library(lua: &Lua) -> Result<Table> {
@@ -42,7 +42,8 @@ fn pack_all(lua: &Lua, values: MultiValue) -> Result<mlua::LuaString> {
     lua.create_string(out)
 }
 
-/// The head of something with a length: three forms with one, two and four bytes, the first of which may be missing.
+/// Writes a length header. `short` is the inline tag and its limit, and `forms` are the tags for 1,
+/// 2 and 4-byte lengths (0 if there is no 1-byte form).
 fn head(length: usize, short: (u8, usize), forms: [u8; 3], out: &mut Vec<u8>) {
     match length {
         _ if length < short.1 => out.push(short.0 | length as u8),
@@ -96,7 +97,7 @@ fn pack_integer(number: i64, out: &mut Vec<u8>) {
     }
 }
 
-/// Four bytes if they are as exact.
+/// Encodes a float as `f32` if that is lossless, and as `f64` otherwise.
 fn pack_number(number: f64, out: &mut Vec<u8>) {
     if f64::from(number as f32) == number {
         out.push(0xCA);
@@ -128,7 +129,8 @@ fn pack_table(lua: &Lua, table: &Table, nesting: usize, out: &mut Vec<u8>) -> Re
     })
 }
 
-/// The values behind a place; if there is a limit, the place behind them comes first, -1 at the end.
+/// Decodes values starting at offset `from`. With a `limit`, the first result is the next offset,
+/// or -1 at the end of the input.
 fn unpack(lua: &Lua, text: &mlua::LuaString, from: i64, limit: Option<i64>) -> Result<MultiValue> {
     let text = text.as_bytes();
     let begin = usize::try_from(from).ok().filter(|from| *from <= text.len());
@@ -168,7 +170,7 @@ impl<'a> PackReader<'a> {
         Ok(taken)
     }
 
-    /// A number of so many bytes.
+    /// Reads a big-endian unsigned integer.
     fn number(&mut self, bytes: usize) -> Result<u64> {
         Ok(self.take(bytes)?.iter().fold(0, |number, byte| number << 8 | u64::from(*byte)))
     }

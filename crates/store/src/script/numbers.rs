@@ -1,6 +1,6 @@
-//! Numbers as C writes them, and random ones as the server draws them.
+//! C-compatible number formatting and conversion, and the generator behind `math.random`.
 
-/// A number with so many significant digits, as `%.17g` of C has it.
+/// Formats a number like C's `%.*g` with `digits` significant digits.
 pub(super) fn general(number: f64, digits: usize) -> String {
     if number.is_nan() {
         return "-nan".to_owned();
@@ -28,13 +28,13 @@ fn without_zeros(number: &str) -> &str {
     }
 }
 
-/// A number of Lua as an integer, as the processors of most servers convert it.
+/// Converts a float to an integer like x86 does: out-of-range values and NaN become `i64::MIN`.
 pub(super) fn truncated(number: f64) -> i64 {
     const LIMIT: f64 = 9_223_372_036_854_775_808.0;
     if (-LIMIT..LIMIT).contains(&number) { number as i64 } else { i64::MIN }
 }
 
-/// The generator behind `math.random`: 48 bits, of which the upper 31 count.
+/// The `rand48` generator behind `math.random`. It outputs the top 31 of its 48 bits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ScriptRandom(pub u64);
 
@@ -44,7 +44,7 @@ impl ScriptRandom {
         ScriptRandom((seed as u64 & 0xFFFF_FFFF) << 16 | 0x330E)
     }
 
-    /// The next number from 0 to below 1.
+    /// Returns a random number in `[0, 1)`.
     pub(super) fn next(&mut self) -> f64 {
         const MAX: u64 = i32::MAX as u64;
         self.0 = self.0.wrapping_mul(0x5_DEEC_E66D).wrapping_add(0xB) & 0xFFFF_FFFF_FFFF;

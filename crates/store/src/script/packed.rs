@@ -1,11 +1,11 @@
-//! The library `struct`: numbers and texts as C lays them out in memory.
+//! The Lua `struct` library, which packs and unpacks binary data.
 
 use mlua::{Lua, LuaString, MultiValue, Result, Table, Value};
 
 use super::budget::{self, COPIED_BYTES, RESULTS_MAX, ScriptBudget, VALUE_COST};
 use super::error::{self, ScriptError};
 
-/// How a part of a structure is laid out.
+/// One item of a format string.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum PackedPart {
     Integer {
@@ -14,18 +14,19 @@ enum PackedPart {
     },
     Float,
     Double,
-    /// A byte that means nothing.
+    /// A padding byte.
     Padding,
-    /// Text that ends with a zero.
+    /// A NUL-terminated string.
     Terminated,
-    /// Text of a length; with zero, that of the value before, or of the whole text.
+    /// A fixed-length string. Length 0 means the whole string when packing, and the previous value
+    /// when unpacking.
     Text(usize),
 }
 
-/// The parts of a format, each with the order of its bytes and what it is aligned to.
+/// A format string parser, which tracks the current byte order and alignment.
 struct PackedFormat<'a> {
     lua: &'a Lua,
-    /// The function that reads it, for errors.
+    /// The calling function's name, for error messages.
     function: &'static str,
     rest: &'a [u8],
     is_little: bool,
@@ -90,7 +91,7 @@ impl<'a> PackedFormat<'a> {
         }
     }
 
-    /// How many bytes are left free before a part.
+    /// Returns the padding needed to align `part` at offset `at`.
     fn gap(&self, part: PackedPart, at: usize) -> usize {
         let size = match part {
             PackedPart::Integer { size, .. } => size,
@@ -102,7 +103,7 @@ impl<'a> PackedFormat<'a> {
         at.next_multiple_of(to) - at
     }
 
-    /// Bytes in the order of the format, from the lowest on or back.
+    /// Converts between little-endian and the format's byte order.
     fn ordered(&self, mut bytes: Vec<u8>) -> Vec<u8> {
         if !self.is_little {
             bytes.reverse();
@@ -178,7 +179,7 @@ fn pack(lua: &Lua, (format, values): (LuaString, MultiValue)) -> Result<LuaStrin
     lua.create_string(out)
 }
 
-/// The values, and the place behind the last one.
+/// Implements `struct.unpack`, which returns the values followed by the next read position.
 fn unpack(
     lua: &Lua,
     (format, data, from): (LuaString, LuaString, Option<i64>),
@@ -240,7 +241,7 @@ fn unpack(
     Ok(values.into_iter().collect())
 }
 
-/// Bytes, the lowest first, as a number.
+/// Decodes a little-endian integer as a Lua number.
 fn integer(bytes: &[u8], is_signed: bool) -> f64 {
     let number = bytes.iter().take(8).rev().fold(0, |number, byte| number << 8 | u64::from(*byte));
     if !is_signed {

@@ -9,14 +9,14 @@ use mlua::{Lua, LuaString, Result, Table};
 use super::budget::{self, COPIED_BYTES, DEPTH_MAX, ScriptBudget};
 use super::error::ScriptError;
 
-/// `LUA_MAXCAPTURES`
+/// Lua's `LUA_MAXCAPTURES`.
 const CAPTURES_MAX: usize = 32;
-/// The cost of one step of the matcher, which runs twice.
+/// The cost of one matcher step, allowing for the search running both here and in C.
 const STEP_COST: usize = 4;
 
-/// Adds the cost functions to the sandbox's natives.
+/// Registers the pattern cost functions with the sandbox.
 pub(super) fn register(lua: &Lua, native: &Table) -> Result<()> {
-    // `string.find` and `string.match`
+    // Charges for `string.find` and `string.match`.
     let find =
         |lua: &Lua, (text, pattern, init, plain): (LuaString, LuaString, f64, Option<bool>)| {
             let (text, pattern) = (text.as_bytes(), pattern.as_bytes());
@@ -33,7 +33,7 @@ pub(super) fn register(lua: &Lua, native: &Table) -> Result<()> {
             })
         };
     native.raw_set("charge_find", budget::function(lua, find)?)?;
-    // One iteration of `string.gmatch`. Returns the offset of the next one.
+    // Charges for one iteration of `string.gmatch` and returns the next offset.
     let gmatch = |lua: &Lua, (text, pattern, mut from): (LuaString, LuaString, usize)| {
         charge(lua, &text.as_bytes(), &pattern.as_bytes(), |search| {
             if let Some((start, end)) = search.first(from, false)? {
@@ -44,7 +44,7 @@ pub(super) fn register(lua: &Lua, native: &Table) -> Result<()> {
         Ok(from)
     };
     native.raw_set("charge_gmatch", budget::function(lua, gmatch)?)?;
-    // `string.gsub`. Returns the number of matches and their total length.
+    // Charges for `string.gsub` and returns the number of matches and their total length.
     let gsub = |lua: &Lua, (text, pattern, most): (LuaString, LuaString, i64)| {
         let (mut matches, mut length, mut from) = (0, 0, 0);
         charge(lua, &text.as_bytes(), &pattern.as_bytes(), |search| {
@@ -80,13 +80,13 @@ fn charge(
     let outcome = run(&mut search);
     budget.spend(search.cost)?;
     match outcome {
-        // The message of Lua 5.2, which added this limit.
+        // This is the error message of Lua 5.2, which introduced the limit.
         Err(SearchStop::TooDeep) => Err(ScriptError::plain("pattern too complex")),
         _ => Ok(()),
     }
 }
 
-/// The reason why a search ends early.
+/// The reason a search stopped early.
 enum SearchStop {
     /// The C function raises an error at this point.
     Malformed,
@@ -318,7 +318,7 @@ impl PatternSearch<'_> {
         Ok(found)
     }
 
-    /// `%bxy`
+    /// Matches a balanced pair (`%bxy`).
     fn balanced(&mut self, from: usize, open: u8, close: u8) -> SearchResult<Option<usize>> {
         if self.text.get(from) != Some(&open) {
             return Ok(None);
@@ -336,7 +336,7 @@ impl PatternSearch<'_> {
         Ok(None)
     }
 
-    /// `%1` to `%9`
+    /// Matches a back reference (`%1` to `%9`).
     fn back_reference(&mut self, at: usize, digit: u8) -> SearchResult<Option<usize>> {
         let text = self.text;
         match digit.checked_sub(b'1').and_then(|index| self.captures.get(usize::from(index))) {
@@ -407,7 +407,7 @@ mod tests {
 
     proptest! {
         #![proptest_config(ProptestConfig::with_cases(3_000))]
-        /// The cost is only right if both matchers take the same path.
+        /// The estimated cost is only correct if both matchers take the same path.
         #[test]
         fn the_search_agrees_with_the_c_matcher(
             items in prop::collection::vec(select(ITEMS), 0..7),

@@ -1,4 +1,4 @@
--- What scripts see. This runs once in each new interpreter; `_G` has the functions of Lua itself then.
+-- Sets up the script environment. Runs once per interpreter, while `_G` is still unmodified.
 local native = ...
 local G = _G
 local error, getmetatable, rawset, setmetatable, type = error, getmetatable, rawset, setmetatable, type
@@ -10,7 +10,7 @@ for _, name in ipairs(native.removed) do
     G[name] = nil
 end
 
--- Errors of functions that are not written in Lua come as objects. Scripts get their text.
+-- Native functions raise error objects, which are converted to strings for scripts.
 local function caught(ok, ...)
     if ok then
         return true, ...
@@ -64,7 +64,7 @@ function G.load(read, name)
     return G.loadstring(text_of(parts), name or "=(load)")
 end
 
--- Addresses differ from run to run: objects have numbers instead, in the order in which they are asked for.
+-- Real addresses vary between runs, so objects get sequential fake ones on first use.
 local numbers, count = setmetatable({}, { __mode = "k" }), 0
 function G.tostring(...)
     local value = ...
@@ -87,7 +87,7 @@ function G.tostring(...)
     return format("%s: 0x7f%010x", kind, numbers[value] * 64)
 end
 
--- How much memory is taken is up to the machine.
+-- Memory usage depends on the platform, so always report zero.
 function G.collectgarbage()
     return 0
 end
@@ -143,7 +143,7 @@ for name, value in pairs(native.globals) do
     G[name] = value
 end
 
--- No script can give a library or the globals a new member.
+-- Prevent scripts from adding fields to the globals or the standard libraries.
 local function protect(t, meta)
     meta.__newindex = function()
         error("Attempt to modify a readonly table", 2)
@@ -158,7 +158,7 @@ for _, name in ipairs({ "redis", "server", "string", "table", "math", "coroutine
     end
 end
 
--- A library is made when a script asks for it first.
+-- Bundled libraries are created lazily on first access.
 local function made(name)
     local library = native.library(name)
     if library then
@@ -181,8 +181,8 @@ protect(G, {
     end,
 })
 
--- Opens a library of functions: the result loads it, and calls one of its functions if that has a name. While it is
--- loaded, a library sees `api` alone. Its functions see what scripts see.
+-- Returns a function that loads a library and then calls its function `name`, unless that is empty.
+-- While loading, the library only sees `api`. Its functions see the normal script globals.
 local function open(load, api, callbacks, name)
     protect(api, {
         __index = function(_, member)

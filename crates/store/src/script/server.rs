@@ -1,4 +1,4 @@
-//! The library `redis`, by which a script talks to the server. Valkey calls it `server`, too.
+//! The `redis` table that scripts use to call the server. Valkey also exposes it as `server`.
 
 use mlua::{Lua, MultiValue, Result, Scope, Table, Value};
 
@@ -60,14 +60,14 @@ const FUNCTIONS: [(&str, NativeFunction); 11] = [
     ("debug", |_, _, _| Ok(Value::Nil)),
 ];
 
-/// What scripts find beside the libraries of Lua.
+/// Builds the globals that are added to the standard Lua environment.
 pub(super) fn globals<'scope, 'env: 'scope>(
     run: &'env ScriptRun<'_>,
     lua: &Lua,
     scope: &'scope Scope<'scope, 'env>,
 ) -> Result<Table> {
     let globals = lua.create_table()?;
-    // Functions get these as arguments.
+    // Functions receive keys and arguments as parameters instead.
     if run.call.goal == TextUse::Script {
         globals.raw_set("KEYS", sequence(lua, run.call.keys)?)?;
         globals.raw_set("ARGV", sequence(lua, run.call.arguments)?)?;
@@ -114,7 +114,7 @@ fn conversion_cost(reply: &Reply) -> usize {
     }
 }
 
-/// Some words, one behind the other.
+/// Converts byte strings to a Lua array.
 pub(super) fn sequence(lua: &Lua, words: &[Vec<u8>]) -> Result<Table> {
     let table = lua.create_table_with_capacity(words.len(), 0)?;
     for (at, word) in words.iter().enumerate() {
@@ -123,7 +123,7 @@ pub(super) fn sequence(lua: &Lua, words: &[Vec<u8>]) -> Result<Table> {
     Ok(table)
 }
 
-/// The levels of log lines and the versions of the server.
+/// Sets the log level and server version constants.
 pub(super) fn set_constants(redis: &Table, release: Release) -> Result<()> {
     for (at, (name, _)) in LEVELS.iter().enumerate() {
         redis.raw_set(*name, at)?;
@@ -147,7 +147,7 @@ fn set_versions(redis: &Table, release: Release) -> Result<()> {
 }
 
 impl ScriptRun<'_> {
-    /// An error of one of these functions. Redis 6.2 names the line instead of a code.
+    /// Formats an API error. Redis 6.2 prefixes the source line, and later releases prefix `ERR`.
     fn refusal(&self, lua: &Lua, text: &str) -> String {
         if STRUCTURED_ERRORS.is_in(self.call.release) {
             return format!("ERR {text}");
@@ -159,7 +159,7 @@ impl ScriptRun<'_> {
         place.unwrap_or_default() + text
     }
 
-    /// An error that Redis 6.2 raises without the line.
+    /// Creates an API error that has no source line, even in Redis 6.2.
     fn mistake(&self, text: &str) -> mlua::Error {
         match STRUCTURED_ERRORS.is_in(self.call.release) {
             true => ScriptError::coded(format!("ERR {text}")),
@@ -167,7 +167,7 @@ impl ScriptRun<'_> {
         }
     }
 
-    /// `redis.call` and `redis.pcall`
+    /// Implements `redis.call` and `redis.pcall`.
     fn call(&self, lua: &Lua, args: MultiValue, raises: bool) -> Result<Value> {
         self.charge_copy(lua, &args)?;
         let command = self.words(&args);
@@ -203,7 +203,7 @@ impl ScriptRun<'_> {
         self.budget.check_buffer(lua, bytes).map(|()| bytes)
     }
 
-    /// The words of a command.
+    /// Converts Lua arguments to a command.
     fn words(&self, args: &MultiValue) -> std::result::Result<Args, String> {
         let release = self.call.release;
         if args.is_empty() {
@@ -211,7 +211,7 @@ impl ScriptRun<'_> {
         }
         let word = |value: &Value| match value {
             Value::Number(number) => Ok(general(*number, 17).into_bytes()),
-            // Lua writes numbers above 2^53 as inexactly as it stores them.
+            // Format integers as doubles, which is how Lua 5.1 stores them.
             Value::Integer(number) => Ok(general(*number as f64, 17).into_bytes()),
             Value::String(text) => Ok(text.as_bytes().to_vec()),
             _ => Err(INVALID_ARGUMENT.get(release).to_owned()),
@@ -219,7 +219,7 @@ impl ScriptRun<'_> {
         args.iter().map(word).collect()
     }
 
-    /// `redis.error_reply(text)` and `redis.status_reply(text)`
+    /// Implements `redis.error_reply` and `redis.status_reply`.
     fn single(&self, lua: &Lua, args: &MultiValue, name: &str) -> Result<Value> {
         let (Some(Value::String(text)), 1) = (args.front(), args.len()) else {
             let text = self.refusal(lua, "wrong number or type of arguments");
@@ -231,7 +231,7 @@ impl ScriptRun<'_> {
         self.budget.spend(text.as_bytes().len())?;
         let text = text.to_string_lossy();
         let text = text.strip_prefix('-').unwrap_or(&text);
-        // A single word is no code.
+        // A single word is treated as a message without an error code.
         let code = if text.contains(' ') { "" } else { "ERR " };
         values::field(lua, name, format!("{code}{text}"))
     }
@@ -247,12 +247,12 @@ impl ScriptRun<'_> {
         Ok(Value::String(lua.create_string(digest)?))
     }
 
-    /// What the library is called in errors.
+    /// Returns the name of the API table in error messages.
     pub(super) fn own_name(&self) -> &'static str {
         if HAS_SERVER_API.is_in(self.call.release) { "server" } else { "redis" }
     }
 
-    /// `redis.log(level, text, …)`
+    /// Implements `redis.log(level, text, …)`.
     pub(super) fn log(&self, lua: &Lua, args: MultiValue) -> Result<Value> {
         // The line stays in memory until the run ends, so it costs more than a copy.
         let bytes = self.charge_copy(lua, &args)?;
@@ -279,7 +279,7 @@ impl ScriptRun<'_> {
         self.mistake(&format!("{}.log() requires two arguments or more.", self.own_name()))
     }
 
-    /// `redis.setresp(3)`
+    /// Implements `redis.setresp`.
     fn set_protocol(&self, lua: &Lua, args: MultiValue) -> Result<Value> {
         let (Some(version), 1) = (args.front(), args.len()) else {
             let text = format!("{}.setresp() requires one argument.", self.own_name());
@@ -292,7 +292,7 @@ impl ScriptRun<'_> {
         Ok(Value::Nil)
     }
 
-    /// `redis.set_repl(redis.REPL_NONE)`
+    /// Implements `redis.set_repl`.
     fn set_replication(&self, lua: &Lua, args: MultiValue) -> Result<Value> {
         let flags = args.front().map(|flags| lua.coerce_integer(flags.clone())).transpose()?;
         match flags.flatten() {
@@ -306,7 +306,7 @@ impl ScriptRun<'_> {
         }
     }
 
-    /// `redis.acl_check_cmd(command, …)`
+    /// Implements `redis.acl_check_cmd`.
     fn allows(&self, lua: &Lua, args: &MultiValue) -> Result<bool> {
         self.budget.spend(budget::call_cost(args))?;
         self.charge_copy(lua, args)?;

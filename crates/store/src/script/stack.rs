@@ -4,9 +4,8 @@ use mlua::Lua;
 
 use super::compile::SANDBOX;
 
-/// A frame of the call stack.
 struct CallFrame {
-    /// `Lua`, `main`, `C` or `tail`.
+    /// The frame type: `Lua`, `main`, `C` or `tail`.
     kind: &'static str,
     source: String,
     /// The prefix that Lua gives to an error raised here, such as `user_script:1: `.
@@ -47,7 +46,7 @@ fn frames(lua: &Lua) -> impl Iterator<Item = CallFrame> {
     })
 }
 
-/// Returns the source and line at which the error that is being handled was raised.
+/// Returns the source and line where the current error was raised.
 pub(super) fn error_place(lua: &Lua) -> String {
     let (mut may_be_native, mut in_sandbox) = (true, false);
     for frame in frames(lua) {

@@ -1,5 +1,7 @@
 use super::*;
 
+//! Tests of the script sandbox and its resource limits.
+
 /// Replies to every command with its arguments.
 struct Echo {
     heap_allowance: u64,
@@ -241,7 +243,7 @@ fn many_values_cross_between_lua_and_rust() {
     );
     let packed = format!("{set} return cmsgpack.unpack(cmsgpack.pack(t)).k20000");
     assert_eq!(eval(&packed), Reply::bulk("v"));
-    // More strings than mlua can refer to.
+    // This passes more strings than mlua can hold references to.
     let more = format!(
         "{LIST} local function f(...) redis.call('a', 'b', ...) end \
         local function h(n, ...) if n == 0 then return f(...) end return h(n - 1, 'x', ...) end h(500, unpack(t))"
@@ -359,19 +361,19 @@ fn bytecode_is_never_loaded() {
 
 #[test]
 fn extreme_arguments_of_the_bundled_libraries_are_safe() {
-    // CVE-2024-31449
+    // Regression test for CVE-2024-31449.
     assert_eq!(eval("return bit.tohex(65535, -2147483648)"), Reply::bulk("0000FFFF"));
-    // CVE-2015-8080, CVE-2018-11219
+    // Regression tests for CVE-2015-8080 and CVE-2018-11219.
     assert_error("return struct.pack('>I2147483648', 1)", "integral size overflow");
     assert_error("return struct.size(('c99999999999999999999'):rep(9))", "integral size overflow");
     assert_error("return struct.unpack('b', 'x', -2^63)", "data string too short");
-    // CVE-2022-24834
+    // Regression test for CVE-2022-24834.
     assert_error("return cmsgpack.unpack('\\219\\255\\255\\255\\255')", "Missing bytes in input");
     assert_eq!(
         eval("cjson.encode_number_precision(1e9) return cjson.encode(0.5)"),
         Reply::bulk("0.5")
     );
-    // CVE-2014-5461
+    // Regression test for CVE-2014-5461.
     let parameters: Vec<String> = (0..190).map(|number| format!("p{number}")).collect();
     let vararg = format!("local function f({}, ...) return p189 end", parameters.join(","));
     assert_eq!(eval(&format!("{vararg} return coroutine.wrap(f)()")), Reply::Nil);
@@ -381,7 +383,7 @@ fn extreme_arguments_of_the_bundled_libraries_are_safe() {
 fn scripts_see_nothing_of_the_machine() {
     let text = "local a, b = {}, {} \
         return {tostring(a), tostring(b), tostring(a), collectgarbage('count')}";
-    let Reply::Array(parts) = eval(text) else { panic!("it returns a table") };
+    let Reply::Array(parts) = eval(text) else { panic!("expected an array") };
     assert_eq!(parts[0], Reply::bulk("table: 0x7f0000000040"));
     assert_eq!((parts[1] == parts[0], parts[2] == parts[0]), (false, true));
     assert_eq!(eval(text), Reply::Array(parts));

@@ -1,4 +1,4 @@
-//! Replies as values of Lua, and values of Lua as replies.
+//! Conversions between replies and Lua values.
 
 use std::collections::BTreeMap;
 
@@ -14,7 +14,7 @@ use crate::text::float;
 const PRINTS_SHORTEST_DOUBLES: Since = Since::redis(7, 2);
 const HAS_BIG_NUMBERS_AND_VERBATIM: Since = Since::redis(7, 0);
 
-/// Tables can contain themselves.
+/// The nesting limit for replies, needed because tables can be cyclic.
 const DEPTH_MAX: usize = 500;
 
 /// Converts a command's reply for a script. `null` is `nil` in RESP3 and `false` in RESP2.
@@ -36,7 +36,7 @@ pub(super) fn to_lua(lua: &Lua, reply: Reply, null: &Value) -> Result<Value> {
             field(lua, "verbatim_string", parts)
         }
         Reply::Array(items) | Reply::Pairs(items) | Reply::Push(items) => {
-            // One at a time: mlua can refer to only 8,000 values at once.
+            // Convert one element at a time, because mlua can only hold 8,000 references at once.
             let values = lua.create_table_with_capacity(items.len(), 0)?;
             for (at, item) in items.into_iter().enumerate() {
                 values.raw_set(at + 1, convert(item)?)?;
@@ -58,7 +58,7 @@ pub(super) fn to_lua(lua: &Lua, reply: Reply, null: &Value) -> Result<Value> {
     }
 }
 
-/// A table with this field alone.
+/// Creates a table with a single field.
 pub(super) fn field(lua: &Lua, name: &str, value: impl mlua::IntoLua) -> Result<Value> {
     let table = lua.create_table()?;
     table.raw_set(name, value)?;
@@ -204,7 +204,7 @@ fn visit(
     }
 }
 
-/// Text that stands on one line.
+/// Replaces line breaks with spaces.
 fn line(text: &[u8]) -> String {
     String::from_utf8_lossy(text).replace(['\r', '\n'], " ")
 }

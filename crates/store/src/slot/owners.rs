@@ -1,24 +1,21 @@
-//! The owners of slots, in one view.
+//! One node's view of slot ownership.
 
 use smallvec::SmallVec;
 
 use crate::slot::{SLOTS, Slot};
 
-/// A map from slots to their owners, kept by runs: owners mostly have their slots in a row.
+/// A map from slots to owners, stored as ranges because ownership is mostly contiguous.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Owners<T> {
-    /// Ascending, none touches another of the same owner.
+    /// Sorted by slot. Adjacent ranges with the same owner are merged.
     runs: Vec<OwnedRun<T>>,
 }
 
-/// Slots in a row that belong to one owner.
+/// An inclusive range of slots with a single owner.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct OwnedRun<T> {
-    /// The first.
     pub first: Slot,
-    /// The last.
     pub last: Slot,
-    /// Whose they are.
     pub owner: T,
 }
 
@@ -29,7 +26,7 @@ impl<T> Default for Owners<T> {
 }
 
 impl<T> Owners<T> {
-    /// No slot has an owner.
+    /// Creates a map in which every slot is unassigned.
     #[must_use]
     pub const fn new() -> Owners<T> {
         Owners { runs: Vec::new() }
@@ -41,20 +38,19 @@ fn slot(index: usize) -> Slot {
 }
 
 impl<T: Copy + Eq> Owners<T> {
-    /// All runs, ascending.
+    /// Returns the owned ranges in ascending order.
     #[must_use]
     pub fn runs(&self) -> &[OwnedRun<T>] {
         &self.runs
     }
 
-    /// The owner of a slot.
     #[must_use]
     pub fn owner(&self, slot: Slot) -> Option<T> {
         let run = self.runs.get(self.runs.partition_point(|run| run.last < slot))?;
         (run.first <= slot).then_some(run.owner)
     }
 
-    /// Gives the slots from `first` to `last` to an owner, or takes away theirs.
+    /// Assigns the slots in `first..=last` to an owner, or unassigns them if `to` is `None`.
     pub fn assign(&mut self, first: Slot, last: Slot, to: Option<T>) {
         let from = self.runs.partition_point(|run| run.last < first).saturating_sub(1);
         let until = self.runs.partition_point(|run| run.first <= last) + 1;
@@ -79,8 +75,7 @@ impl<T: Copy + Eq> Owners<T> {
         self.runs.splice(touched, pieces);
     }
 
-    /// What has changed from these owners to others: each run of slots with its old owner and its new
-    /// one.
+    /// Returns the ranges whose owner differs in `to`, each with its old and new owner.
     #[must_use]
     pub fn changes(&self, to: &Owners<T>) -> Vec<OwnedRun<(Option<T>, Option<T>)>> {
         let mut changes: Vec<OwnedRun<(Option<T>, Option<T>)>> = Vec::new();
@@ -104,7 +99,8 @@ fn follows<T>(before: &OwnedRun<T>, run: &OwnedRun<T>) -> bool {
     before.last.index() + 1 == run.first.index()
 }
 
-/// The owner of a slot, and where the next run begins. Runs before the slot are passed over.
+/// Returns the owner of slot `at` and the slot where that ownership ends. Advances `runs` past
+/// earlier ranges.
 fn first_run<T: Copy>(runs: &mut &[OwnedRun<T>], at: usize) -> (Option<T>, usize) {
     while let [run, rest @ ..] = *runs
         && run.last.index() < at
@@ -124,7 +120,7 @@ mod tests {
 
     use super::*;
 
-    /// What assigning one slot after the other comes to.
+    /// A reference model with one entry per slot.
     type Plain = Vec<Option<u8>>;
 
     fn assignments() -> impl Strategy<Value = Vec<(u16, u16, Option<u8>)>> {

@@ -1,13 +1,13 @@
-//! Floating point numbers as C reads and prints them.
+//! Floating-point parsing and formatting that match Redis.
 
-/// A number that may stand for an end of an interval (`strtod`): too great ones are infinite. There is no `NaN`.
+/// Parses a range bound like `strtod`. Overflow gives infinity, and NaN is rejected.
 #[must_use]
 pub fn parse_lax(text: &[u8]) -> Option<f64> {
     let number: f64 = std::str::from_utf8(text).ok()?.parse().ok()?;
     (!number.is_nan()).then_some(number)
 }
 
-/// A number that can be stored: nothing that is too great or too small to be told from infinity or zero.
+/// Parses a float for storage, rejecting NaN and values that overflow or underflow.
 #[must_use]
 pub fn parse(text: &[u8]) -> Option<f64> {
     let number = parse_lax(text)?;
@@ -20,7 +20,7 @@ pub fn parse(text: &[u8]) -> Option<f64> {
     (!is_out_of_range).then_some(number)
 }
 
-/// A number with 17 digits, as `%.17g` prints.
+/// Formats a number like `%.17g`.
 #[must_use]
 pub fn general(number: f64) -> String {
     const DIGITS: i32 = 17;
@@ -37,10 +37,10 @@ pub fn general(number: f64) -> String {
     format!("{}e{sign}{:02}", without_zeros(digits), exponent.abs())
 }
 
-/// A number with as few digits as tell it from all others, as Redis 7.2 and later print.
+/// Formats a number with the fewest digits that round-trip, as Redis 7.2 and later do.
 #[must_use]
 pub fn shortest(number: f64) -> String {
-    /// Whole numbers up to here are printed as such.
+    /// Integral values up to this magnitude are printed as integers.
     const WHOLE: f64 = (1_u64 << 62) as f64;
     if !number.is_finite() {
         return number.to_string();
@@ -51,7 +51,7 @@ pub fn shortest(number: f64) -> String {
     let scientific = format!("{number:e}");
     let (mantissa, exponent) = split(&scientific);
     let digits = mantissa.bytes().filter(u8::is_ascii_digit).count() as i32;
-    // How many digits stand behind the point, if they are all written down.
+    // The number of digits after the decimal point in plain notation.
     let decimals = digits - 1 - exponent;
     let is_plain = match decimals {
         ..=0 => exponent.abs() < digits + 7,
@@ -64,13 +64,13 @@ pub fn shortest(number: f64) -> String {
     format!("{mantissa}e{sign}{}", exponent.abs())
 }
 
-/// The two parts of a number in scientific notation.
+/// Splits scientific notation into the mantissa and the exponent.
 fn split(scientific: &str) -> (&str, i32) {
     let (mantissa, exponent) = scientific.split_once('e').unwrap_or((scientific, ""));
     (mantissa, exponent.parse().unwrap_or(0))
 }
 
-/// A decimal fraction without the zeros at its end.
+/// Strips trailing zeros, and then a trailing point, from a decimal fraction.
 pub fn without_zeros(text: &str) -> &str {
     match text.contains('.') {
         true => text.trim_end_matches('0').trim_end_matches('.'),

@@ -1,12 +1,13 @@
-//! Glob patterns as KEYS, SCAN, CONFIG GET and PSUBSCRIBE understand them.
+//! Glob matching as used by KEYS, SCAN, CONFIG GET and PSUBSCRIBE.
 
-/// Whether `text` matches `pattern`: `*`, `?`, `[a-z]`, `[^a]`, and `\` to take a character as it is.
+/// Returns true if `text` matches `pattern`, which supports `*`, `?`, `[a-z]`, `[^a]` and `\`
+/// escapes.
 ///
-/// Where the text does not go on as the pattern does, only the last `*` is tried with one more character.
-/// An earlier one could only leave less of the text to the same rest of the pattern.
+/// On a mismatch, only the most recent `*` is extended. Extending an earlier one could not produce
+/// a new match, so there is no exponential backtracking.
 #[must_use]
 pub fn matches(mut pattern: &[u8], mut text: &[u8]) -> bool {
-    // What stands behind the last `*`, and the text that is tried there.
+    // The pattern after the last `*`, and the text position it is being tried at.
     let mut last_star: Option<(&[u8], &[u8])> = None;
     loop {
         if let Some(rest) = pattern.strip_prefix(b"*") {
@@ -25,7 +26,7 @@ pub fn matches(mut pattern: &[u8], mut text: &[u8]) -> bool {
     }
 }
 
-/// What follows the first character of a pattern, if that stands for `byte`.
+/// Matches `byte` against the first element of the pattern, and returns the rest of the pattern.
 fn one(pattern: &[u8], byte: u8) -> Option<&[u8]> {
     let (hit, rest) = match pattern {
         [] => (false, pattern),
@@ -37,8 +38,8 @@ fn one(pattern: &[u8], byte: u8) -> Option<&[u8]> {
     hit.then_some(rest)
 }
 
-/// Whether `byte` is in the class that starts at `pattern` (behind the bracket), and what follows the
-/// class. A class that is not closed ends with the pattern.
+/// Matches `byte` against a character class whose `[` has been consumed, and also returns the rest
+/// of the pattern. An unclosed class extends to the end of the pattern.
 fn class(pattern: &[u8], byte: u8) -> (bool, &[u8]) {
     let (negated, mut rest) = match pattern.strip_prefix(b"^") {
         Some(rest) => (true, rest),
@@ -65,7 +66,7 @@ fn class(pattern: &[u8], byte: u8) -> (bool, &[u8]) {
     }
 }
 
-/// The same without regard to the case of letters.
+/// Like [`matches()`], but ignores ASCII case.
 #[must_use]
 pub fn matches_ignoring_case(pattern: &[u8], text: &[u8]) -> bool {
     matches(&pattern.to_ascii_lowercase(), &text.to_ascii_lowercase())
@@ -76,7 +77,7 @@ mod tests {
     use super::*;
     use proptest::prelude::*;
 
-    /// The definition: a `*` stands for any number of characters, and all numbers are tried.
+    /// A reference implementation that tries every length for each `*`.
     fn matches_by_trying_all(pattern: &[u8], text: &[u8]) -> bool {
         match (pattern, text) {
             ([], _) => text.is_empty(),

@@ -1,24 +1,20 @@
-//! Log lines in the server's own format (§13.1).
+//! The Redis log line format (§13.1).
 
 use std::fmt;
 
 use crate::time::Wall;
 
-/// How important a line is.
+/// The severity of a log line.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Level {
-    /// `.`
     Debug,
-    /// `-`
     Verbose,
-    /// `*`
     Notice,
-    /// `#`
     Warning,
 }
 
 impl Level {
-    /// The character between date and message.
+    /// Returns the character that Redis prints between the date and the message.
     #[must_use]
     pub const fn mark(self) -> char {
         match self {
@@ -30,23 +26,21 @@ impl Level {
     }
 }
 
-/// The writer of a line: the letter after the process id.
+/// The role of the logging process, shown as a letter after the PID.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Role {
-    /// `C`: a child, or the process before it knows its own id.
+    /// A child process, or the server before it has recorded its PID.
     Child,
-    /// `M`
     Master,
-    /// `S`: a replica (a master's address is configured).
+    /// A server that has a master configured.
     Replica,
-    /// `C`: a child with this process id, which stands in the line instead of its parent's.
+    /// A forked child, which logs its own PID instead of the server's.
     Fork(u32),
-    /// None: the line stands in the log as it is, with nothing in front.
+    /// A raw line, logged without any prefix.
     Nobody,
 }
 
 impl Role {
-    /// The letter.
     #[must_use]
     pub const fn letter(self) -> char {
         match self {
@@ -57,7 +51,7 @@ impl Role {
         }
     }
 
-    /// The process id in the line, where it is not the server's.
+    /// Returns the PID to print if it differs from the server's.
     #[must_use]
     pub const fn own_pid(self) -> Option<u32> {
         match self {
@@ -67,7 +61,7 @@ impl Role {
     }
 }
 
-/// A date as the server's log prints it: `27 May 2021 04:44:38.997`, in UTC.
+/// Formats a time like the Redis log, in UTC: `27 May 2021 04:44:38.997`.
 #[derive(Debug, Clone, Copy)]
 pub struct LogDate(pub Wall);
 

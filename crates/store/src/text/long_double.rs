@@ -1,18 +1,19 @@
-//! Numbers of 80 bits, with which C computes where it says `long double` on a machine with an x86 processor.
+//! A software implementation of the x86 80-bit `long double`.
 //!
-//! INCRBYFLOAT adds them, and shows their last bits: 5.6 and 5000 are 5005.60000000000000009.
+//! INCRBYFLOAT uses this type, and its rounding is visible to clients: 5.6 + 5000 gives
+//! 5005.60000000000000009.
 
 use num_bigint::BigUint;
 
-/// The bits of a mantissa.
+/// The mantissa width in bits.
 const MANTISSA: u64 = 64;
-/// The greatest power of two that a number can have, and the least.
+/// The range of binary exponents, including subnormals.
 const EXPONENTS: std::ops::Range<i64> = -16_445..16_384;
 
-/// A longer text is no number.
+/// Inputs of this length or more are rejected, as in Redis.
 const LONGEST: usize = 5 * 1_024;
 
-/// `mantissa` times two to the power of `exponent`.
+/// A finite value equal to `mantissa * 2^exponent`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct LongDouble {
     is_negative: bool,
@@ -20,23 +21,21 @@ pub struct LongDouble {
     exponent: i64,
 }
 
-/// What a text can stand for.
+/// The result of parsing a `long double`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum LongDoubleText {
-    /// A number.
     Finite(LongDouble),
-    /// `inf` or the like.
     Infinite,
 }
 
 impl LongDouble {
     const ZERO: LongDouble = LongDouble { is_negative: false, mantissa: 0, exponent: 0 };
 
-    /// Reads a number; all of the text has to belong to it.
+    /// Parses a number. The whole input must be valid.
     #[must_use]
     pub fn parse(text: &[u8]) -> Option<LongDoubleText> {
         let text = std::str::from_utf8(text).ok().filter(|text| text.len() < LONGEST)?;
-        // What is a number for C is one for Rust, apart from how great it may be.
+        // Rust's float syntax is close enough to C's to validate the input; only the range differs.
         if text.parse::<f64>().ok()?.is_nan() {
             return None;
         }
@@ -53,18 +52,18 @@ impl LongDouble {
             return Some(LongDoubleText::Finite(LongDouble { is_negative, ..LongDouble::ZERO }));
         }
         let power = exponent.parse::<i64>().ok()?.checked_sub(fraction.len() as i64)?;
-        // Beyond that no mantissa of a readable length helps.
+        // With the input length limited, a larger exponent is always out of range.
         let scale = BigUint::from(10_u8)
             .pow(u32::try_from(power.unsigned_abs()).ok().filter(|it| *it < 20_000)?);
         let number = match power {
             0.. => LongDouble::rounded(is_negative, &(number * scale), 0),
             _ => {
-                // So many bits that the quotient has more than a mantissa.
+                // Shift far enough that the quotient has more bits than the mantissa.
                 let shift = (scale.bits() + MANTISSA + 2).saturating_sub(number.bits());
                 let numerator = number << shift;
                 let quotient = &numerator / &scale;
                 let is_exact = &quotient * &scale == numerator;
-                // A last bit stands for all that was cut off.
+                // Append a sticky bit for the discarded remainder.
                 let quotient = (quotient << 1_u8) + u8::from(!is_exact);
                 LongDouble::rounded(is_negative, &quotient, -(shift as i64) - 1)
             }
@@ -72,7 +71,8 @@ impl LongDouble {
         number.map(LongDoubleText::Finite)
     }
 
-    /// The number that is nearest to `bits` times two to the power of `exponent`, if there is one in reach.
+    /// Rounds `bits * 2^exponent` to nearest, ties to even. Returns `None` if the result is out of
+    /// range.
     fn rounded(is_negative: bool, bits: &BigUint, exponent: i64) -> Option<LongDouble> {
         let surplus = bits.bits().saturating_sub(MANTISSA);
         let mut kept = bits >> surplus;
@@ -93,7 +93,7 @@ impl LongDouble {
         (mantissa == 0 || is_in_reach).then_some(LongDouble { is_negative, mantissa, exponent })
     }
 
-    /// The sum, if it is finite.
+    /// Returns the sum, or `None` on overflow.
     #[must_use]
     pub fn plus(self, other: LongDouble) -> Option<LongDouble> {
         if self.mantissa == 0 || other.mantissa == 0 {
@@ -110,7 +110,7 @@ impl LongDouble {
         LongDouble::rounded(is_negative, &sum, exponent)
     }
 
-    /// The number with at most 17 digits behind the point.
+    /// Formats the number with up to 17 decimal places.
     #[must_use]
     pub fn print(self) -> String {
         const DECIMALS: usize = 17;

@@ -1,6 +1,6 @@
-//! How Redis reads and writes: numbers, patterns, lines of its log.
+//! Redis-compatible parsing and formatting of numbers, glob patterns and log lines.
 //!
-//! What is decided here: how a thing looks as text. What must not be known here: what it is for.
+//! These helpers only deal with text and have no dependency on server state.
 
 pub mod file;
 pub mod float;
@@ -12,15 +12,14 @@ pub mod split_args;
 
 use std::fmt::{self, Write};
 
-/// What `write` writes.
+/// Runs `write` on an empty string and returns the result.
 pub fn written(write: impl FnOnce(&mut String) -> fmt::Result) -> String {
     let mut text = String::new();
-    // A write fails only if what is written into refuses it, and a string takes any text.
-    write(&mut text).expect("a string takes any text");
+    write(&mut text).expect("writing to a String cannot fail");
     text
 }
 
-/// Writes an integer behind what is there.
+/// Appends an integer to `out`.
 pub fn push_number(out: &mut String, number: impl itoa::Integer) {
     out.push_str(itoa::Buffer::new().format(number));
 }
@@ -38,7 +37,7 @@ pub fn quoted(word: &[u8]) -> String {
             7 => line.push_str("\\a"),
             8 => line.push_str("\\b"),
             32..127 => line.push(char::from(byte)),
-            // Writing into a text cannot fail.
+            // Writing to a `String` cannot fail.
             _ => drop(write!(line, "\\x{byte:02x}")),
         }
     }

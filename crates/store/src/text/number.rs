@@ -1,6 +1,6 @@
-//! Integers as Redis reads them from arguments and values: strictly.
+//! Integer and duration parsing that matches Redis.
 
-/// An integer in its only accepted spelling: no sign but a minus, no leading zero, no space.
+/// Parses an integer as strictly as `string2ll`: no `+`, no leading zeros and no whitespace.
 #[must_use]
 pub fn parse(text: &[u8]) -> Option<i64> {
     let digits = text.strip_prefix(b"-").unwrap_or(text);
@@ -9,7 +9,7 @@ pub fn parse(text: &[u8]) -> Option<i64> {
         [b'1'..=b'9', ..] => {}
         _ => return None,
     }
-    // Negative numbers reach further.
+    // Accumulate as a negative number so that `i64::MIN` does not overflow.
     let negative = digits.iter().try_fold(0_i64, |number, digit| {
         let digit = digit.is_ascii_digit().then(|| i64::from(digit - b'0'))?;
         number.checked_mul(10)?.checked_sub(digit)
@@ -17,12 +17,12 @@ pub fn parse(text: &[u8]) -> Option<i64> {
     if digits.len() < text.len() { Some(negative) } else { negative.checked_neg() }
 }
 
-/// Writes an integer in that spelling behind what is there.
+/// Appends an integer in decimal.
 pub fn write(number: i64, out: &mut Vec<u8>) {
     out.extend_from_slice(itoa::Buffer::new().format(number).as_bytes());
 }
 
-/// How many hundredths this is of a whole, with two digits after the point.
+/// Formats `part / whole` as a percentage with two decimal places.
 pub fn percentage(part: u64, whole: u64) -> String {
     if whole == 0 {
         return "0.00".to_owned();
@@ -31,8 +31,8 @@ pub fn percentage(part: u64, whole: u64) -> String {
     format!("{}.{:02}", share / 100, share % 100)
 }
 
-/// A byte count such as `100mb`, `1k`, `64` (`memtoll`): `k`, `m`, `g` are powers of 1000, `kb`,
-/// `mb`, `gb` of 1024.
+/// Parses a size such as `100mb` or `1k`, like `memtoll`. The units `k`, `m` and `g` are powers of
+/// 1000, and `kb`, `mb` and `gb` are powers of 1024.
 #[must_use]
 pub fn parse_bytes(text: &str) -> Option<i64> {
     let unit_at = text.find(|c: char| !c.is_ascii_digit() && c != '-').unwrap_or(text.len());
@@ -50,7 +50,8 @@ pub fn parse_bytes(text: &str) -> Option<i64> {
     digits.parse::<i64>().ok()?.checked_mul(factor)
 }
 
-/// A decimal number of seconds in whole milliseconds, cut off. `None` is no number, or too great a one.
+/// Parses decimal seconds and truncates them to milliseconds. Returns `None` for invalid input or
+/// overflow.
 #[must_use]
 pub fn millis_of_seconds(text: &[u8]) -> Option<i64> {
     let number = text.strip_prefix(b"-").or(text.strip_prefix(b"+")).unwrap_or(text);
@@ -69,8 +70,8 @@ pub fn millis_of_seconds(text: &[u8]) -> Option<i64> {
     Some(if text.starts_with(b"-") { -millis } else { millis })
 }
 
-/// The longest prefix that is a decimal number of seconds, in microseconds (`strtod`); zero if there
-/// is none.
+/// Parses a leading decimal number of seconds as microseconds. Like `strtod`, it ignores trailing
+/// text and returns zero if there is no number.
 #[must_use]
 pub fn micros_of_seconds(text: &[u8]) -> u64 {
     let digit = |byte: &u8| byte.is_ascii_digit().then(|| u64::from(byte - b'0'));

@@ -1,9 +1,9 @@
-//! How a typed line becomes words: quotes and escapes as in the interactive client (cli §18.4).
+//! Splits a command line into arguments, like `sdssplitargs` in redis-cli (cli §18.4).
 
-/// The words of a line, or `None` if its quotes do not balance.
+/// Splits a line into arguments. Returns `None` if the quotes are unbalanced.
 ///
-/// Double quotes know escapes (`\n`, `\xff`, …), single quotes only `\'`. A closing quote must end
-/// its word.
+/// Double quotes support escapes such as `\n` and `\xff`, while single quotes only support `\'`. A
+/// closing quote must be followed by whitespace or the end of the line.
 #[must_use]
 pub fn split_args(line: &[u8]) -> Option<Vec<Vec<u8>>> {
     let mut rest = line;
@@ -20,7 +20,7 @@ pub fn split_args(line: &[u8]) -> Option<Vec<Vec<u8>>> {
     }
 }
 
-/// Reads one word; returns what follows it.
+/// Reads one argument into `word` and returns the rest of the line.
 fn read_word<'a>(mut rest: &'a [u8], word: &mut Vec<u8>) -> Option<&'a [u8]> {
     loop {
         match rest {

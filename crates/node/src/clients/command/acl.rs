@@ -222,7 +222,7 @@ pub(super) fn log_in(
     Ok(())
 }
 
-/// `AUTH [username] password`
+/// Implements `AUTH [username] password`.
 pub(super) fn auth(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let (user, password) = match call.args {
         [_, _] if call.node.clients.acl.is_open() => {
@@ -252,7 +252,6 @@ const NO_FILE: ByRelease<&str> = ByRelease(
     )],
 );
 
-/// `ACL subcommand …`
 pub(super) fn acl(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let subcommand = text(call.word(1)).to_ascii_lowercase();
     let users = &call.node.clients.acl.users;
@@ -348,7 +347,7 @@ fn delete_users(call: &mut CommandCall<'_, '_>) -> CommandResult {
     Ok(Reply::Int(deleted))
 }
 
-/// `ACL CAT [category]`
+/// Implements `ACL CAT [category]`.
 fn categories(call: &CommandCall<'_, '_>) -> CommandResult {
     let release = call.release();
     let Some(category) = call.args.get(2) else {
@@ -383,7 +382,7 @@ fn generate(call: &mut CommandCall<'_, '_>) -> CommandResult {
     Ok(Reply::bulk(password))
 }
 
-/// `ACL LOG [count|RESET]`
+/// Implements `ACL LOG [count|RESET]`.
 fn show_log(call: &mut CommandCall<'_, '_>) -> CommandResult {
     if call.args.len() == 3 && call.is(2, "reset") {
         call.node.clients.acl.log.clear();

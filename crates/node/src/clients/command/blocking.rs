@@ -209,7 +209,7 @@ mod tests {
         assert_eq!(lab.ask(0, &format!("CLIENT UNBLOCK {number}")), Reply::Int(1));
         assert_eq!(lab.replies[0].2, Some(Reply::NilArray));
         lab.ask(0, "RPUSH {b} x");
-        assert_eq!(lab.ask(0, "LLEN {b}"), Reply::Int(1), "nobody waits any more");
+        assert_eq!(lab.ask(0, "LLEN {b}"), Reply::Int(1), "no client is still blocked");
     }
 
     #[test]

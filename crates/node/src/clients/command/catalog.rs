@@ -1,4 +1,4 @@
-//! COMMAND COUNT, LIST, INFO, DOCS and GETKEYSANDFLAGS: which commands a release has, and what it tells of them.
+//! COMMAND introspection: COUNT, LIST, INFO, DOCS and GETKEYSANDFLAGS.
 
 mod docs;
 mod facts;
@@ -15,10 +15,10 @@ use sim_store::rules::Since;
 use sim_store::rules::version::Release;
 use sim_store::text::glob;
 
-/// Replies come from recordings. Those of Redis 6.2 are built from the command table.
+/// From Redis 7.0 on, replies come from recordings of real servers. Redis 6.2 replies are built
+/// from the command table.
 const IS_RECORDED: Since = Since::redis(7, 0);
 
-/// COMMAND COUNT
 pub(super) fn count(release: Release) -> Reply {
     Reply::Int(match IS_RECORDED.is_in(release) {
         true => facts::names(release).filter(|name| !name.contains('|')).count() as i64,
@@ -26,9 +26,9 @@ pub(super) fn count(release: Release) -> Reply {
     })
 }
 
-/// COMMAND and COMMAND INFO without names
+/// Describes every command, for COMMAND and for COMMAND INFO without arguments.
 pub(super) fn all(release: Release) -> Reply {
-    /// Each interactive redis-cli asks for this, in each run of a sweep.
+    /// Cached because every interactive redis-cli session requests it, in every run of a sweep.
     static BEFORE_7: LazyLock<Vec<Reply>> =
         LazyLock::new(|| lookup::baseline().map(describe).collect());
     Reply::Array(match IS_RECORDED.is_in(release) {
@@ -37,7 +37,7 @@ pub(super) fn all(release: Release) -> Reply {
     })
 }
 
-/// `COMMAND INFO [name …]`
+/// Implements `COMMAND INFO [name …]`.
 pub(super) fn info(call: &CommandCall<'_, '_>) -> Reply {
     let release = call.release();
     let known = |name: &Vec<u8>| match IS_RECORDED.is_in(release) {
@@ -50,7 +50,7 @@ pub(super) fn info(call: &CommandCall<'_, '_>) -> Reply {
     }
 }
 
-/// `COMMAND LIST [FILTERBY MODULE|ACLCAT|PATTERN value]`
+/// Implements `COMMAND LIST [FILTERBY MODULE|ACLCAT|PATTERN value]`.
 pub(super) fn list(call: &CommandCall<'_, '_>) -> CommandResult {
     let names = || facts::names(call.release());
     let wanted: Vec<&str> = match call.args {
@@ -72,30 +72,30 @@ pub(super) fn list(call: &CommandCall<'_, '_>) -> CommandResult {
     Ok(Reply::Array(wanted.into_iter().map(Reply::bulk).collect()))
 }
 
-/// Whether a command is of an ACL category.
+/// Returns true if the command belongs to an ACL category.
 fn is_of(release: Release, name: &str, category: &[u8]) -> bool {
     let wanted = Reply::Status(format!("@{}", text(category).to_lowercase()));
     let Some(Reply::Array(fields)) = facts::describe(release, name) else { return false };
     matches!(&fields[6], Reply::Set(categories) if categories.contains(&wanted))
 }
 
-/// `COMMAND GETKEYSANDFLAGS command …`: each key with what the command does to it.
+/// Implements `COMMAND GETKEYSANDFLAGS`, which lists each key with its access flags.
 pub(super) fn keys_and_flags(release: Release, command: &[Vec<u8>]) -> CommandResult {
     let Reply::Array(keys) = keys_of(command)? else { return Err(CommandError::SYNTAX) };
     let flags = flags_of(release, command);
-    // The last place that is described is that of all further keys.
+    // The last key spec applies to all remaining keys.
     let flags =
         |at: usize| flags.get(at).or(flags.last()).cloned().unwrap_or(Reply::Set(Vec::new()));
     let keys = keys.into_iter().enumerate();
     Ok(Reply::Array(keys.map(|(at, key)| Reply::Array(vec![key, flags(at)])).collect()))
 }
 
-/// What a command does to the keys at each of its places.
+/// Returns the access flags from each of a command's key specs.
 fn flags_of(release: Release, command: &[Vec<u8>]) -> Vec<Reply> {
     let Some(Reply::Array(fields)) = facts::describe(release, &text(&command[0])) else {
         return Vec::new();
     };
-    // What SET does depends on its options.
+    // The flags of SET depend on whether it has the GET option.
     if command[0].eq_ignore_ascii_case(b"set") {
         let reads = command[2..].iter().any(|word| word.eq_ignore_ascii_case(b"get"));
         let flags = if reads { &["RW", "access", "update"][..] } else { &["OW", "update"] };

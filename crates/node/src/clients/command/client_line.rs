@@ -1,4 +1,4 @@
-//! A line of CLIENT LIST: what a server tells of a connection.
+//! Formatting of CLIENT LIST lines.
 
 use std::fmt::Write as _;
 
@@ -21,7 +21,7 @@ const SHOWS_IO_THREAD: Since = Since::redis(8, 0);
 const SHOWS_TRAFFIC: Since = Since::redis(8, 0).and_valkey(8, 0);
 const SHOWS_PIPELINING: Since = Since::redis(8, 10);
 
-/// What is at the other end of a connection.
+/// The client type, as used by CLIENT LIST and CLIENT KILL.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum PeerKind {
     Normal,
@@ -46,32 +46,29 @@ impl PeerKind {
     }
 }
 
-/// A connection as the list shows it. Sizes of buffers are not modelled.
+/// One connection in CLIENT LIST. Buffer sizes are not modelled.
 pub(crate) struct ClientLine<'n> {
     pub(crate) link: LinkId,
     pub(crate) kind: PeerKind,
     pub(crate) registration: Registration,
-    /// When anything last passed, in Unix seconds.
+    /// The time of the last activity, in Unix seconds.
     pub(crate) last_seen: i64,
-    /// The other end.
     pub(crate) address: String,
-    /// The own end.
     pub(crate) local_address: String,
-    /// Whether it waits for something.
     pub(crate) waits: bool,
-    /// How many commands of a transaction it has sent, if it is in one.
+    /// The number of queued commands, or `None` outside a transaction.
     pub(crate) queued: Option<usize>,
-    /// What a client has said of itself and asked for.
+    /// The client state, or `None` for a replication link.
     pub(crate) client: Option<&'n Client>,
 }
 
 impl ClientLine<'_> {
-    /// Whether it is a user's: what comes from the master may do everything.
+    /// Returns false for the master link, which bypasses ACLs and has no user.
     pub(super) fn has_user(&self) -> bool {
         self.kind != PeerKind::Master
     }
 
-    /// Whether it is this user's.
+    /// Returns true if the connection is authenticated as `user`.
     pub(super) fn is_of(&self, user: &[u8]) -> bool {
         let own = self.client.and_then(|client| client.user.as_deref());
         self.has_user() && own.unwrap_or(DEFAULT_USER) == user
@@ -100,7 +97,7 @@ impl ClientLine<'_> {
         if flags.is_empty() { "N".to_owned() } else { flags }
     }
 
-    /// The line of the list, as a release writes it. Sizes and counts of bytes are not modelled.
+    /// Formats the line with the fields that `release` shows. Byte counts are always zero.
     pub(super) fn describe(&self, now: i64, release: Release) -> String {
         let has = |since: Since| since.is_in(release);
         let Registration { id, since, last_command } = self.registration;

@@ -1,4 +1,4 @@
-//! CLIENT LIST, INFO and KILL: every connection to clients, replicas and the master, one line each.
+//! CLIENT LIST, CLIENT INFO and CLIENT KILL, covering client, replica and master connections.
 
 use crate::Node;
 use crate::clients::client::Client;
@@ -8,22 +8,22 @@ use crate::clients::command::{CommandCall, CommandError, CommandOutcome, Control
 use crate::effect::{Effect, LinkId};
 use sim_store::resp3::Reply;
 
-/// The port that the opener of a connection seems to have. A node learns only the number of the
-/// connection, so it is made from that.
+/// Returns a plausible source port for a connection. The simulated network has no source ports, so
+/// this is derived from the link ID.
 pub(crate) fn ephemeral_port(link: LinkId) -> usize {
-    /// Where Linux begins to take ports from by itself.
+    /// The start of Linux's default ephemeral port range.
     const EPHEMERAL: usize = 32_768;
     const PORTS: usize = 28_232;
     EPHEMERAL + link.connection() % PORTS
 }
 
-/// The address that a client comes from, or seems to.
+/// Returns a client's address, using its real port if it has one.
 pub(crate) fn client_address(node: &Node, link: LinkId) -> String {
     let known = node.clients.ports.get(&link).map(|port| usize::from(*port));
     format!("127.0.0.1:{}", known.unwrap_or_else(|| ephemeral_port(link)))
 }
 
-/// All connections, in the order in which they were made.
+/// Returns all connections, oldest first.
 fn lines(node: &Node) -> Vec<ClientLine<'_>> {
     let clients = node.clients.iter().map(|(link, client)| of_client(node, link, client));
     let mut lines: Vec<ClientLine<'_>> = clients.chain(node.replication_lines()).collect();
@@ -67,18 +67,17 @@ fn describe_all(call: &CommandCall<'_, '_>, wanted: impl Fn(&ClientLine<'_>) -> 
     Reply::verbatim(text_of_all(call, wanted))
 }
 
-/// The line of the client that says the command.
+/// Returns the CLIENT LIST line of the calling client.
 pub(super) fn own_line(call: &CommandCall<'_, '_>) -> String {
     text_of_all(call, |line| line.link == call.client)
 }
 
-/// The line of a client.
 pub(super) fn line_of(node: &Node, link: LinkId, now: i64) -> String {
     let client = node.clients.get(link).map(|client| of_client(node, link, client));
     client.map_or_else(String::new, |line| line.describe(now, node.config.version.release()))
 }
 
-/// `CLIENT LIST [TYPE type|ID id …]`
+/// Implements `CLIENT LIST [TYPE type|ID id …]`.
 pub(super) fn list(call: &CommandCall<'_, '_>) -> CommandResult {
     match call.args {
         [_, _] => Ok(describe_all(call, |_| true)),
@@ -97,16 +96,15 @@ pub(super) fn list(call: &CommandCall<'_, '_>) -> CommandResult {
     }
 }
 
-/// Which connections CLIENT KILL closes.
+/// The filter options of CLIENT KILL.
 #[derive(Debug, Default)]
 struct Victims {
     address: Option<String>,
     local_address: Option<String>,
     id: Option<u64>,
     kind: Option<PeerKind>,
-    /// Only those of this user are meant.
     user: Option<Vec<u8>>,
-    /// Whether the sender is spared.
+    /// The SKIPME option: do not kill the calling client.
     spare_me: bool,
 }
 
@@ -149,7 +147,7 @@ impl Victims {
     }
 }
 
-/// CLIENT KILL address, or CLIENT KILL option value …
+/// Implements both forms of CLIENT KILL: a single address, or a list of filters.
 pub(super) fn kill(call: &mut CommandCall<'_, '_>) -> ControlResult {
     let victims = Victims::read(call)?;
     let mut doomed = Vec::new();
@@ -185,7 +183,7 @@ mod tests {
     use crate::lab::{CLIENT, Lab};
     use sim_store::resp::Reply;
 
-    /// A master and its replica, which has got the data set, and a client at each.
+    /// Returns a master and a synced replica, each with one client.
     fn replicated() -> Lab {
         let mut lab = Lab::formed(1, 1, 15_000);
         for node in 0..2 {
@@ -232,7 +230,7 @@ mod tests {
     #[test]
     fn the_last_command_of_a_master_is_that_of_its_stream() {
         let mut lab = replicated();
-        // A master that has just started waits before it serves its slots.
+        // Wait out the delay before a newly started master serves its slots.
         lab.run(3_000);
         assert_eq!(lab.ask(0, "SET key value"), Reply::ok());
         assert_eq!(field(&list(&mut lab, 1, " TYPE master")[0], "cmd"), "set");
@@ -263,14 +261,14 @@ mod tests {
             let kill = format!("CLIENT KILL {}", field(&line, "addr"));
             let before = lab.node(0).server.stats.sync_partial;
             assert_eq!(lab.ask(node, &kill), Reply::ok(), "{kind}");
-            assert_eq!(lab.node(0).server.stats.sync_partial, before + 1, "it comes again");
+            assert_eq!(lab.node(0).server.stats.sync_partial, before + 1, "the replica reconnects");
             let line = list(&mut lab, node, &format!(" TYPE {kind}")).remove(0);
             let kill = format!("CLIENT KILL ID {}", field(&line, "id"));
             assert_eq!(lab.ask(node, &kill), Reply::Int(1), "{kind}");
-            assert_eq!(lab.node(0).server.stats.sync_partial, before + 2, "it comes again");
+            assert_eq!(lab.node(0).server.stats.sync_partial, before + 2, "the replica reconnects");
         }
         let kill = "CLIENT KILL USER default LADDR 10.0.0.2:7000";
-        assert_eq!(lab.ask(1, kill), Reply::Int(0), "the master's is no user's");
+        assert_eq!(lab.ask(1, kill), Reply::Int(0), "the master link has no user");
     }
 
     #[test]

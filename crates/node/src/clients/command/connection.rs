@@ -1,4 +1,4 @@
-//! A client's own connection: PING, CLIENT, ASKING and the like.
+//! Connection commands, such as PING, HELLO, CLIENT and ASKING.
 
 use crate::clients::client::{Block, Client, ReplyMode};
 use crate::clients::command::error::{self, CommandResult, integer, text};
@@ -11,7 +11,7 @@ use sim_store::resp3::Reply;
 use sim_store::rules::version::Release;
 use sim_store::rules::{ByRelease, Since};
 
-/// `PING [message]`
+/// Implements `PING [message]`.
 pub(super) fn ping(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let message = match call.args {
         [_] => None,
@@ -26,12 +26,12 @@ pub(super) fn ping(call: &mut CommandCall<'_, '_>) -> CommandResult {
     Ok(message.map_or_else(|| Reply::Status("PONG".to_owned()), Reply::bulk))
 }
 
-/// ECHO message
+/// Implements `ECHO message`.
 pub(super) fn echo(call: &mut CommandCall<'_, '_>) -> CommandResult {
     Ok(Reply::bulk(call.word(1)))
 }
 
-/// SELECT index: a cluster has one database (§11.15).
+/// Implements SELECT. Cluster mode only allows database 0 (§11.15).
 pub(super) fn select(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let number = error::database(call.word(1))?;
     if call.node.in_cluster_mode() && number != 0 {
@@ -43,7 +43,7 @@ pub(super) fn select(call: &mut CommandCall<'_, '_>) -> CommandResult {
     }
 }
 
-/// The answer to HELLO of a client that has not logged in. Since Redis 7.2 it names an option more.
+/// The HELLO error for an unauthenticated client. Redis 7.2 added `<proto>` to the text.
 const NOT_AUTHENTICATED_YET: ByRelease<&str> = ByRelease(
     "NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO AUTH <user> <pass> option \
      can be used to authenticate the client and select the RESP protocol version at the same time",
@@ -54,7 +54,7 @@ const NOT_AUTHENTICATED_YET: ByRelease<&str> = ByRelease(
     )],
 );
 
-/// `HELLO [2|3 [AUTH user password] [SETNAME name]]`
+/// Implements `HELLO [2|3 [AUTH user password] [SETNAME name]]`.
 pub(super) fn hello(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let mut speaks_resp3 = state(call.node, call.client, call.ctx).speaks_resp3;
     if let Some(version) = call.args.get(1) {
@@ -109,7 +109,7 @@ pub(super) fn hello(call: &mut CommandCall<'_, '_>) -> CommandResult {
     Ok(Reply::map(fields))
 }
 
-/// The modules that come with a server.
+/// Returns the built-in modules that HELLO lists.
 fn modules(release: Release) -> Vec<Reply> {
     let Some(BuiltinModule { name, path, .. }) = BUILTIN_MODULE.get(release) else {
         return Vec::new();
@@ -123,7 +123,6 @@ fn modules(release: Release) -> Vec<Reply> {
     vec![Reply::map(fields)]
 }
 
-/// RESET
 pub(super) fn reset(call: &mut CommandCall<'_, '_>) -> ControlResult {
     transaction::discard(call.node, call.client);
     call.node.clients.stop_watching(call.client);
@@ -143,25 +142,24 @@ pub(super) fn reset(call: &mut CommandCall<'_, '_>) -> ControlResult {
     Ok(CommandOutcome::Reply(Reply::Status("RESET".to_owned())))
 }
 
-/// ASKING (§11.11)
+/// Implements `ASKING` (§11.11).
 pub(super) fn asking(call: &mut CommandCall<'_, '_>) -> CommandResult {
     state(call.node, call.client, call.ctx).asking = true;
     Ok(Reply::ok())
 }
 
-/// READONLY (§11.7)
+/// Implements `READONLY` (§11.7).
 pub(super) fn readonly(call: &mut CommandCall<'_, '_>) -> CommandResult {
     state(call.node, call.client, call.ctx).readonly = true;
     Ok(Reply::ok())
 }
 
-/// READWRITE (§11.11)
+/// Implements `READWRITE` (§11.11).
 pub(super) fn readwrite(call: &mut CommandCall<'_, '_>) -> CommandResult {
     state(call.node, call.client, call.ctx).readonly = false;
     Ok(Reply::ok())
 }
 
-/// CLIENT subcommand …
 pub(super) fn client(call: &mut CommandCall<'_, '_>) -> ControlResult {
     let subcommand = text(call.word(1)).to_ascii_lowercase();
     match (subcommand.as_str(), call.args.len()) {
@@ -227,7 +225,7 @@ fn set_name(call: &mut CommandCall<'_, '_>, at: usize) -> CommandResult {
     Ok(Reply::ok())
 }
 
-/// CLIENT SETINFO LIB-NAME|LIB-VER value
+/// Implements `CLIENT SETINFO LIB-NAME|LIB-VER value`.
 fn set_info(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let (option, value) = (text(call.word(2)).into_owned(), call.word(3));
     let is_name = call.is(2, "lib-name");
@@ -253,7 +251,7 @@ fn on_or_off(call: &CommandCall<'_, '_>) -> Result<bool, CommandError> {
     }
 }
 
-/// `CLIENT CAPA capability …`: what is not known is ignored.
+/// Implements CLIENT CAPA. Unknown capabilities are ignored.
 fn capabilities(call: &mut CommandCall<'_, '_>) -> Reply {
     if (2..call.args.len()).any(|at| call.is(at, "redirect")) {
         state(call.node, call.client, call.ctx).follows_redirects = true;
@@ -261,7 +259,7 @@ fn capabilities(call: &mut CommandCall<'_, '_>) -> Reply {
     Reply::ok()
 }
 
-/// CLIENT REPLY ON|OFF|SKIP
+/// Implements `CLIENT REPLY ON|OFF|SKIP`.
 fn reply(call: &mut CommandCall<'_, '_>) -> ControlResult {
     let (on, off, skip) = (call.is(2, "on"), call.is(2, "off"), call.is(2, "skip"));
     let client = state(call.node, call.client, call.ctx);
@@ -278,7 +276,7 @@ fn reply(call: &mut CommandCall<'_, '_>) -> ControlResult {
     Ok(CommandOutcome::Replies(Vec::new()))
 }
 
-/// `CLIENT UNBLOCK id [TIMEOUT|ERROR]`
+/// Implements `CLIENT UNBLOCK id [TIMEOUT|ERROR]`.
 fn unblock(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let error = match call.args.get(3) {
         None => false,

@@ -1,4 +1,4 @@
-//! The node as the data-type commands of the store see it.
+//! Implements [`DbHost`], which gives the store's data type commands access to the node.
 
 use crate::clients::command::{CommandCall, CommandError};
 use crate::effect::end::Bug;

@@ -1,4 +1,4 @@
-//! DEBUG: what tests and scenarios need of it.
+//! The DEBUG subcommands that tests and scenarios need.
 
 use crate::clients::command::error::{CommandResult, text};
 use crate::clients::command::{CommandCall, CommandError, CommandOutcome, ControlResult, state};
@@ -16,7 +16,7 @@ use sim_store::time::Span;
 
 const REPLY_PRECEDES_PUSH: Since = Since::redis(7, 2);
 
-/// What Redis has beside them.
+/// DEBUG subcommands that exist in Redis but are not modelled.
 const NOT_MODELLED: [&str; 14] = [
     "aof-flush-sleep",
     "config-rewrite-force-all",
@@ -34,7 +34,6 @@ const NOT_MODELLED: [&str; 14] = [
     "ziplist",
 ];
 
-/// DEBUG subcommand …
 pub(super) fn debug(call: &mut CommandCall<'_, '_>) -> ControlResult {
     let subcommand = text(call.word(1)).to_ascii_lowercase();
     let fault = match subcommand.as_str() {
@@ -48,12 +47,12 @@ pub(super) fn debug(call: &mut CommandCall<'_, '_>) -> ControlResult {
         "protocol" if call.args.len() == 3 => return Ok(protocol(call)),
         _ => return answer(call, &subcommand).map(CommandOutcome::Reply),
     };
-    // The process dies with its clients waiting (Appendix B.3).
+    // The process crashes without sending a reply (Appendix B.3).
     call.node.crash(call.ctx, fault);
     Ok(CommandOutcome::Replies(Vec::new()))
 }
 
-/// `DEBUG PROTOCOL type`: a sample reply of that type.
+/// Implements `DEBUG PROTOCOL type`, which returns a sample reply of the given type.
 fn protocol(call: &mut CommandCall<'_, '_>) -> CommandOutcome {
     let speaks_resp3 = state(call.node, call.client, call.ctx).speaks_resp3;
     let numbers = || (0..3).map(Reply::Int);
@@ -117,7 +116,7 @@ fn answer(call: &mut CommandCall<'_, '_>, subcommand: &str) -> CommandResult {
             Ok(Reply::Array(digests.collect()))
         }
         ("set-active-expire", 3) => {
-            // As atoi reads it: what is no number is 0.
+            // Like `atoi`, treat invalid input as 0.
             let enabled = text(call.word(2)).trim_start().parse::<i64>().unwrap_or(0) != 0;
             call.node.server.active_expire = enabled;
             Ok(Reply::ok())
@@ -139,7 +138,7 @@ fn answer(call: &mut CommandCall<'_, '_>, subcommand: &str) -> CommandResult {
     }
 }
 
-/// DEBUG RELOAD \[NOSAVE]: writes the RDB file, unless it is told not to, and reads it.
+/// Implements `DEBUG RELOAD [NOSAVE]`, which saves the RDB file and loads it again.
 fn reload(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let mut saves = true;
     for option in &call.args[2..] {
@@ -167,11 +166,11 @@ fn reload(call: &mut CommandCall<'_, '_>) -> CommandResult {
     Ok(Reply::ok())
 }
 
-/// DEBUG LOADAOF: all keys are in the file, so they are the same afterwards.
+/// Implements DEBUG LOADAOF. The AOF already contains every key, so the dataset does not change.
 fn load_append_only_file(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let (node, ctx) = (&mut *call.node, &mut *call.ctx);
     if !node.config.appendonly {
-        // A real server would end here if there were no file from before.
+        // A real server would exit here unless an old AOF existed.
         let error = "ERR 'debug loadaof' is not modelled here without an append-only file";
         return Err(CommandError::fixed(error));
     }
@@ -182,7 +181,6 @@ fn load_append_only_file(call: &mut CommandCall<'_, '_>) -> CommandResult {
     Ok(Reply::ok())
 }
 
-/// DEBUG OBJECT key
 fn object(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let entry = call.node.keys.get(call.word(2)).ok_or(CommandError::NO_SUCH_KEY)?;
     Ok(Reply::Status(format!(
@@ -197,7 +195,7 @@ fn object(call: &mut CommandCall<'_, '_>) -> CommandResult {
 /// The logical size of a generated key and its value, apart from the prefix and the padding.
 const BYTES_OF_KEY: u64 = 3 * ELEMENT_BYTES + 32;
 
-/// `DEBUG POPULATE count [prefix] [size]`
+/// Implements `DEBUG POPULATE count [prefix] [size]`.
 fn populate(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let count = call.integer(2)?;
     let size = match call.args.get(4) {
@@ -268,7 +266,7 @@ mod tests {
         assert_eq!(lab.ask(0, "KEYS *"), Reply::Array(vec![Reply::bulk("kept")]));
         lab.ask(0, "SET later v");
         assert_eq!(lab.ask(0, "DEBUG RELOAD NOSAVE"), Reply::ok());
-        assert_eq!(lab.ask(0, "DBSIZE"), Reply::Int(1), "the file is older");
+        assert_eq!(lab.ask(0, "DBSIZE"), Reply::Int(1), "the later key was not saved");
         lab.ask(0, "CONFIG SET appendonly yes");
         lab.ask(0, "SET later v");
         assert_eq!(lab.ask(0, "DEBUG LOADAOF"), Reply::ok());

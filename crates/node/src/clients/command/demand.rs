@@ -32,7 +32,8 @@ fn copies(spec: &Spec, args: &[Vec<u8>]) -> u64 {
     }
 }
 
-/// Returns the total size of the values of a command's keys, or any size above `enough`.
+/// Returns the total size of the values of a command's keys. Stops counting once the total exceeds
+/// `enough`.
 fn values_bytes(node: &Node, spec: &Spec, args: &[Vec<u8>], enough: u64) -> u64 {
     let mut bytes = 0;
     for at in spec.key_positions(args) {
@@ -44,7 +45,8 @@ fn values_bytes(node: &Node, spec: &Spec, args: &[Vec<u8>], enough: u64) -> u64 
     bytes
 }
 
-/// Estimates the work of a command that scans data, in bytes of copying. Scripts pay for it.
+/// Estimates the work of a command that scans data, expressed as bytes copied. This is charged to
+/// the calling script's budget.
 #[cfg(feature = "scripts")]
 pub(super) fn scanned_bytes(node: &Node, spec: &Spec, args: &[Vec<u8>]) -> u64 {
     /// Sorting or merging an element costs this many times more than copying it.
@@ -92,7 +94,7 @@ impl CommandCall<'_, '_> {
             // A byte can take four characters in the output of MONITOR.
             self.check_buffer(4 * bytes * monitors)?;
         }
-        // No value is larger than all data together, so most commands need no lookup.
+        // No value can be larger than the whole dataset, so the key lookups can usually be skipped.
         let memory = &self.ctx.out.memory;
         if memory.used().saturating_mul(3 * args.len() as u64) > memory.available() {
             let copies = copies(spec, args);

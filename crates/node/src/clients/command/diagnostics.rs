@@ -1,5 +1,5 @@
-//! What a server tells of its memory and its slow moments: MEMORY, LATENCY, and LOLWUT. Nothing is slow here, and memory is
-//! not modelled.
+//! MEMORY, LATENCY and LOLWUT. Memory use and latency spikes are not modelled, so most replies are
+//! constant.
 
 use crate::clients::command::error::{CommandResult, text};
 use crate::clients::command::{CommandCall, CommandError};
@@ -20,7 +20,6 @@ const DOCTOR_WORDS: ByRelease<(&str, &str)> = ByRelease(
     &[(Since::VALKEY, ("Valkey", ""))],
 );
 
-/// `MEMORY subcommand …`
 pub(super) fn memory(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let subcommand = text(call.word(1)).to_ascii_lowercase();
     match (subcommand.as_str(), call.args.len()) {
@@ -38,7 +37,7 @@ pub(super) fn memory(call: &mut CommandCall<'_, '_>) -> CommandResult {
     }
 }
 
-/// MEMORY STATS: of all figures, only the number of keys is a fact.
+/// Implements MEMORY STATS. Only the key count is real; the other fields are placeholders.
 fn statistics(call: &CommandCall<'_, '_>) -> Reply {
     let (used, keys) = (info::USED_MEMORY as i64, call.node.keys.len() as i64);
     let number = Reply::Int;
@@ -84,7 +83,7 @@ fn statistics(call: &CommandCall<'_, '_>) -> Reply {
     Reply::map(fields)
 }
 
-/// `MEMORY USAGE key [SAMPLES count]`: about what a server takes for a small value.
+/// Implements `MEMORY USAGE key [SAMPLES count]`. The estimate is only realistic for small values.
 fn usage(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let mut at = 3;
     while at < call.args.len() {
@@ -101,14 +100,13 @@ fn usage(call: &mut CommandCall<'_, '_>) -> CommandResult {
     Ok(size.map_or(Reply::Nil, |size| Reply::Int(size as i64)))
 }
 
-/// About how many bytes a key takes, with its value.
+/// Estimates the memory used by a key and its value, in bytes.
 pub(super) fn memory_of(key: &[u8], value: &Value) -> usize {
-    /// What a key takes beside its name and its value as DUMP has it.
+    /// The per-key overhead, on top of the key name and the DUMP payload.
     const OVERHEAD: usize = 49;
     OVERHEAD + key.len() + rdb::dump(value).len()
 }
 
-/// `LATENCY subcommand …`
 pub(super) fn latency(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let subcommand = text(call.word(1)).to_ascii_lowercase();
     match (subcommand.as_str(), call.args.len()) {
@@ -133,7 +131,7 @@ fn doctor(release: Release) -> String {
     )
 }
 
-/// `LOLWUT`: the version, without the picture.
+/// Implements LOLWUT, without the artwork.
 pub(super) fn lolwut(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let version = call.node.config.version;
     Ok(Reply::verbatim(format!("{} ver. {version}\n", version.product())))

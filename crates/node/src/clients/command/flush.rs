@@ -5,7 +5,7 @@ use crate::clients::command::{CommandCall, CommandError};
 use crate::effect::Notice;
 use sim_store::resp3::Reply;
 
-/// `FLUSHDB [ASYNC|SYNC]`
+/// Implements `FLUSHDB [ASYNC|SYNC]`.
 pub(super) fn flushdb(call: &mut CommandCall<'_, '_>) -> CommandResult {
     match call.args {
         [_] => {}
@@ -20,7 +20,8 @@ pub(super) fn flushdb(call: &mut CommandCall<'_, '_>) -> CommandResult {
     Ok(Reply::ok())
 }
 
-/// `FLUSHALL [ASYNC|SYNC]`: with save points, the file on disk becomes empty at once, too.
+/// Implements `FLUSHALL [ASYNC|SYNC]`. If save points are configured, this also writes an empty RDB
+/// file.
 pub(super) fn flushall(call: &mut CommandCall<'_, '_>) -> CommandResult {
     flushdb(call)?;
     call.node.flush_file(call.ctx);

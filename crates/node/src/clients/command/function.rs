@@ -1,4 +1,4 @@
-//! FUNCTION: the libraries of functions that clients have loaded.
+//! The FUNCTION command, which manages Lua function libraries.
 
 use std::sync::Arc;
 
@@ -20,7 +20,6 @@ const RDB_VERSION: ByRelease<u16> = ByRelease(
     ],
 );
 
-/// `FUNCTION subcommand …`
 pub(super) fn function(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let subcommand = text(call.word(1)).to_ascii_lowercase();
     if matches!(subcommand.as_str(), "load" | "delete" | "flush" | "restore")
@@ -46,7 +45,7 @@ pub(super) fn function(call: &mut CommandCall<'_, '_>) -> CommandResult {
     }
 }
 
-/// Replicas have the functions of their master.
+/// Rejects changes to libraries on a read-only replica, unless they come from the master.
 fn check_writable(call: &CommandCall<'_, '_>) -> Result<(), CommandError> {
     let is_replica = call.node.replication.master.is_some() && call.node.config.replica_read_only;
     match is_replica && !call.is_from_master() {
@@ -55,13 +54,13 @@ fn check_writable(call: &CommandCall<'_, '_>) -> Result<(), CommandError> {
     }
 }
 
-/// Puts other libraries in the place of those that are there. Replicas do the same.
+/// Replaces the loaded libraries and marks the dataset dirty so that the command is replicated.
 fn set(call: &mut CommandCall<'_, '_>, libraries: Libraries) {
     call.node.keys.libraries = Arc::new(libraries);
     call.node.server.storage.dirty += 1;
 }
 
-/// `FUNCTION LOAD [REPLACE] code`
+/// Implements `FUNCTION LOAD [REPLACE] code`.
 fn load(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let last = call.args.len() - 1;
     if let Some(unknown) = (2..last).find(|at| !call.is(*at, "replace")) {
@@ -83,7 +82,7 @@ fn is_taken(function: &str) -> CommandError {
     CommandError::err(format_args!("Function {function} already exists"))
 }
 
-/// `FUNCTION DELETE library`
+/// Implements `FUNCTION DELETE library`.
 fn delete(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let mut libraries = Libraries::clone(&call.node.keys.libraries);
     if libraries.0.remove(&*text(call.word(2))).is_none() {
@@ -103,7 +102,7 @@ fn dump(call: &CommandCall<'_, '_>) -> Vec<u8> {
     rdb::dump_libraries(libraries.map(|library| &*library.code), RDB_VERSION.get(call.release()))
 }
 
-/// `FUNCTION RESTORE payload [FLUSH|APPEND|REPLACE]`
+/// Implements `FUNCTION RESTORE payload [FLUSH|APPEND|REPLACE]`.
 fn restore(call: &mut CommandCall<'_, '_>) -> CommandResult {
     if call.args.len() > 4 {
         return Err(call.wrong_words());
@@ -138,7 +137,7 @@ fn restore(call: &mut CommandCall<'_, '_>) -> CommandResult {
     Ok(Reply::ok())
 }
 
-/// `FUNCTION LIST [LIBRARYNAME pattern] [WITHCODE]`
+/// Implements `FUNCTION LIST [LIBRARYNAME pattern] [WITHCODE]`.
 fn list(call: &CommandCall<'_, '_>) -> CommandResult {
     let (mut pattern, mut with_code) = (None, false);
     let mut at = 2;
@@ -215,12 +214,12 @@ mod tests {
         let mut lab = cluster();
         assert_eq!(lab.ask(0, "FCALL put 1 {b} 5"), Reply::ok());
         lab.ask(3, "READONLY");
-        assert_eq!(lab.ask(3, "GET {b}"), Reply::bulk("5"), "its writes are replicated");
+        assert_eq!(lab.ask(3, "GET {b}"), Reply::bulk("the function's writes are replicated"), "its writes are replicated");
         assert_eq!(lab.node(3).keys.libraries.functions(), 1);
         let refused = lab.ask(3, "FUNCTION FLUSH");
         assert!(refused.error().is_some_and(|error| error.starts_with("READONLY")), "{refused:?}");
         lab.ask(0, "FLUSHALL");
-        assert_eq!(lab.node(3).keys.libraries.functions(), 1, "functions are no keys");
+        assert_eq!(lab.node(3).keys.libraries.functions(), 1, "FLUSHALL keeps functions");
         lab.ask(0, "FUNCTION DELETE mylib");
         assert_eq!(lab.node(3).keys.libraries.functions(), 0);
         let offsets = [0, 3].map(|node| lab.node(node).replication.history.offset);

@@ -1,6 +1,6 @@
 //! The replies to HELP subcommands.
 //!
-//! The texts beside this file are replies of Redis (§9.1): data, not documentation of this program.
+//! The files in `help/` are verbatim Redis and Valkey replies (§9.1).
 
 use sim_store::resp3::Reply;
 use sim_store::rules::version::Release;
@@ -62,7 +62,7 @@ mod tests {
 
     fn lines(release: Release) -> Vec<String> {
         let Reply::Array(lines) = reply("cluster", release).into_resp2() else {
-            panic!("help is an array")
+            panic!("expected an array")
         };
         lines.iter().map(|line| line.text().unwrap_or_default().to_owned()).collect()
     }

@@ -10,7 +10,8 @@ use sim_store::rules::version::Release;
 
 const LONGEST_NAME: usize = 24;
 
-/// Chains of the commands whose names have the same initial and length. An index beyond the table ends a chain.
+/// An index of commands by first letter and name length. Each bucket is a linked list that ends
+/// with an out-of-range index.
 struct NameIndex {
     first: [[u16; LONGEST_NAME + 1]; 26],
     next: [u16; COMMANDS.len()],
@@ -44,7 +45,8 @@ fn row(name: &[u8]) -> Option<&'static Spec> {
     }
 }
 
-/// Finds a command of any release, ignoring case. Commands of which only the name is known are left out.
+/// Finds a command of any release, ignoring case. Skips unimplemented entries that only have a
+/// name.
 pub(crate) fn find(name: &[u8]) -> Option<&'static Spec> {
     row(name).filter(|spec| !matches!(spec.action, Action::NameOnly))
 }
@@ -59,12 +61,13 @@ pub fn spec_of(args: &[Vec<u8>]) -> Option<&'static Spec> {
     find(args.first()?)
 }
 
-/// Returns the command for a literal name.
+/// Returns the command for a name that is known to be in the table.
 pub(crate) fn known(name: &str) -> &'static Spec {
     find(name.as_bytes()).expect("the name is in the command table")
 }
 
-/// Returns the commands in the order of listings: those of Redis 6.2 by name, then the later ones by name.
+/// Returns the commands in listing order: Redis 6.2 commands first, then later ones, each sorted by
+/// name.
 pub(super) fn sorted() -> impl Iterator<Item = &'static Spec> {
     static SORTED: LazyLock<Vec<&Spec>> = LazyLock::new(|| {
         let specs = COMMANDS.iter().filter(|spec| !matches!(spec.action, Action::NameOnly));
@@ -97,7 +100,8 @@ pub fn is_modelled(name: &str) -> bool {
     })
 }
 
-/// Returns the first releases and the name of the command or subcommand in `words`, if Redis 6.2 lacks it.
+/// If the command or subcommand in `words` was added after Redis 6.2, returns its first releases
+/// and its name.
 #[must_use]
 pub fn later<W: AsRef<[u8]>>(words: &[W]) -> Option<(Since, &'static str)> {
     let spec = row(words.first()?.as_ref())?;
@@ -117,7 +121,7 @@ pub fn is_later_and_not_modelled<W: AsRef<[u8]>>(words: &[W]) -> bool {
         || subcommand.is_some_and(|(group, _)| !group.is_modelled)
 }
 
-/// Returns true if a command changes nothing but its own connection.
+/// Returns true if a command has no side effects beyond its own connection.
 #[must_use]
 pub fn only_asks(args: &[Vec<u8>]) -> bool {
     let Some(spec) = spec_of(args) else { return true };
@@ -189,7 +193,7 @@ mod tests {
             groups.filter(|group| group.since.is_in(release)).map(|group| group.names.len()).sum()
         };
         assert_eq!(count(Release::Redis(7, 0, 15)), 126);
-        assert_eq!(count(Release::Valkey(8, 1, 8)), 137 - 4, "and those of COMMANDLOG");
+        assert_eq!(count(Release::Valkey(8, 1, 8)), 137 - 4, "excluding the four COMMANDLOG subcommands");
     }
 
     #[test]

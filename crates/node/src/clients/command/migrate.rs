@@ -1,4 +1,4 @@
-//! DUMP, RESTORE and MIGRATE: moving keys to another server (§11.16).
+//! DUMP, RESTORE and MIGRATE (§11.16).
 
 use crate::Node;
 use crate::clients::command::error::{CommandResult, integer, text};
@@ -12,13 +12,11 @@ use sim_store::resp::{self, Args, args};
 use sim_store::resp3::Reply;
 use sim_store::time::{Millis, Span};
 
-/// DUMP key
 pub(super) fn dump(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let key = call.word(1);
     Ok(call.db().read(key).map_or(Reply::Nil, |value| Reply::Bulk(rdb::dump(value))))
 }
 
-/// The options of RESTORE.
 #[derive(Debug, Default)]
 struct RestoreOptions {
     replace: bool,
@@ -53,8 +51,8 @@ fn restore_options(words: &[Vec<u8>]) -> Result<RestoreOptions, CommandError> {
     Ok(options)
 }
 
-/// `RESTORE key ttl dump [REPLACE] [ABSTTL] [IDLETIME s] [FREQ n]`; RESTORE-ASKING is the same for a
-/// slot that is being imported (§11.6).
+/// Implements `RESTORE key ttl dump [REPLACE] [ABSTTL] [IDLETIME s] [FREQ n]`, and RESTORE-ASKING
+/// for a slot that is being imported (§11.6).
 pub(super) fn restore(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let key = call.word(1);
     let options = restore_options(&call.args[4..])?;
@@ -82,23 +80,23 @@ pub(super) fn restore(call: &mut CommandCall<'_, '_>) -> CommandResult {
     Ok(Reply::ok())
 }
 
-/// A MIGRATE that waits for its target.
+/// A MIGRATE command that is waiting for the target's replies.
 #[derive(Debug, Clone)]
 pub(crate) struct PendingMigrate {
     client: LinkId,
-    /// What is sent once more if the first connection breaks before any key has arrived.
+    /// The payload to resend if the first connection fails before any key is acknowledged.
     again: Option<MigratePayload>,
     /// The keys that were sent, in order.
     keys: Vec<Vec<u8>>,
-    /// How many replies come before those about keys.
+    /// The number of replies (AUTH, SELECT) that precede the per-key replies.
     preamble: usize,
-    /// Whether the keys stay.
+    /// The COPY option: keep the local keys.
     copy: bool,
-    /// The transaction that it is part of.
+    /// The enclosing transaction, if MIGRATE was called from EXEC.
     pub(crate) execution: Option<Execution>,
 }
 
-/// What is sent to a target, and how long each step of it may take.
+/// The commands to send to the target, and the timeout for each I/O step.
 #[derive(Debug, Clone)]
 struct MigratePayload {
     to: Endpoint,
@@ -112,7 +110,6 @@ impl MigratePayload {
     }
 }
 
-/// What MIGRATE was told.
 struct MigrateArgs<'a> {
     copy: bool,
     replace: bool,
@@ -123,7 +120,7 @@ struct MigrateArgs<'a> {
 }
 
 fn order<'a>(call: &CommandCall<'a, '_>) -> Result<MigrateArgs<'a>, CommandError> {
-    /// What a time limit of zero or less means.
+    /// The timeout in milliseconds used when the argument is zero or negative.
     const DEFAULT_TIMEOUT: i64 = 1_000;
     let words = call.args;
     let (mut copy, mut replace, mut auth, mut keys) = (false, false, None, &words[3..4]);
@@ -160,7 +157,7 @@ fn order<'a>(call: &CommandCall<'a, '_>) -> Result<MigrateArgs<'a>, CommandError
     Ok(MigrateArgs { copy, replace, auth, keys, timeout: Span::millis(timeout as u64), database })
 }
 
-/// `MIGRATE host port key|"" db timeout [COPY] [REPLACE] [AUTH password] [KEYS key …]`
+/// Implements `MIGRATE host port key|"" db timeout [COPY] [REPLACE] [AUTH password] [KEYS key …]`.
 pub(super) fn migrate(call: &mut CommandCall<'_, '_>) -> ControlResult {
     let order = order(call)?;
     let present: Vec<Vec<u8>> =
@@ -169,7 +166,8 @@ pub(super) fn migrate(call: &mut CommandCall<'_, '_>) -> ControlResult {
         return Ok(CommandOutcome::Reply(Reply::Status("NOKEY".to_owned())));
     }
     let (Ok(ip), Ok(port)) = (text(call.word(1)).parse(), text(call.word(2)).parse()) else {
-        // There are no names here, and no such port: no server is there.
+        // Hostnames are not resolved, so anything but an IP address and a valid port is
+        // unreachable.
         return Err(unreachable());
     };
     let mut requests: Vec<Args> = order.auth.into_iter().collect();
@@ -189,7 +187,7 @@ pub(super) fn migrate(call: &mut CommandCall<'_, '_>) -> ControlResult {
     })))
 }
 
-/// The command that creates a key at the target.
+/// Builds the RESTORE command for one key.
 fn send(call: &CommandCall<'_, '_>, key: &[u8], replace: bool) -> Option<Args> {
     let entry = call.node.keys.get(key)?;
     let ttl = entry.expires.map_or(0, |deadline| (deadline - call.now()).0.max(1));
@@ -206,7 +204,7 @@ fn unreachable() -> CommandError {
     CommandError::fixed("IOERR error or timeout connecting to the client")
 }
 
-/// Goes on with the command that waited for a synchronous call (§11.16).
+/// Resumes a pending MIGRATE once the call to the target has completed (§11.16).
 pub fn call_done(node: &mut Node, result: CallResult, ctx: &mut Ctx<'_>) {
     let Some(mut awaited) = node.clients.awaited.take() else { return };
     let CallResult { replies, error } = result;
@@ -222,7 +220,7 @@ pub fn call_done(node: &mut Node, result: CallResult, ctx: &mut Ctx<'_>) {
     let PendingMigrate { client, keys, preamble, copy, execution, .. } = *awaited;
     let settled = settle(node, ctx, &keys, preamble, copy, &replies);
     let reply = match (settled, error.map(failure)) {
-        // What the target has said outweighs that it has not said everything.
+        // An error reply from the target takes precedence over an I/O error.
         (Err(refusal), _) => refusal.into(),
         (Ok(_), Some(failure)) => failure.into(),
         (Ok(reply), None) => reply,
@@ -238,7 +236,8 @@ pub fn call_done(node: &mut Node, result: CallResult, ctx: &mut Ctx<'_>) {
     wait::catch_up(node, client, ctx);
 }
 
-/// Neither a refusal nor a connection that takes too long is noticed before it is written to.
+/// Maps a failed call to MIGRATE's error. Redis connects without blocking, so it reports connection
+/// failures as write errors.
 fn failure(error: CallError) -> CommandError {
     CommandError::fixed(match error {
         CallError::Refused | CallError::Connect => {
@@ -248,7 +247,7 @@ fn failure(error: CallError) -> CommandError {
     })
 }
 
-/// Deletes the keys that the target has taken.
+/// Deletes the keys that the target accepted, and returns the first error it reported.
 fn settle(
     node: &mut Node,
     ctx: &mut Ctx<'_>,
@@ -259,7 +258,7 @@ fn settle(
 ) -> CommandResult {
     let (before, about_keys) = replies.split_at(preamble.min(replies.len()));
     let refused = before.iter().find_map(resp::Reply::error);
-    // It is told only together with what was said of a key.
+    // An AUTH or SELECT error is only reported once at least one RESTORE reply has arrived.
     let mut error = refused.filter(|_| !about_keys.is_empty());
     let mut deleted = vec![b"DEL".to_vec()];
     for (key, reply) in keys.iter().zip(about_keys) {

@@ -1,4 +1,4 @@
-//! MONITOR: a client that is shown what all others say.
+//! MONITOR, which streams every executed command to a client.
 
 use crate::Node;
 use crate::clients::command::error::CommandResult;
@@ -7,7 +7,6 @@ use crate::effect::{Ctx, LinkId};
 use sim_store::resp3::Reply;
 use sim_store::text::quoted;
 
-/// MONITOR
 pub(super) fn monitor(call: &mut CommandCall<'_, '_>) -> CommandResult {
     if call.in_exec {
         return Err(CommandError::err("MONITOR isn't allowed for DENY BLOCKING client"));
@@ -19,14 +18,14 @@ pub(super) fn monitor(call: &mut CommandCall<'_, '_>) -> CommandResult {
     Ok(Reply::ok())
 }
 
-/// Where a command comes from.
+/// The origin of a command, as shown by MONITOR.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum ShownSource {
     Client(LinkId),
     Script,
 }
 
-/// Shows a command to the clients that monitor.
+/// Sends a command to all MONITOR clients. Admin commands are skipped.
 #[inline]
 pub(super) fn show(
     node: &Node,

@@ -1,4 +1,4 @@
-//! What comes of a command, and handing it to the client.
+//! Command outcomes, and delivery of their replies to the client.
 
 use crate::Node;
 use crate::clients::client::{Block, ReplyMode};
@@ -8,21 +8,20 @@ use crate::effect::{Ctx, Effect, LinkId};
 use sim_store::commands::blocking::BlockingOutcome;
 use sim_store::resp3::Reply;
 
-/// What comes of a command.
+/// The result of executing a command.
 pub(crate) enum CommandOutcome {
-    /// An answer.
     Reply(Reply),
-    /// Several answers, or none at all.
+    /// Zero or more replies.
     Replies(Vec<Reply>),
-    /// An answer, then the connection is closed.
+    /// A final reply, after which the connection is closed.
     Farewell(Reply),
-    /// The client waits.
+    /// The client is blocked.
     Blocked(Block),
-    /// The process waits for another server.
+    /// The whole server is blocked on a synchronous MIGRATE call.
     Awaits(Box<PendingMigrate>),
 }
 
-/// The result of a command that may do more than reply once.
+/// The result of a command that can block, close the connection or send several replies.
 pub(crate) type ControlResult = Result<CommandOutcome, CommandError>;
 
 impl From<BlockingOutcome> for CommandOutcome {
@@ -40,8 +39,8 @@ impl From<CommandError> for CommandOutcome {
     }
 }
 
-/// Hands a command's outcome to the client. One that waits, be it only for the end of a pause, is not
-/// over.
+/// Applies a command's outcome by replying to the client or blocking it. A blocked command keeps
+/// its per-command flags, such as ASKING.
 pub(super) fn conclude(
     node: &mut Node,
     client: LinkId,
@@ -74,11 +73,11 @@ pub(super) fn conclude(
     }
 }
 
-/// A command is over: what was said for it alone no longer holds. Says whether the client wants to hear
-/// what has come of it.
+/// Resets the flags that only apply to one command. Returns false if CLIENT REPLY suppresses the
+/// reply.
 fn finish(node: &mut Node, client: LinkId, asking: bool) -> bool {
     let Some(state) = node.clients.get_mut(client) else { return true };
-    // ASKING holds for one command, or for a whole transaction (§11.11).
+    // ASKING applies to one command, or to a whole transaction (§11.11).
     state.asking &= asking || state.transaction.is_some();
     state.is_acknowledged = false;
     if let Some(tracking) = &mut state.tracking

@@ -1,8 +1,8 @@
-//! What writes leave in the replication stream (A.3).
+//! Propagation of writes to the replication stream (A.3).
 //!
-//! A command that changed something goes to the replicas as it was sent, unless its effect depends on
-//! chance or on this node's view: then something goes that has the same effect everywhere. What a
-//! transaction changed goes between MULTI and EXEC.
+//! A write is normally replicated verbatim. If its effect is random or depends on local state, it
+//! is rewritten to a deterministic equivalent. The writes of a transaction are wrapped in MULTI and
+//! EXEC.
 
 use std::sync::Arc;
 
@@ -15,19 +15,19 @@ use sim_store::resp::{Args, args};
 use sim_store::resp3::Reply;
 use sim_store::slot::Slot;
 
-/// Whether what is propagated belongs to a transaction.
+/// Tracks whether propagated commands need to be wrapped in MULTI and EXEC.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(crate) enum Transacting {
-    /// It does not.
+    /// Not in a transaction.
     #[default]
     No,
-    /// It does, and nothing was changed yet.
+    /// In a transaction that has not written anything yet.
     Begun,
-    /// It does, and MULTI is in the stream.
+    /// In a transaction whose MULTI has already been propagated.
     Announced,
 }
 
-/// A command has changed something.
+/// Propagates a command that modified the dataset, or its rewritten form if there is one.
 pub(super) fn changed(
     node: &mut Node,
     ctx: &mut Ctx<'_>,
@@ -58,7 +58,7 @@ pub(super) fn atomically(
     }
 }
 
-/// What follows belongs to a transaction. Returns whether it did so before.
+/// Starts wrapping propagated commands in a transaction. Returns the previous state.
 pub(super) fn begin(node: &mut Node) -> Transacting {
     let before = node.replication.transacting;
     if before == Transacting::No {
@@ -67,7 +67,7 @@ pub(super) fn begin(node: &mut Node) -> Transacting {
     before
 }
 
-/// A transaction is over.
+/// Ends the transaction, propagating EXEC if MULTI was propagated.
 pub(super) fn end(node: &mut Node, ctx: &mut Ctx<'_>) {
     if std::mem::take(&mut node.replication.transacting) == Transacting::Announced {
         node.propagate(ctx, args(["EXEC"]));
@@ -75,8 +75,7 @@ pub(super) fn end(node: &mut Node, ctx: &mut Ctx<'_>) {
 }
 
 impl Node {
-    /// Carries out a write of my master: without any of the checks that a client's command has to
-    /// pass, and without an answer.
+    /// Applies a write from the master, skipping the usual client checks and discarding the reply.
     pub(crate) fn apply_from_master(
         &mut self,
         ctx: &mut Ctx<'_>,
@@ -95,7 +94,7 @@ impl Node {
             instead: Vec::new(),
         };
         if matches!(spec.action, Action::Data(_) | Action::Answer(_) | Action::InCluster(_)) {
-            // A write that failed at the master was not sent.
+            // The result can be ignored because the master only propagates writes that succeeded.
             let refusals = call.ctx.out.memory.refusals();
             let _ = call.admit().and_then(|()| match spec.action {
                 Action::Data(command) => command(&mut call.db()),
@@ -106,7 +105,7 @@ impl Node {
                 return self.die_of_memory_budget(ctx, write.wire_bytes());
             }
         }
-        // Clients that read here may have waited for that.
+        // The write may unblock clients that are reading from this replica.
         blocking::serve(self, ctx);
     }
 }

@@ -1,4 +1,4 @@
-//! Channels: PUBLISH, SUBSCRIBE and the like (§4.7).
+//! Pub/sub commands, such as PUBLISH and SUBSCRIBE (§4.7).
 
 use std::collections::BTreeSet;
 
@@ -13,7 +13,7 @@ use sim_store::text::glob;
 /// A publisher that is also a subscriber gets the reply before the message.
 const REPLY_PRECEDES_OWN_MESSAGE: Since = Since::redis(7, 2);
 
-/// Whether a client that listens may say this.
+/// Returns true if a RESP2 client may run this command in subscriber mode.
 pub(super) fn may_be_said_while_listening(spec: &Spec) -> bool {
     matches!(
         spec.name,
@@ -28,7 +28,7 @@ pub(super) fn may_be_said_while_listening(spec: &Spec) -> bool {
     )
 }
 
-/// One confirmation: what was done, to what, and how many subscriptions the client has now.
+/// Builds a subscribe or unsubscribe confirmation with the client's current subscription count.
 fn confirmation(call: &mut CommandCall<'_, '_>, done: &str, name: Option<&[u8]>) -> Reply {
     confirmed(done, name, state(call.node, call.client, call.ctx).subscriptions())
 }
@@ -38,7 +38,7 @@ pub(super) fn confirmed(done: &str, name: Option<&[u8]>, count: usize) -> Reply 
     Reply::Push(vec![Reply::bulk(done), name, Reply::Int(count as i64)])
 }
 
-/// `SUBSCRIBE channel [channel …]`
+/// Implements `SUBSCRIBE channel [channel …]`.
 pub(super) fn subscribe(call: &mut CommandCall<'_, '_>) -> ControlResult {
     let mut replies = Vec::new();
     for channel in &call.args[1..] {
@@ -51,7 +51,7 @@ pub(super) fn subscribe(call: &mut CommandCall<'_, '_>) -> ControlResult {
     Ok(CommandOutcome::Replies(replies))
 }
 
-/// `PSUBSCRIBE pattern [pattern …]`
+/// Implements `PSUBSCRIBE pattern [pattern …]`.
 pub(super) fn psubscribe(call: &mut CommandCall<'_, '_>) -> ControlResult {
     let mut replies = Vec::new();
     for pattern in &call.args[1..] {
@@ -66,7 +66,7 @@ pub(super) fn psubscribe(call: &mut CommandCall<'_, '_>) -> ControlResult {
     Ok(CommandOutcome::Replies(replies))
 }
 
-/// `UNSUBSCRIBE [channel …]`
+/// Implements `UNSUBSCRIBE [channel …]`.
 pub(super) fn unsubscribe(call: &mut CommandCall<'_, '_>) -> ControlResult {
     let channels: BTreeSet<Vec<u8>> = match &call.args[1..] {
         [] => state(call.node, call.client, call.ctx).channels.clone(),
@@ -84,7 +84,7 @@ pub(super) fn unsubscribe(call: &mut CommandCall<'_, '_>) -> ControlResult {
     Ok(CommandOutcome::Replies(replies))
 }
 
-/// `PUNSUBSCRIBE [pattern …]`
+/// Implements `PUNSUBSCRIBE [pattern …]`.
 pub(super) fn punsubscribe(call: &mut CommandCall<'_, '_>) -> ControlResult {
     let patterns = match &call.args[1..] {
         [] => state(call.node, call.client, call.ctx).patterns.clone(),
@@ -102,8 +102,8 @@ pub(super) fn punsubscribe(call: &mut CommandCall<'_, '_>) -> ControlResult {
     Ok(CommandOutcome::Replies(replies))
 }
 
-/// PUBLISH channel message: answers how many listen here, then tells the other nodes (§4.7). A plain
-/// server tells its replicas.
+/// Implements PUBLISH. The message is broadcast on the cluster bus, or replicated in standalone
+/// mode, but the reply only counts local subscribers (§4.7).
 pub(super) fn publish(call: &mut CommandCall<'_, '_>) -> ControlResult {
     let (channel, message) = (call.word(1), call.word(2));
     let before = call.ctx.out.effects.len();
@@ -116,8 +116,9 @@ pub(super) fn publish(call: &mut CommandCall<'_, '_>) -> ControlResult {
     Ok(published(call, receivers, before))
 }
 
-/// The answer to a client that has published something. One that listens to the same channel gets the message, too:
-/// since Redis 7.2 behind the answer. Messages were sent since there were so many effects.
+/// Builds the reply to PUBLISH. Since Redis 7.2, a publisher that subscribes to the channel gets
+/// the message after this reply. `before` is the length of the effect list before the message was
+/// delivered.
 pub(super) fn published(
     call: &mut CommandCall<'_, '_>,
     receivers: usize,
@@ -136,7 +137,7 @@ pub(super) fn published(
     CommandOutcome::Replies(replies)
 }
 
-/// PUBSUB CHANNELS|NUMSUB|NUMPAT, and since Redis 7.0 SHARDCHANNELS|SHARDNUMSUB
+/// Implements PUBSUB CHANNELS, NUMSUB, NUMPAT and, since Redis 7.0, SHARDCHANNELS and SHARDNUMSUB.
 pub(super) fn pubsub(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let subscriptions = &call.node.clients.subscriptions;
     match call.args {
@@ -160,14 +161,13 @@ pub(super) fn pubsub(call: &mut CommandCall<'_, '_>) -> CommandResult {
     }
 }
 
-/// The channels that match a pattern.
 fn matching(channels: &Listeners, pattern: &[Vec<u8>]) -> Reply {
     let pattern = pattern.first().map_or(b"*".as_slice(), Vec::as_slice);
     let matching = channels.keys().filter(|channel| glob::matches(pattern, channel));
     Reply::Array(matching.map(Reply::bulk).collect())
 }
 
-/// Channels, each with the number of its subscribers.
+/// Returns each channel name followed by its subscriber count.
 fn counts(channels: &Listeners, names: &[Vec<u8>]) -> Reply {
     let counts = names.iter().flat_map(|name| {
         let count = channels.get(name).map_or(0, Vec::len);

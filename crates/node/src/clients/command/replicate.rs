@@ -1,16 +1,16 @@
-//! What a client may say of replication: ROLE, REPLCONF, SYNC and PSYNC. Replicas talk over links of
-//! their own; a virtual client can only ask for the data set.
+//! Replication commands sent by ordinary clients: ROLE, REPLCONF, SYNC and PSYNC.
+//!
+//! Simulated replicas use dedicated links instead, so a client can only request a snapshot.
 
 use crate::clients::command::error::{CommandResult, integer, text};
 use crate::clients::command::{CommandCall, CommandError, CommandOutcome, ControlResult};
 use sim_store::resp3::Reply;
 
-/// ROLE
 pub(super) fn role(call: &mut CommandCall<'_, '_>) -> CommandResult {
     Ok(call.node.role_reply())
 }
 
-/// REPLCONF option value …: some options are answered by silence.
+/// Implements REPLCONF. ACK and GETACK produce no reply.
 pub(super) fn replconf(call: &mut CommandCall<'_, '_>) -> ControlResult {
     if call.args.len().is_multiple_of(2) {
         return Err(CommandError::SYNTAX);
@@ -38,13 +38,14 @@ pub(super) fn replconf(call: &mut CommandCall<'_, '_>) -> ControlResult {
     Ok(CommandOutcome::Reply(Reply::ok()))
 }
 
-/// SYNC: the client gets the data set. A real one would get the stream of writes after it.
+/// Implements SYNC. The client receives the snapshot but, unlike with real Redis, not the
+/// replication stream that follows.
 pub(super) fn sync(call: &mut CommandCall<'_, '_>) -> ControlResult {
     call.node.snapshot_asked(call.ctx, call.client).map_err(CommandError::fixed)?;
     Ok(CommandOutcome::Replies(Vec::new()))
 }
 
-/// PSYNC id offset
+/// Implements `PSYNC id offset`.
 pub(super) fn psync(call: &mut CommandCall<'_, '_>) -> CommandResult {
     Err(CommandError::fixed(call.node.psync_refusal()))
 }

@@ -1,7 +1,7 @@
-//! Scripts: EVAL, EVALSHA, SCRIPT.
+//! EVAL, EVALSHA and SCRIPT.
 //!
-//! A node keeps the texts of scripts. The interpreter is made anew for each run, as a node has to be a value that can be
-//! copied. Builds without the feature `scripts` have none.
+//! A node only stores script sources. The interpreter is recreated for each call because nodes must
+//! be cloneable. Builds without the `scripts` feature have no interpreter.
 
 mod busy;
 #[cfg(feature = "scripts")]
@@ -41,29 +41,28 @@ const EXISTS_NEEDS_A_DIGEST: Since = Since::redis(7, 0);
 /// SCRIPT LOAD and SCRIPT FLUSH are not replicated.
 const SCRIPT_CACHE_IS_LOCAL: Since = Since::redis(7, 0);
 
-/// The scripts that a node knows.
+/// The script cache and the scripting state of a node.
 #[derive(Debug, Clone)]
 pub(crate) struct ScriptCache {
-    /// The texts by their digests.
+    /// Script sources, keyed by SHA1 digest.
     texts: BTreeMap<String, Arc<[u8]>>,
-    /// Where the generator behind `math.random` is.
+    /// The state of the `math.random` generator.
     #[cfg(feature = "scripts")]
     random: u64,
-    /// A script is being carried out.
     pub(super) is_running: bool,
-    /// A script that does not end by itself.
+    /// The script that exhausted its work budget and is treated as running forever.
     busy: Option<Box<busy::BusyScript>>,
-    /// What a script changes now is kept from the replicas.
+    /// True if the running script has turned off replication with `redis.set_repl`.
     pub(super) is_unreplicated: bool,
 }
 
 impl ScriptCache {
-    /// How many scripts it has.
     pub(crate) fn count(&self) -> usize {
         self.texts.len()
     }
 
-    /// Whether a script goes on for ever, so that the process has no time for its cron.
+    /// Returns true if a busy script is blocking the event loop, which prevents the cron from
+    /// running.
     #[inline]
     pub(crate) fn are_busy(&self) -> bool {
         self.busy.is_some()
@@ -81,7 +80,7 @@ impl Default for ScriptCache {
     fn default() -> ScriptCache {
         ScriptCache {
             texts: BTreeMap::new(),
-            // As each process begins.
+            // The default `rand48` seed.
             #[cfg(feature = "scripts")]
             random: 0x1234_ABCD_330E,
             is_running: false,
@@ -91,30 +90,30 @@ impl Default for ScriptCache {
     }
 }
 
-/// A script that a client wants to be carried out.
+/// A script or function that is ready to run.
 pub(super) struct ScriptOrder {
     text: Arc<[u8]>,
-    /// Its digest, or the name of the function.
+    /// The script's SHA1 digest, or the function name.
     digest: String,
-    /// The text is a library of functions.
+    /// True if `text` is a function library.
     is_function: bool,
     flags: shebang::ScriptFlags,
-    /// How many of the words behind the script are keys.
+    /// The `numkeys` argument.
     keys: usize,
 }
 
-/// Whether a command replicates what it does, command by command.
+/// Returns true if the command runs a script, whose writes are replicated individually.
 pub(super) fn is_run_by(spec: &Spec) -> bool {
     matches!(spec.name, "eval" | "evalsha" | "eval_ro" | "evalsha_ro" | "fcall" | "fcall_ro")
 }
 
-/// `EVAL script numkeys [key …] [argument …]`
+/// Implements `EVAL script numkeys [key …] [argument …]`.
 pub(super) fn eval(call: &mut CommandCall<'_, '_>) -> ControlResult {
     let text = call.word(1);
     carry_out(call, of_script(text), Some(text.into()))
 }
 
-/// `EVALSHA digest numkeys [key …] [argument …]`
+/// Implements `EVALSHA digest numkeys [key …] [argument …]`.
 pub(super) fn evalsha(call: &mut CommandCall<'_, '_>) -> ControlResult {
     let digest = text(call.word(1)).to_ascii_lowercase();
     carry_out(call, digest, None)
@@ -155,7 +154,6 @@ fn compile(call: &mut CommandCall<'_, '_>, text: &[u8]) -> Result<(), CommandErr
     check(shebang::without(text, call.release())).map_err(wrong)
 }
 
-/// `SCRIPT subcommand …`
 pub(super) fn script(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let subcommand = text(call.word(1)).to_ascii_lowercase();
     match (subcommand.as_str(), call.args.len()) {
@@ -207,7 +205,7 @@ fn flush(call: &mut CommandCall<'_, '_>) -> CommandResult {
     Ok(Reply::ok())
 }
 
-/// Replicas of Redis 6.2 know the scripts of their master.
+/// Replicates SCRIPT LOAD and SCRIPT FLUSH in releases before Redis 7.0.
 fn tell_replicas(call: &mut CommandCall<'_, '_>) {
     if !SCRIPT_CACHE_IS_LOCAL.is_in(call.release()) && call.node.replication.master.is_none() {
         call.node.propagate(call.ctx, call.args.to_vec());

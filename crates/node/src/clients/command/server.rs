@@ -1,5 +1,4 @@
-//! The server as a whole: INFO, CONFIG, COMMAND, saving, and what a cluster node
-//! refuses (§11.15).
+//! Server commands: INFO, CONFIG, COMMAND and the persistence commands (§11.15).
 
 use crate::clients::command::error::{CommandResult, text};
 use crate::clients::command::spec::Traits;
@@ -19,17 +18,16 @@ const GETKEYS_ACCEPTS_BARE_COMMAND: Since = Since::redis(7, 2);
 const SLOT_STATS_TRACK_MEMORY: Since = Since::redis(8, 4);
 const HAS_ARRAYS: Since = Since::redis(8, 8);
 
-/// The smallest size to which CONFIG SET brings the backlog, in bytes.
+/// The minimum backlog size that CONFIG SET allows, in bytes.
 const SMALLEST_BACKLOG: u64 = 16 << 10;
 
-/// TIME
 pub(super) fn time(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let now = call.ctx.now.0;
     let parts = [now / 1_000_000, now % 1_000_000];
     Ok(Reply::Array(parts.iter().map(|part| Reply::bulk(part.to_string())).collect()))
 }
 
-/// `INFO [section]`
+/// Implements `INFO [section]`.
 pub(super) fn info(call: &mut CommandCall<'_, '_>) -> CommandResult {
     match call.args {
         [_] => Ok(Reply::verbatim(info::text(call.node, call.ctx, "default"))),
@@ -43,7 +41,7 @@ pub(super) fn info(call: &mut CommandCall<'_, '_>) -> CommandResult {
     }
 }
 
-/// CONFIG GET|SET|RESETSTAT|REWRITE
+/// Implements `CONFIG GET|SET|RESETSTAT|REWRITE`.
 pub(super) fn config(call: &mut CommandCall<'_, '_>) -> CommandResult {
     match call.args {
         [_, _] if call.is(1, "help") => Ok(call.help()),
@@ -70,7 +68,8 @@ fn config_get(call: &CommandCall<'_, '_>, pattern: &[u8]) -> Reply {
     let both = pairs.iter().any(|(name, _)| *name == "slaveof");
     let pairs = pairs.into_iter().filter(|(name, _)| !(both && *name == "replicaof"));
     let pairs = pairs.flat_map(|(name, value)| {
-        // It is not configured in a cluster, but it is shown (A.5).
+        // Cluster mode does not use this setting, but CONFIG GET still reports the current master
+        // (A.5).
         let master =
             call.node.replication.master.filter(|_| matches!(name, "slaveof" | "replicaof"));
         let value = master.map_or(value, |to| format!("{} {}", to.ip_text(), to.port));
@@ -116,7 +115,7 @@ fn config_set(call: &mut CommandCall<'_, '_>, name: &str, value: &str) -> Comman
     }
     let appending = changed.appendonly && !call.node.config.appendonly;
     if changed.repl_backlog_size != call.node.config.repl_backlog_size {
-        // The configuration file may ask for less (§1.2).
+        // Only CONFIG SET enforces the minimum; the config file may set a smaller size (§1.2).
         changed.repl_backlog_size = changed.repl_backlog_size.max(SMALLEST_BACKLOG);
     }
     if changed.repl_backlog_size != call.node.config.repl_backlog_size {
@@ -133,7 +132,7 @@ fn config_set(call: &mut CommandCall<'_, '_>, name: &str, value: &str) -> Comman
     Ok(Reply::ok())
 }
 
-/// `COMMAND [COUNT|INFO name …|GETKEYS command …]`
+/// Implements `COMMAND [COUNT|INFO name …|GETKEYS command …]`.
 pub(super) fn command(call: &mut CommandCall<'_, '_>) -> CommandResult {
     match call.args {
         [_] => Ok(catalog::all(call.release())),
@@ -172,7 +171,7 @@ pub(super) fn describe(spec: &Spec) -> Reply {
     ])
 }
 
-/// The names of all ACL categories of Redis 6.2, in its order.
+/// The ACL categories of Redis 6.2, in the order Redis lists them.
 const CATEGORIES: [&str; 21] = [
     "keyspace",
     "read",
@@ -197,14 +196,14 @@ const CATEGORIES: [&str; 21] = [
     "scripting",
 ];
 
-/// The names of all ACL categories of a release.
+/// Returns the ACL categories of `release`.
 pub(super) fn categories_of(release: Release) -> impl Iterator<Item = &'static str> {
     let (before, after) = CATEGORIES.split_at(8);
     let has_arrays = HAS_ARRAYS.is_in(release);
     before.iter().copied().chain(has_arrays.then_some("array")).chain(after.iter().copied())
 }
 
-/// Whether a command belongs to an ACL category: by itself, or because its traits imply that.
+/// Returns true if a command is in an ACL category, either explicitly or through its flags.
 pub(super) fn is_in_category(spec: &Spec, category: &str) -> bool {
     let implied = match category {
         "read" => spec.traits.any(Traits::READONLY),
@@ -218,7 +217,6 @@ pub(super) fn is_in_category(spec: &Spec, category: &str) -> bool {
     implied || spec.categories.contains(&category)
 }
 
-/// A command's ACL categories.
 fn categories(spec: &Spec) -> Vec<Reply> {
     let own = CATEGORIES.iter().filter(|category| is_in_category(spec, category));
     own.map(|category| Reply::Status(format!("@{category}"))).collect()
@@ -240,7 +238,6 @@ pub(super) fn keys_of(command: &[Vec<u8>]) -> CommandResult {
     Ok(Reply::Array(positions.map(|at| Reply::bulk(&command[at])).collect()))
 }
 
-/// SAVE
 pub(super) fn save(call: &mut CommandCall<'_, '_>) -> CommandResult {
     if call.node.server.storage.is_saving() {
         return Err(CommandError::fixed("ERR Background save already in progress"));
@@ -249,7 +246,7 @@ pub(super) fn save(call: &mut CommandCall<'_, '_>) -> CommandResult {
     Ok(Reply::ok())
 }
 
-/// `BGSAVE [SCHEDULE]`
+/// Implements `BGSAVE [SCHEDULE]`.
 pub(super) fn bgsave(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let schedule = match call.args {
         [_] => false,
@@ -272,7 +269,6 @@ pub(super) fn bgsave(call: &mut CommandCall<'_, '_>) -> CommandResult {
     Ok(Reply::Status(said.to_owned()))
 }
 
-/// BGREWRITEAOF
 pub(super) fn bgrewriteaof(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let said = match call.node.rewrite_append_only_file(call.ctx) {
         Started::Now => "Background append only file rewriting started",
@@ -286,7 +282,6 @@ pub(super) fn bgrewriteaof(call: &mut CommandCall<'_, '_>) -> CommandResult {
     Ok(Reply::Status(said.to_owned()))
 }
 
-/// LASTSAVE
 pub(super) fn lastsave(call: &mut CommandCall<'_, '_>) -> CommandResult {
     Ok(Reply::Int(call.node.server.storage.last_save))
 }

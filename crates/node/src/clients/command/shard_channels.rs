@@ -1,4 +1,5 @@
-//! Channels that belong to a shard: SPUBLISH, SSUBSCRIBE, SUNSUBSCRIBE (since Redis 7.0). Each has a slot, as keys have.
+//! Sharded pub/sub, added in Redis 7.0: SPUBLISH, SSUBSCRIBE and SUNSUBSCRIBE. Shard channels hash
+//! to slots like keys do.
 
 use std::collections::BTreeSet;
 
@@ -12,12 +13,12 @@ use crate::effect::{Ctx, LinkId};
 use sim_store::resp3::Reply;
 use sim_store::slot::Slot;
 
-/// Whether a command names channels of a shard in the place of keys.
+/// Returns true if the command's key arguments are shard channels.
 pub(crate) fn is_about_them(spec: &Spec) -> bool {
     matches!(spec.name, "spublish" | "ssubscribe" | "sunsubscribe")
 }
 
-/// `SSUBSCRIBE channel [channel …]`
+/// Implements `SSUBSCRIBE channel [channel …]`.
 pub(super) fn ssubscribe(call: &mut CommandCall<'_, '_>) -> ControlResult {
     if call.in_exec {
         let text = "ERR SSUBSCRIBE isn't allowed for a DENY BLOCKING client";
@@ -36,7 +37,7 @@ pub(super) fn ssubscribe(call: &mut CommandCall<'_, '_>) -> ControlResult {
     Ok(CommandOutcome::Replies(replies))
 }
 
-/// `SUNSUBSCRIBE [channel …]`
+/// Implements `SUNSUBSCRIBE [channel …]`.
 pub(super) fn sunsubscribe(call: &mut CommandCall<'_, '_>) -> ControlResult {
     let channels: BTreeSet<Vec<u8>> = match &call.args[1..] {
         [] => state(call.node, call.client, call.ctx).shard_channels.clone(),
@@ -50,8 +51,8 @@ pub(super) fn sunsubscribe(call: &mut CommandCall<'_, '_>) -> ControlResult {
     Ok(CommandOutcome::Replies(replies))
 }
 
-/// SPUBLISH channel message: answers how many listen here, then tells the other nodes of the shard. A plain server tells
-/// its replicas.
+/// Implements SPUBLISH. The message goes to the other nodes in the shard, or to replicas in
+/// standalone mode, but the reply only counts local subscribers.
 pub(super) fn spublish(call: &mut CommandCall<'_, '_>) -> ControlResult {
     let (channel, message) = (call.word(1), call.word(2));
     let before = call.ctx.out.effects.len();
@@ -65,7 +66,7 @@ pub(super) fn spublish(call: &mut CommandCall<'_, '_>) -> ControlResult {
 }
 
 impl Node {
-    /// A client does not listen to a channel of the shard any more. Returns what it is told.
+    /// Unsubscribes a client from a shard channel and returns the confirmation.
     fn leave_channel(&mut self, link: LinkId, channel: &[u8]) -> Reply {
         pubsub::remove(&mut self.clients.subscriptions.shard_channels, channel, link);
         let left = self.clients.get_mut(link).map_or(0, |client| {
@@ -75,7 +76,7 @@ impl Node {
         confirmed("sunsubscribe", Some(channel), left)
     }
 
-    /// Channels whose slots have left my shard lose their subscribers, and these are told so.
+    /// Unsubscribes and notifies the clients of channels whose slot has left this shard.
     pub(super) fn close_lost_channels(&mut self, ctx: &mut Ctx<'_>) {
         let channels = &self.clients.subscriptions.shard_channels;
         if !self.in_cluster_mode() {

@@ -9,17 +9,17 @@ use sim_store::rules::Since;
 const WAITS_FOR_REPLICAS: Since = Since::redis(7, 0);
 const HAS_SAFE_AND_FAILOVER: Since = Since::valkey(9, 0);
 
-/// What SHUTDOWN is told.
+/// The options of SHUTDOWN.
 #[derive(Default)]
 struct ShutdownWords {
     save: bool,
     nosave: bool,
     abort: bool,
-    /// A master with slots does not exit.
+    /// Refuse to shut down a master that owns slots.
     safe: bool,
-    /// A master hands over first.
+    /// Fail over to a replica before exiting.
     failover: bool,
-    /// NOW or FORCE: without a replica that is waited for, they change nothing.
+    /// NOW or FORCE. These have no effect because waiting for replicas is not modelled.
     others: bool,
 }
 
@@ -47,7 +47,7 @@ pub(super) fn shutdown(call: &mut CommandCall<'_, '_>) -> ControlResult {
     Ok(CommandOutcome::Replies(Vec::new()))
 }
 
-/// The words, if they are right and may stand together.
+/// Parses the options. Returns `None` if one is unknown or they conflict.
 fn read(call: &CommandCall<'_, '_>) -> Option<ShutdownWords> {
     let has = |since: Since| since.is_in(call.release());
     let mut words = ShutdownWords::default();

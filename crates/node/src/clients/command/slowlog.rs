@@ -1,5 +1,4 @@
-//! SLOWLOG: the commands that took long. What takes time of a process here is DEBUG SLEEP; other
-//! commands take none.
+//! SLOWLOG. Commands take no virtual time, so only DEBUG SLEEP has a non-zero duration.
 
 use std::collections::VecDeque;
 
@@ -10,23 +9,23 @@ use crate::effect::{Ctx, Effect, LinkId};
 use sim_store::resp3::Reply;
 use sim_store::time::{Span, Wall};
 
-/// How many words of a command are kept.
+/// The maximum number of arguments stored per entry.
 const WORDS: usize = 32;
-/// How many bytes of a word are kept.
+/// The maximum number of bytes stored per argument.
 const BYTES: usize = 128;
 
-/// The commands that took long, the last one first.
+/// The slow log, with the newest entry first.
 #[derive(Debug, Clone, Default)]
 pub struct Slowlog {
     entries: VecDeque<SlowCommand>,
-    /// How many there were since the process was started: the number of the next one.
+    /// The ID of the next entry.
     count: i64,
 }
 
 #[derive(Debug, Clone)]
 struct SlowCommand {
     number: i64,
-    /// When it was over, in Unix seconds.
+    /// The time the command finished, in Unix seconds.
     time: i64,
     took: Span,
     words: Vec<Vec<u8>>,
@@ -47,7 +46,7 @@ impl SlowCommand {
     }
 }
 
-/// How long the process sleeps because of what it has just done.
+/// Returns the total duration of the sleeps in `effects`.
 pub(super) fn slept(effects: &[Effect]) -> Span {
     let sleeps = effects.iter().filter_map(|effect| match effect {
         Effect::Sleep(span) => Some(span.as_micros()),
@@ -56,7 +55,7 @@ pub(super) fn slept(effects: &[Effect]) -> Span {
     Span::micros(sleeps.sum())
 }
 
-/// Notes a command that was carried out, if it took long enough.
+/// Logs a command if it ran for at least `slowlog-log-slower-than`.
 pub(super) fn note(
     node: &mut Node,
     client: LinkId,
@@ -84,7 +83,7 @@ pub(super) fn note(
     log.entries.truncate(usize::try_from(node.config.slowlog_max_len).unwrap_or(usize::MAX));
 }
 
-/// Not too many words, none too long.
+/// Truncates the argument list and each argument to the slow log limits.
 fn shortened(words: &[Vec<u8>]) -> Vec<Vec<u8>> {
     let kept = if words.len() > WORDS { WORDS - 1 } else { words.len() };
     let mut short: Vec<Vec<u8>> = words[..kept].iter().map(|word| shortened_word(word)).collect();
@@ -102,7 +101,7 @@ fn shortened_word(word: &[u8]) -> Vec<u8> {
     short
 }
 
-/// `SLOWLOG GET [count]|LEN|RESET`
+/// Implements `SLOWLOG GET [count]|LEN|RESET`.
 pub(super) fn slowlog(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let log = &mut call.node.server.slowlog;
     match (text(&call.args[1]).to_ascii_lowercase().as_str(), call.args.len()) {
@@ -115,7 +114,7 @@ pub(super) fn slowlog(call: &mut CommandCall<'_, '_>) -> CommandResult {
         ("get", 2) => Ok(get(log, 10)),
         ("get", 3) => {
             let count = call.integer(2)?;
-            // A negative count is never used up.
+            // A negative count returns every entry.
             Ok(get(&call.node.server.slowlog, usize::try_from(count).unwrap_or(usize::MAX)))
         }
         _ => Err(call.unknown_subcommand()),

@@ -12,10 +12,9 @@ use sim_store::rules::Since;
 use sim_store::rules::version::Release;
 use sim_store::text::number;
 
-/// The oldest release that is modelled.
+/// The oldest modelled release.
 pub(super) const V6_2: Since = Since::redis(6, 2);
 
-/// The flags of a command.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Traits(pub(crate) u32);
 
@@ -28,7 +27,7 @@ macro_rules! flags {
 
         impl Traits {
             $($(#[$doc])* pub(crate) const $flag: Traits = Traits(bits::$flag);)+
-            /// The flags that COMMAND shows, in its order.
+            /// The flags reported by COMMAND, in the order Redis lists them.
             pub(crate) const NAMES: &[(Traits, &str)] = &[$($((Traits::$flag, $name),)?)+];
         }
     };
@@ -52,7 +51,7 @@ flags! {
     NO_AUTH = 14 as "no_auth",
     MAY_REPLICATE = 15 as "may_replicate",
     MOVABLEKEYS = 16 as "movablekeys",
-    /// The command has no keys and changes nothing but its own connection.
+    /// The command takes no keys and has no side effects beyond its own connection.
     QUERY = 17,
     /// CLIENT LIST shows the subcommand as the last command.
     LISTS_SUBCOMMAND = 18,
@@ -72,8 +71,8 @@ impl std::ops::BitOr for Traits {
     }
 }
 
-/// The indices of the first and the last key (from the end, if negative), and the step between keys. All are zero if
-/// no key has a fixed position.
+/// The first key index, last key index and step, as reported by COMMAND. A negative `last` counts
+/// from the end. All three are zero if no key has a fixed position.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct KeyPositions {
     pub first: u8,
@@ -84,13 +83,12 @@ pub struct KeyPositions {
 /// How to find the keys that [`KeyPositions`] does not cover.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum KeySearch {
-    /// There are none.
     Fixed,
-    /// They follow the `numkeys` argument at this index.
+    /// The keys follow the `numkeys` argument at this index.
     Counted(usize),
-    /// `destination numkeys key [key …]`
+    /// Keys are laid out as `destination numkeys key [key …]`.
     DestinationAndCounted,
-    /// An optional destination follows one of these keywords, at or after this index.
+    /// An optional destination key follows one of these keywords, at or after this index.
     Destination(usize, &'static [&'static str]),
     MemoryUsage,
     Migrate,
@@ -101,19 +99,19 @@ pub(super) enum KeySearch {
 /// The handler of a command.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Action {
-    /// A data-type command, which sees only the database.
+    /// A data type command, which only has access to the database.
     Data(fn(&mut Db<'_>) -> CommandResult),
     /// A data-type command that may block on keys.
     Blocking(fn(&mut Db<'_>) -> BlockingResult),
-    /// Replies at once.
+    /// A command that needs node state and replies immediately.
     Answer(fn(&mut CommandCall<'_, '_>) -> CommandResult),
-    /// May reply later, several times or not at all.
+    /// A command that may reply later, several times or not at all.
     Control(fn(&mut CommandCall<'_, '_>) -> ControlResult),
-    /// Replies at once, in cluster mode only.
+    /// Like `Answer`, but only available in cluster mode.
     InCluster(fn(&mut CommandCall<'_, '_>) -> CommandResult),
     /// Not modelled. Arity and ACL are still checked as in Redis.
     NotModelled,
-    /// Not modelled, and only the name and the first release are known.
+    /// Not modelled. Only the name and the first release are recorded.
     NameOnly,
 }
 
@@ -133,25 +131,25 @@ pub(super) const fn not_modelled(since: Since, names: &'static [&'static str]) -
     Subcommands { since, is_modelled: false, names }
 }
 
-/// A command.
 #[derive(Debug)]
+/// A command table entry.
 pub struct Spec {
-    /// The index in the table.
+    /// The command's index in the table.
     pub(crate) number: usize,
     pub name: &'static str,
     pub(crate) since: Since,
     /// The number of arguments, including the name. A negative arity is a minimum.
     pub(crate) arity: i8,
-    /// The releases that accept options beyond a fixed arity.
+    /// The releases that accept optional arguments beyond the fixed arity.
     options: Option<Since>,
     pub(crate) traits: Traits,
     pub keys: KeyPositions,
     key_search: KeySearch,
-    /// The ACL categories that do not follow from the flags.
+    /// The ACL categories that are not implied by the flags.
     pub(crate) categories: &'static [&'static str],
     pub(crate) action: Action,
     pub(super) subcommands: &'static [Subcommands],
-    /// The first arguments with which the command counts as a [query](Traits::QUERY).
+    /// The subcommands that count as [queries](Traits::QUERY).
     pub(super) queries: &'static [&'static str],
 }
 
@@ -184,11 +182,11 @@ pub(super) const fn name_only(name: &'static str, since: Since) -> Spec {
     command(name, since, -1, 0, [0, 0, 0], &[], Action::NameOnly)
 }
 
-/// The indices of a command's keys among its words.
+/// An iterator over the argument indices of a command's keys.
 #[derive(Debug, Clone)]
 pub(crate) struct Positions {
     row: StepBy<Range<usize>>,
-    /// The destination key, if it is not in the row.
+    /// A destination key outside the regular range.
     target: Option<usize>,
 }
 
@@ -274,7 +272,7 @@ impl Spec {
             Err(_) => args.len().saturating_sub(usize::from(self.keys.last.unsigned_abs())),
         };
         if last >= args.len() {
-            // The command checks its arguments itself.
+            // Too few arguments. The handler reports the error.
             return every(1, NONE);
         }
         let row = every(self.keys.step, usize::from(self.keys.first)..last + 1);
@@ -320,7 +318,7 @@ fn behind(args: &[Vec<u8>], first: usize, keywords: &[&str]) -> Option<usize> {
     (first..args.len().saturating_sub(1)).rev().find(is_keyword).map(|at| at + 1)
 }
 
-/// XREAD names its keys behind STREAMS, and as many ids behind them.
+/// Finds the keys of XREAD, which are the first half of the arguments after STREAMS.
 fn xread_keys(args: &[Vec<u8>]) -> Range<usize> {
     let is = |at: usize, word: &str| args[at].eq_ignore_ascii_case(word.as_bytes());
     let mut at = 1;
@@ -338,7 +336,7 @@ fn xread_keys(args: &[Vec<u8>]) -> Range<usize> {
     at + 1..at + 1 + (args.len() - at - 1) / 2
 }
 
-/// MIGRATE names one key, or several behind KEYS.
+/// Finds the keys of MIGRATE, which are either the `key` argument or the list after KEYS.
 fn migrate_keys(args: &[Vec<u8>]) -> Range<usize> {
     let keyword = (6..args.len()).find(|&at| args[at].eq_ignore_ascii_case(b"keys"));
     match keyword {

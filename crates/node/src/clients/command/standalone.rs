@@ -1,5 +1,6 @@
-//! What only a plain server may be told, and a node of a cluster refuses (§11.15): the master that it replicates, and
-//! what has to do with other databases than the first, which are always empty here.
+//! Commands that are rejected in cluster mode: REPLICAOF, FAILOVER, MOVE and SWAPDB (§11.15).
+//!
+//! Only database 0 is modelled, so the other databases are always empty.
 
 use crate::clients::command::client_list::own_line;
 use crate::clients::command::error::{self, CommandResult, integer, text};
@@ -8,7 +9,7 @@ use sim_store::id::Endpoint;
 use sim_store::resp3::Reply;
 use sim_store::text::log::Level;
 
-/// `REPLICAOF host port` and `REPLICAOF NO ONE`; SLAVEOF is the same.
+/// Implements `REPLICAOF host port`, `REPLICAOF NO ONE` and the SLAVEOF alias.
 pub(super) fn replicaof(call: &mut CommandCall<'_, '_>) -> CommandResult {
     if call.node.in_cluster_mode() {
         return Err(CommandError::fixed("ERR REPLICAOF not allowed in cluster mode."));
@@ -39,16 +40,16 @@ pub(super) fn replicaof(call: &mut CommandCall<'_, '_>) -> CommandResult {
     Ok(Reply::ok())
 }
 
-/// The address that the words of REPLICAOF are. There are no names here.
+/// Parses the master's address. Hostnames are not supported.
 fn master(call: &CommandCall<'_, '_>) -> Result<Endpoint, CommandError> {
     let (host, port) = (text(call.word(1)), integer(call.word(2))?);
     match (host.parse(), u16::try_from(port)) {
         (Ok(ip), Ok(port)) => Ok(Endpoint { ip: Some(ip), port, cport: 0, pport: 0 }),
-        _ => Err(CommandError::err(format_args!("'{host}:{port}' is no address here"))),
+        _ => Err(CommandError::err(format_args!("invalid address '{host}:{port}': expected an IP address and a port"))),
     }
 }
 
-/// FAILOVER: of a plain server it is not modelled beyond its refusals.
+/// Rejects FAILOVER, which is not allowed in cluster mode and not modelled in standalone mode.
 pub(super) fn failover(call: &mut CommandCall<'_, '_>) -> CommandResult {
     if call.node.in_cluster_mode() {
         return Err(CommandError::fixed(
@@ -58,7 +59,7 @@ pub(super) fn failover(call: &mut CommandCall<'_, '_>) -> CommandResult {
     Err(CommandError::not_modelled(call.spec.name))
 }
 
-/// MOVE key database
+/// Implements `MOVE key database`.
 pub(super) fn move_key(call: &mut CommandCall<'_, '_>) -> CommandResult {
     if call.node.in_cluster_mode() {
         return Err(CommandError::fixed("ERR MOVE is not allowed in cluster mode"));
@@ -73,7 +74,7 @@ pub(super) fn move_key(call: &mut CommandCall<'_, '_>) -> CommandResult {
     }
 }
 
-/// SWAPDB database database
+/// Implements `SWAPDB database database`.
 pub(super) fn swapdb(call: &mut CommandCall<'_, '_>) -> CommandResult {
     if call.node.in_cluster_mode() {
         return Err(CommandError::fixed("ERR SWAPDB is not allowed in cluster mode"));
@@ -84,7 +85,7 @@ pub(super) fn swapdb(call: &mut CommandCall<'_, '_>) -> CommandResult {
     };
     let (one, other) = (number(1, "first")?, number(2, "second")?);
     match (error::is_first_database(one)?, error::is_first_database(other)?) {
-        // The keys would go elsewhere.
+        // This would move keys out of database 0.
         (first, second) if first != second && !call.node.keys.is_empty() => {
             Err(CommandError::OTHER_DATABASE)
         }
@@ -115,7 +116,7 @@ mod tests {
         }
         assert_eq!(lab.ask(0, "GET a"), Reply::bulk("1"));
         lab.ask(0, "FLUSHALL");
-        assert_eq!(lab.ask(0, "SWAPDB 0 1"), Reply::ok(), "two empty ones");
+        assert_eq!(lab.ask(0, "SWAPDB 0 1"), Reply::ok(), "both databases are empty");
     }
 
     #[test]
@@ -145,7 +146,7 @@ mod tests {
         assert_eq!(lab.lines.iter().filter(enabled).count(), 1);
         lab.ask(0, "PEXPIRE a 1");
         lab.run(1_000);
-        assert_eq!(lab.ask(1, "DBSIZE"), Reply::Int(1), "the master has said that it is dead");
+        assert_eq!(lab.ask(1, "DBSIZE"), Reply::Int(1), "the master propagated the expiry");
         let refusal = "READONLY You can't write against a read only replica.";
         assert_eq!(lab.ask(1, "SET b 3"), Reply::Error(refusal.to_owned()));
         assert_eq!(lab.ask(1, "REPLICAOF NO ONE"), Reply::ok());
@@ -158,7 +159,7 @@ mod tests {
     fn there_are_no_host_names() {
         let mut lab = plain(1);
         for (host, port) in [("localhost", "7000"), ("127.0.0.1", "70000")] {
-            let refusal = format!("ERR '{host}:{port}' is no address here");
+            let refusal = format!("ERR invalid address '{host}:{port}': expected an IP address and a port");
             let words = format!("REPLICAOF {host} {port}");
             assert_eq!(lab.ask(0, &words), Reply::Error(refusal));
         }

@@ -1,7 +1,8 @@
-//! The command table: every command and subcommand of every release, by subject.
+//! The command table, which lists every command and subcommand of every release, grouped by topic.
 //!
-//! The columns are name, first release, arity, flags, key positions, ACL categories and handler. For a command of
-//! Redis 6.2 they match that release's COMMAND reply. Later releases reply from recordings, in `catalog`.
+//! The columns are name, first release, arity, flags, key positions, ACL categories and handler.
+//! Redis 6.2 entries match that release's COMMAND reply. For later releases, `catalog` replies from
+//! recordings.
 
 use crate::clients::command::spec::Action::{
     Answer, Blocking, Control, Data, InCluster, NotModelled,

@@ -7,7 +7,8 @@ use crate::clients::command::{CommandCall, CommandError, state};
 use crate::clients::tracking::{ClientTracking, TrackedReads};
 use sim_store::resp3::Reply;
 
-/// `CLIENT TRACKING ON|OFF [REDIRECT id] [PREFIX prefix …] [BCAST] [OPTIN] [OPTOUT] [NOLOOP]`
+/// Implements
+/// `CLIENT TRACKING ON|OFF [REDIRECT id] [PREFIX prefix …] [BCAST] [OPTIN] [OPTOUT] [NOLOOP]`.
 pub(super) fn tracking(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let mut options = read(call)?;
     if call.is(2, "off") {
@@ -101,7 +102,7 @@ fn check_prefixes(prefixes: &[Vec<u8>]) -> Result<(), CommandError> {
     Ok(())
 }
 
-/// Compares with what the client has said before, and adds the prefixes of that.
+/// Checks new tracking options against the client's current ones, and merges their prefixes.
 fn check(
     options: &mut ClientTracking,
     before: Option<&ClientTracking>,
@@ -141,7 +142,7 @@ fn check(
     Ok(())
 }
 
-/// `CLIENT CACHING YES|NO`: for the next command.
+/// Implements `CLIENT CACHING YES|NO`, which applies to the next command only.
 pub(super) fn caching(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let says_yes = call.is(2, "yes");
     let is_known = says_yes || call.is(2, "no");
@@ -166,13 +167,11 @@ pub(super) fn caching(call: &mut CommandCall<'_, '_>) -> CommandResult {
     }
 }
 
-/// CLIENT GETREDIR
 pub(super) fn redirection(call: &mut CommandCall<'_, '_>) -> Reply {
     let tracking = state(call.node, call.client, call.ctx).tracking.as_ref();
     Reply::Int(tracking.map_or(-1, |tracking| tracking.redirect.unwrap_or(0) as i64))
 }
 
-/// CLIENT TRACKINGINFO
 pub(super) fn info(call: &mut CommandCall<'_, '_>) -> Reply {
     let redirect = redirection(call);
     let tracking = state(call.node, call.client, call.ctx).tracking.as_ref();

@@ -15,20 +15,19 @@ use sim_store::keys::footprint::Footprint;
 use sim_store::resp::Args;
 use sim_store::resp3::Reply;
 
-/// A transaction that is being carried out, and that has stopped at a command that waits for another
-/// server.
+/// The progress of an EXEC, kept so that it can resume after a MIGRATE.
 #[derive(Debug, Clone)]
 pub(crate) struct Execution {
     rest: VecDeque<Arc<Args>>,
     replies: Vec<Reply>,
 }
 
-/// Whether a command is carried out at once, also between MULTI and EXEC.
+/// Returns true if the command is executed immediately instead of being queued by MULTI.
 pub(crate) fn runs_at_once(spec: &Spec) -> bool {
     matches!(spec.name, "exec" | "discard" | "multi" | "watch" | "reset")
 }
 
-/// What a command does, for the checks before it: EXEC does what was queued.
+/// Returns the command's flags. For EXEC, these include the flags of all queued commands.
 #[inline]
 pub(crate) fn traits(node: &Node, client: LinkId, spec: &Spec) -> Traits {
     match spec.name {
@@ -41,27 +40,25 @@ fn queued_traits(node: &Node, client: LinkId) -> Traits {
     queued(node, client).fold(Traits(0), |traits, (queued, _)| traits | queued.traits)
 }
 
-/// Whether a command has a trait, and if it is EXEC, whether everything that was queued has it, too.
+/// Returns true if the command has the flag. For EXEC, every queued command must have it too.
 pub(super) fn all_have(node: &Node, client: LinkId, spec: &Spec, wanted: Traits) -> bool {
     let exec = spec.name == "exec";
     spec.traits.any(wanted)
         && (!exec || queued(node, client).all(|(queued, _)| queued.traits.any(wanted)))
 }
 
-/// A client's queued commands.
 fn queued(node: &Node, client: LinkId) -> impl Iterator<Item = (&'static Spec, &Arc<Args>)> {
     let transaction = node.clients.get(client).and_then(|state| state.transaction.as_ref());
     let queue = transaction.map(|transaction| transaction.queue.as_slice()).unwrap_or_default();
     queue.iter().filter_map(|args| lookup::find(&args[0]).map(|spec| (spec, args)))
 }
 
-/// A copy of a client's queued commands.
 pub(crate) fn queue(node: &Node, client: LinkId) -> Vec<(&'static Spec, Arc<Args>)> {
     queued(node, client).map(|(spec, args)| (spec, Arc::clone(args))).collect()
 }
 
-/// A command was refused before it was carried out: its transaction will fail; if it is EXEC, it has
-/// failed now.
+/// Flags the open transaction as aborted after a command is rejected. A rejected EXEC discards the
+/// transaction and returns EXECABORT.
 pub(crate) fn rejected(
     node: &mut Node,
     client: LinkId,
@@ -80,7 +77,8 @@ pub(crate) fn rejected(
     error
 }
 
-/// A command was redirected (§11.9).
+/// Aborts the open transaction after a redirect, or discards it if EXEC itself was redirected
+/// (§11.9).
 pub(crate) fn redirected(
     node: &mut Node,
     client: LinkId,
@@ -95,7 +93,7 @@ pub(crate) fn redirected(
     CommandOutcome::Reply(error.into())
 }
 
-/// Keeps a command for EXEC.
+/// Queues a command, unless the transaction has already been aborted.
 pub(super) fn enqueue(node: &mut Node, client: LinkId, args: &Arc<Args>) {
     let state = node.clients.get_mut(client);
     if let Some(transaction) = state.and_then(|state| state.transaction.as_mut())
@@ -112,7 +110,7 @@ fn abort(node: &mut Node, client: LinkId) {
     }
 }
 
-/// Forgets a client's transaction and what it watches.
+/// Discards the client's transaction and unwatches all its keys.
 pub(crate) fn discard(node: &mut Node, client: LinkId) {
     if let Some(state) = node.clients.get_mut(client) {
         state.transaction = None;
@@ -120,7 +118,6 @@ pub(crate) fn discard(node: &mut Node, client: LinkId) {
     node.clients.unwatch(client);
 }
 
-/// MULTI
 pub(crate) fn multi(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let state = state(call.node, call.client, call.ctx);
     if state.transaction.is_some() {
@@ -130,7 +127,6 @@ pub(crate) fn multi(call: &mut CommandCall<'_, '_>) -> CommandResult {
     Ok(Reply::ok())
 }
 
-/// DISCARD
 pub(crate) fn discard_command(call: &mut CommandCall<'_, '_>) -> CommandResult {
     if state(call.node, call.client, call.ctx).transaction.is_none() {
         return Err(CommandError::fixed("ERR DISCARD without MULTI"));
@@ -139,7 +135,7 @@ pub(crate) fn discard_command(call: &mut CommandCall<'_, '_>) -> CommandResult {
     Ok(Reply::ok())
 }
 
-/// `WATCH key [key …]`
+/// Implements `WATCH key [key …]`.
 pub(crate) fn watch(call: &mut CommandCall<'_, '_>) -> CommandResult {
     if state(call.node, call.client, call.ctx).transaction.is_some() {
         return Err(CommandError::fixed("ERR WATCH inside MULTI is not allowed"));
@@ -150,13 +146,11 @@ pub(crate) fn watch(call: &mut CommandCall<'_, '_>) -> CommandResult {
     Ok(Reply::ok())
 }
 
-/// UNWATCH
 pub(crate) fn unwatch(call: &mut CommandCall<'_, '_>) -> CommandResult {
     call.node.clients.unwatch(call.client);
     Ok(Reply::ok())
 }
 
-/// EXEC
 pub(crate) fn exec(call: &mut CommandCall<'_, '_>) -> ControlResult {
     let state = state(call.node, call.client, call.ctx);
     let touched = state.touched;
@@ -176,7 +170,7 @@ pub(crate) fn exec(call: &mut CommandCall<'_, '_>) -> ControlResult {
     Ok(run(call.node, call.client, execution, call.ctx))
 }
 
-/// Carries out what is left of a transaction.
+/// Executes the remaining commands of a transaction.
 fn run(
     node: &mut Node,
     client: LinkId,
@@ -185,7 +179,7 @@ fn run(
 ) -> CommandOutcome {
     propagate::begin(node);
     while let Some(args) = execution.rest.pop_front() {
-        // It was found when it was queued.
+        // The lookup already succeeded when the command was queued.
         let Some(spec) = lookup::find(&args[0]) else { continue };
         match call(node, client, spec, &args, None, true, ctx) {
             CommandOutcome::Reply(reply) | CommandOutcome::Farewell(reply) => {
@@ -196,7 +190,7 @@ fn run(
                     execution.push(node, ctx, reply);
                 }
             }
-            // Commands that can wait do not when they are part of a transaction.
+            // Blocking commands never block inside a transaction.
             CommandOutcome::Blocked(_) => {}
             CommandOutcome::Awaits(mut awaited) => {
                 awaited.execution = Some(execution);
@@ -210,7 +204,7 @@ fn run(
     CommandOutcome::Reply(Reply::Array(execution.replies))
 }
 
-/// Goes on with a transaction after the command that it stopped at was answered.
+/// Resumes a transaction with the reply of the MIGRATE that suspended it.
 pub(crate) fn resume(
     node: &mut Node,
     client: LinkId,

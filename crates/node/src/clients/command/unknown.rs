@@ -12,7 +12,7 @@ const OMITS_EMPTY_ARGUMENTS: Since = Since::redis(8, 2);
 
 /// Returns the error for an unknown command.
 pub(super) fn command(args: &[Vec<u8>], release: Release) -> CommandError {
-    /// How much of the arguments is shown.
+    /// The maximum number of argument bytes quoted in the error.
     const SHOWN: usize = 128;
     if let Some(known) = not_modelled(args, release) {
         return known;

@@ -1,4 +1,4 @@
-//! Clients that wait, and letting them go on (§0.2, §8.5.3).
+//! WAIT, CLIENT PAUSE and the unblocking of clients (§0.2, §8.5.3).
 
 use crate::Node;
 use crate::clients::client::{Acknowledgements, Block, Pause};
@@ -10,8 +10,8 @@ use sim_store::resp3::Reply;
 use sim_store::time::Millis;
 
 impl Node {
-    /// Whether a pause holds back a command that has come on this link, be it that of a client, of my master, or of a
-    /// node that may become my replica. Only my replicas are exempt (§8.5.3).
+    /// Returns true if a client pause postpones a command received on `link`. Only this node's
+    /// replicas are exempt (§8.5.3).
     pub(crate) fn holds_back(&self, link: LinkId, traits: Traits) -> bool {
         let is_held_back = match self.clients.held_back() {
             None => false,
@@ -22,7 +22,7 @@ impl Node {
     }
 }
 
-/// Lets those go on whose wait is over, in the order in which they began to wait.
+/// Unblocks clients whose condition is met or whose timeout has expired, in the order they blocked.
 pub(crate) fn release(node: &mut Node, ctx: &mut Ctx<'_>) {
     if node.clients.awaited.is_some() {
         return;
@@ -35,10 +35,10 @@ pub(crate) fn release(node: &mut Node, ctx: &mut Ctx<'_>) {
         };
         let mut acknowledged = 0;
         let over = match &client.block {
-            // CLIENT UNBLOCK has answered it.
+            // Already unblocked, for example by CLIENT UNBLOCK.
             None => true,
             Some(Block::Paused(_)) => node.clients.held_back().is_none(),
-            // Only SCRIPT KILL ends that.
+            // Only SCRIPT KILL can unblock this client.
             Some(Block::Script) => false,
             &Some(
                 Block::Wait { until, offset, replicas }
@@ -74,13 +74,13 @@ pub(crate) fn release(node: &mut Node, ctx: &mut Ctx<'_>) {
     }
 }
 
-/// Answers a client whose wait is over.
+/// Unblocks a client and sends it `reply`.
 pub(super) fn end_wait(node: &mut Node, link: LinkId, reply: Reply, ctx: &mut Ctx<'_>) {
     node.clients.unblock(link);
     conclude(node, link, CommandOutcome::Reply(reply), false, ctx);
 }
 
-/// Carries out what a client sent while it waited, until it waits again.
+/// Executes the commands that a client sent while it was blocked, until it blocks again.
 pub(crate) fn catch_up(node: &mut Node, link: LinkId, ctx: &mut Ctx<'_>) {
     while node.clients.awaited.is_none()
         && let Some(client) = node.clients.get_mut(link)
@@ -91,7 +91,7 @@ pub(crate) fn catch_up(node: &mut Node, link: LinkId, ctx: &mut Ctx<'_>) {
     }
 }
 
-/// WAIT replicas timeout
+/// Implements `WAIT replicas timeout`.
 pub(crate) fn wait(call: &mut CommandCall<'_, '_>) -> ControlResult {
     if call.node.replication.master.is_some() {
         return Err(CommandError::fixed(
@@ -110,7 +110,7 @@ pub(crate) fn wait(call: &mut CommandCall<'_, '_>) -> ControlResult {
     Ok(CommandOutcome::Blocked(Block::Wait { until, offset, replicas }))
 }
 
-/// `CLIENT PAUSE timeout [WRITE|ALL]`
+/// Implements `CLIENT PAUSE timeout [WRITE|ALL]`.
 pub(crate) fn pause(call: &mut CommandCall<'_, '_>) -> Result<Reply, CommandError> {
     let what = match call.args.get(3) {
         None => Pause::All,
@@ -130,7 +130,7 @@ mod tests {
     use sim_store::resp::{Reply, args};
     use sim_store::rules::Version;
 
-    /// What a client was told since the last question.
+    /// Returns the replies recorded for `client`.
     fn told(lab: &Lab, client: LinkId) -> Vec<Reply> {
         let own = lab.replies.iter().filter(|(_, to, _)| *to == client);
         own.filter_map(|(.., reply)| reply.clone()).collect()
@@ -154,12 +154,12 @@ mod tests {
         lab.replies.clear();
         say(&mut lab, 1, CLIENT, "ASKING");
         say(&mut lab, 1, CLIENT, "SET {b} v");
-        assert_eq!(told(&lab, CLIENT), [Reply::ok()], "the second waits");
+        assert_eq!(told(&lab, CLIENT), [Reply::ok()], "SET is paused");
         lab.run(1_500);
         assert_eq!(told(&lab, CLIENT), [Reply::ok(), Reply::ok()]);
         say(&mut lab, 1, CLIENT, "SET {b} v");
         let moved = Reply::Error("MOVED 3300 10.0.0.1:7000".to_owned());
-        assert_eq!(told(&lab, CLIENT)[2], moved, "and holds for that one only");
+        assert_eq!(told(&lab, CLIENT)[2], moved, "ASKING applies to one command only");
     }
 
     #[test]
@@ -216,7 +216,8 @@ mod tests {
         for words in ["MULTI", "CLIENT UNPAUSE", "CLUSTER DELSLOTS 1", "EXEC"] {
             say(&mut lab, 0, CLIENT, words);
         }
-        // All in one pass: the slot is gone, the state follows, then the command is carried out.
+        // Within one event loop iteration, the slot is deleted, the cluster state is updated, and
+        // only then does the paused SET run.
         let down = Reply::Error("CLUSTERDOWN The cluster is down".to_owned());
         assert_eq!(told(&lab, other), [down]);
     }

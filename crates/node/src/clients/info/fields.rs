@@ -1,4 +1,4 @@
-//! Fields of INFO that came after Redis 6.2, as later servers show them.
+//! INFO fields added after Redis 6.2.
 
 use std::fmt::Write as _;
 
@@ -17,8 +17,8 @@ const VALKEY: Since = Since::valkey(7, 2);
 const VALKEY_9: Since = Since::valkey(9, 0);
 const NEWEST: Since = Since::redis(8, 10).and_valkey(9, 1);
 
-/// The first releases that have them, the old field that they stand before, and their names. Without such a field they
-/// stand at the end of their section, of which the first field is named then.
+/// Each entry holds the first releases, the Redis 6.2 field to insert before, and the new field
+/// names. An anchor of the form `name$` means the end of the section that starts with `name`.
 const FIELDS: &[(Since, &str, &[&str])] = &[
     (VALKEY, "redis_git_sha1", &["server_name", "valkey_version", "valkey_release_stage"]),
     (VALKEY, "lru_clock", &["clients_hz"]),
@@ -166,7 +166,7 @@ const FIELDS: &[(Since, &str, &[&str])] = &[
     (VALKEY_9, "used_cpu_sys$", &["used_active_time_main_thread"]),
 ];
 
-/// Adds to a section of INFO what a later release tells, too.
+/// Inserts the fields of the node's release into a Redis 6.2 INFO section.
 pub(super) fn add(node: &Node, section: &str) -> String {
     let release = node.config.version.release();
     let mut text = String::new();
@@ -196,7 +196,7 @@ pub(super) fn add(node: &Node, section: &str) -> String {
     whole + &write(&format!("{first}$"))
 }
 
-/// What a field says. Most of them are about things that a virtual process does not have.
+/// Returns the value of a field. Fields that are not simulated are zero.
 fn value(node: &Node, name: &str) -> String {
     let clients = &node.clients;
     let count = |is: fn(&Client) -> bool| clients.iter().filter(|(_, client)| is(client)).count();
@@ -234,7 +234,7 @@ mod tests {
     use crate::lab::Lab;
     use sim_store::rules::Version;
 
-    /// The names that a section of INFO has, in order.
+    /// Returns the field names of an INFO section, in order.
     fn names(version: &str, section: &str) -> Vec<String> {
         let mut lab = Lab::alone(1);
         lab.follow_version(Version::named(version).unwrap());
@@ -254,7 +254,8 @@ mod tests {
         assert!(names("valkey-8.1", "server").contains(&"availability_zone".to_owned()));
     }
 
-    /// `tests/data/info` has the sections and fields of real servers that have just been started.
+    /// Compares against `tests/data/info`, which lists the sections and fields of freshly started
+    /// real servers.
     #[test]
     fn later_sections_and_fields_stand_where_they_stand_on_a_real_server() {
         let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data/info");

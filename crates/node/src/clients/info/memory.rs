@@ -1,5 +1,5 @@
-//! The Memory section of INFO. A virtual process has no memory: the figures are those of a small server and agree with
-//! each other.
+//! The Memory section of INFO. Memory use is not modelled, so these are consistent constants
+//! typical of a small server.
 
 use std::fmt::{self, Write as _};
 
@@ -10,19 +10,16 @@ use sim_store::rules::Since;
 
 const LISTS_SCRIPT_COUNT_FIRST: Since = Since::redis(7, 0);
 
-/// How many bytes of memory a process seems to use.
+/// The reported `used_memory`, in bytes.
 pub(crate) const USED_MEMORY: u64 = 2_624_000;
-/// The most that it seems to have used.
 const PEAK: u64 = 2_705_000;
-/// What it seems to use without any keys.
 const AT_START: u64 = 2_580_000;
-/// What it seems to hold of the machine's memory.
 const RESIDENT: u64 = 9_961_472;
 
-/// What the interpreter of scripts takes.
+/// The reported size of the Lua interpreter, in bytes.
 pub(super) const INTERPRETER: usize = 37_888;
 
-/// `37.00K`
+/// Formats a byte count like Redis's `bytesToHuman`, for example `37.00K`.
 pub(super) fn human(bytes: u64) -> String {
     let units = [(1_u64 << 30, "G"), (1 << 20, "M"), (1 << 10, "K")];
     units.into_iter().find(|(unit, _)| bytes >= *unit).map_or_else(
@@ -34,7 +31,7 @@ pub(super) fn human(bytes: u64) -> String {
     )
 }
 
-/// Fields that came later stand in `fields`.
+/// Writes the Redis 6.2 fields. Later ones are added by `fields`.
 pub(super) fn memory(out: &mut String, node: &Node, _: &Ctx<'_>) -> fmt::Result {
     let limit = node.config.get("maxmemory").unwrap_or_default();
     let scripts = node.clients.scripts.count();

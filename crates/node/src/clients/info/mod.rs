@@ -1,7 +1,8 @@
-//! INFO: what a server tells of itself, section by section.
+//! The INFO command.
 //!
-//! Names and order are those of 6.2.3; `fields` and `sections` have what came later. What a virtual process does not
-//! have (memory, processor time) has fixed plausible values, so that tools find what they look for.
+//! Field names and order follow Redis 6.2.3, and `fields` and `sections` add those of later
+//! releases. Values that are not simulated, such as memory and CPU usage, are plausible constants
+//! so that monitoring tools can parse them.
 
 mod fields;
 mod memory;
@@ -21,12 +22,12 @@ type InfoWriter = fn(&mut String, &Node, &Ctx<'_>) -> fmt::Result;
 
 pub(crate) use memory::USED_MEMORY;
 
-/// A section: the first releases that have it, its title, what it says, and whether INFO shows it unasked.
+/// An INFO section: its first releases, its title, its writer, and whether it is shown by default.
 struct Section(Since, &'static str, InfoWriter, bool);
 
 const OLD: Since = Since::redis(6, 2);
 
-/// The sections in order.
+/// The INFO sections, in output order.
 const SECTIONS: [Section; 19] = [
     Section(OLD, "Server", server, true),
     Section(Since::valkey(9, 1), "TLS", sections::tls, false),
@@ -49,13 +50,13 @@ const SECTIONS: [Section; 19] = [
     Section(Since::redis(8, 0), "Keysizes", sections::key_sizes, true),
 ];
 
-/// The text of INFO for a section, or for `default`, `all` or `everything`.
+/// Returns the INFO output for one section, or for `default`, `all` or `everything`.
 #[must_use]
 pub fn text(node: &Node, ctx: &Ctx<'_>, section: &str) -> String {
     text_of(node, ctx, &[section])
 }
 
-/// The same for several sections: since Redis 7.0 a client may ask for them together.
+/// Returns the INFO output for several sections, which Redis 7.0 and later accept in one call.
 pub(crate) fn text_of(node: &Node, ctx: &Ctx<'_>, sections: &[&str]) -> String {
     let is = |name: &str| sections.iter().any(|section| section.eq_ignore_ascii_case(name));
     let (all, default) = (is("all") || is("everything"), is("default"));
@@ -80,7 +81,7 @@ pub(crate) fn text_of(node: &Node, ctx: &Ctx<'_>, sections: &[&str]) -> String {
     })
 }
 
-/// The word by which a client asks for a section.
+/// Returns the INFO argument that selects the section with this title.
 fn asked_for(title: &'static str) -> &'static str {
     match title {
         "Cluster Info" => "cluster_info",
@@ -248,7 +249,7 @@ fn cpu(out: &mut String, _: &Node, _: &Ctx<'_>) -> fmt::Result {
     )
 }
 
-/// Commands take no time of the processor here.
+/// Writes the Commandstats section. CPU time is not modelled, so `usec` is always zero.
 fn commands(out: &mut String, node: &Node, _: &Ctx<'_>) -> fmt::Result {
     node.server.stats.of_commands().try_for_each(|(name, stats)| {
         write!(out, "cmdstat_{name}:calls={},usec=0,usec_per_call=0.00,", stats.calls)?;
@@ -289,7 +290,7 @@ mod tests {
     use crate::lab::{Lab, endpoint};
     use sim_store::resp::Reply;
 
-    /// What INFO says of one thing.
+    /// Returns the value of an INFO field.
     fn info(lab: &mut Lab, node: usize, name: &str) -> String {
         let Reply::Bulk(text) = lab.ask(node, "INFO everything") else { panic!("a text") };
         let text = String::from_utf8(text).unwrap();
@@ -357,6 +358,6 @@ mod tests {
         lab.ask(0, "MGET {b}x {b}y");
         assert_eq!(info(&mut lab, 0, "keyspace_misses"), "3");
         lab.ask(0, "GET {b}");
-        assert_eq!(info(&mut lab, 0, "keyspace_hits"), "2", "found twice");
+        assert_eq!(info(&mut lab, 0, "keyspace_hits"), "2", "the key is looked up twice");
     }
 }

@@ -1,4 +1,4 @@
-//! Sections of INFO that came after Redis 6.2.
+//! INFO sections added after Redis 6.2.
 
 use std::fmt::{self, Write as _};
 
@@ -22,7 +22,7 @@ pub(crate) const BUILTIN_MODULE: ByRelease<Option<BuiltinModule>> = ByRelease(No
     (Since::valkey(9, 1), Some(BuiltinModule { name: "lua", path: "lua", options: "handle-repl-async-load|handle-atomic-slot-migration" })),
 ]);
 
-/// There is no encryption here.
+/// Writes the TLS section. TLS is not modelled, so there are no certificates.
 pub(super) fn tls(out: &mut String, _: &Node, _: &Ctx<'_>) -> fmt::Result {
     ["server", "client", "ca"].into_iter().try_for_each(|certificate| {
         write!(out, "tls_{certificate}_cert_serial:none\r\n")?;
@@ -30,13 +30,13 @@ pub(super) fn tls(out: &mut String, _: &Node, _: &Ctx<'_>) -> fmt::Result {
     })
 }
 
-/// One thread serves all clients.
+/// Writes the Threads section, with a single I/O thread.
 pub(super) fn threads(out: &mut String, node: &Node, _: &Ctx<'_>) -> fmt::Result {
     let (clients, commands) = (node.connected_clients(), node.server.stats.commands);
     write!(out, "io_thread_0:clients={clients},reads={commands},writes={commands}\r\n")
 }
 
-/// What is part of the server and calls itself a module.
+/// Lists the built-in module, if the release has one.
 pub(super) fn modules(out: &mut String, node: &Node, _: &Ctx<'_>) -> fmt::Result {
     let release = node.config.version.release();
     let Some(BuiltinModule { name, options, .. }) = BUILTIN_MODULE.get(release) else {
@@ -48,7 +48,8 @@ pub(super) fn modules(out: &mut String, node: &Node, _: &Ctx<'_>) -> fmt::Result
     )
 }
 
-/// Commands take no time here. The least that a server counts is a nanosecond.
+/// Writes the Latencystats section. Commands take no virtual time, so every percentile is the
+/// minimum of one nanosecond.
 pub(super) fn latency(out: &mut String, node: &Node, _: &Ctx<'_>) -> fmt::Result {
     let carried_out = node.server.stats.of_commands().filter(|(_, stats)| stats.calls > 0);
     carried_out.map(|(name, _)| name).into_iter().try_for_each(|name| {
@@ -56,12 +57,11 @@ pub(super) fn latency(out: &mut String, node: &Node, _: &Ctx<'_>) -> fmt::Result
     })
 }
 
-/// What CLUSTER INFO tells (§10.1).
+/// Writes the same fields as CLUSTER INFO (§10.1).
 pub(super) fn cluster_info(out: &mut String, node: &Node, _: &Ctx<'_>) -> fmt::Result {
     if node.in_cluster_mode() { out.write_str(&node.cluster_info_text()) } else { Ok(()) }
 }
 
-/// The interpreter of scripts.
 pub(super) fn engines(out: &mut String, _: &Node, _: &Ctx<'_>) -> fmt::Result {
     lines!(out,
         "engines_count": 1,
@@ -71,11 +71,11 @@ pub(super) fn engines(out: &mut String, _: &Node, _: &Ctx<'_>) -> fmt::Result {
     )
 }
 
-/// How many keys are how long. Sizes count together with those below the next power of two.
+/// Writes the Keysizes section, a histogram of value sizes in power-of-two buckets.
 pub(super) fn key_sizes(out: &mut String, node: &Node, _: &Ctx<'_>) -> fmt::Result {
     const KINDS: [&str; 5] =
         ["strings_sizes", "lists_items", "sets_items", "zsets_items", "hashes_items"];
-    /// Sizes are below 2^63: one place for each power of two, and one for empty strings.
+    /// One bucket for each power of two below 2^63, plus one for empty strings.
     const PLACES: usize = 64;
     let mut counts = [[0_u64; PLACES]; KINDS.len()];
     for (_, entry) in node.keys.iter() {
@@ -99,7 +99,7 @@ pub(super) fn key_sizes(out: &mut String, node: &Node, _: &Ctx<'_>) -> fmt::Resu
     Ok(())
 }
 
-/// The smallest size that counts at a place.
+/// Returns the lower bound of a bucket.
 const fn lower(place: usize) -> u64 {
     if place == 0 { 0 } else { 1 << (place - 1) }
 }

@@ -1,4 +1,4 @@
-//! Places: members of sorted sets whose scores are geohashes.
+//! Geospatial commands. A location is a sorted set member whose score is its geohash.
 
 mod question;
 mod search;
@@ -19,7 +19,7 @@ use crate::text::float;
 const PRINTS_SHORTEST_COORDINATES: Since = Since::redis_only(7, 2);
 const UNITS_IGNORE_CASE: Since = Since::redis(7, 0);
 
-/// A longitude and a latitude.
+/// Parses and validates a longitude and a latitude.
 fn point(longitude: &[u8], latitude: &[u8]) -> Result<GeoPoint, CommandError> {
     let number = |text| float::parse(text).ok_or(CommandError::NOT_A_FLOAT);
     let point = GeoPoint { longitude: number(longitude)?, latitude: number(latitude)? };
@@ -32,7 +32,7 @@ fn point(longitude: &[u8], latitude: &[u8]) -> Result<GeoPoint, CommandError> {
     Ok(point)
 }
 
-/// How many metres a unit has.
+/// Parses a distance unit and returns its length in metres.
 fn unit(word: &[u8], release: Release) -> Result<f64, CommandError> {
     let is_old = !UNITS_IGNORE_CASE.is_in(release);
     let word = if is_old { word.to_vec() } else { word.to_ascii_lowercase() };
@@ -52,7 +52,7 @@ fn place_of(set: Option<&SortedSet>, member: &[u8]) -> Option<GeoPoint> {
     set?.score(member).map(GeoPoint::of_score)
 }
 
-/// Longitude and latitude as a server of this release prints them.
+/// Formats a longitude and latitude the way `release` does.
 fn coordinates(point: GeoPoint, release: Release) -> Reply {
     let has_short = PRINTS_SHORTEST_COORDINATES.is_in(release);
     let shown = |number: f64| match has_short {
@@ -62,7 +62,7 @@ fn coordinates(point: GeoPoint, release: Release) -> Reply {
     Reply::Array([point.longitude, point.latitude].map(|it| Reply::Double(shown(it))).to_vec())
 }
 
-/// `GEOADD key [NX|XX] [CH] longitude latitude member [longitude latitude member …]`
+/// Implements `GEOADD key [NX|XX] [CH] longitude latitude member [longitude latitude member …]`.
 pub fn geoadd(db: &mut Db<'_>) -> CommandResult {
     let is_option = |word: &&Vec<u8>| {
         [&b"nx"[..], b"xx", b"ch"].contains(&word.to_ascii_lowercase().as_slice())
@@ -73,7 +73,7 @@ pub fn geoadd(db: &mut Db<'_>) -> CommandResult {
     if !places.len().is_multiple_of(3) || (has(b"nx") && has(b"xx")) {
         return Err(CommandError::SYNTAX);
     }
-    // It is a ZADD, also for the replicas.
+    // Like Redis, execute and replicate this as a ZADD.
     let mut words = args([b"ZADD", db.word(1)]);
     words.extend_from_slice(options);
     for place in places.chunks_exact(3) {
@@ -83,7 +83,7 @@ pub fn geoadd(db: &mut Db<'_>) -> CommandResult {
     db.execute_as(words, zadd)
 }
 
-/// `GEODIST key member member [M|KM|FT|MI]`
+/// Implements `GEODIST key member member [M|KM|FT|MI]`.
 pub fn geodist(db: &mut Db<'_>) -> CommandResult {
     let metres = match db.args {
         [_, _, _, _] => 1.0,
@@ -98,7 +98,7 @@ pub fn geodist(db: &mut Db<'_>) -> CommandResult {
     })
 }
 
-/// `GEOHASH key [member …]`
+/// Implements `GEOHASH key [member …]`.
 pub fn geohash(db: &mut Db<'_>) -> CommandResult {
     let (key, members) = (db.key(1), &db.args[2..]);
     let set = read(db, key)?;
@@ -107,7 +107,7 @@ pub fn geohash(db: &mut Db<'_>) -> CommandResult {
     Ok(Reply::Array(members.iter().map(name).collect()))
 }
 
-/// `GEOPOS key [member …]`
+/// Implements `GEOPOS key [member …]`.
 pub fn geopos(db: &mut Db<'_>) -> CommandResult {
     let (key, members, release) = (db.key(1), &db.args[2..], db.release);
     let set = read(db, key)?;

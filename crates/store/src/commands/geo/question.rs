@@ -1,4 +1,4 @@
-//! What GEOSEARCH and GEORADIUS are asked.
+//! Argument parsing for GEOSEARCH and GEORADIUS.
 
 use crate::commands::geo::{place_of, point, unit};
 use crate::commands::sorted_set::read;
@@ -14,38 +14,36 @@ const SHAPES: ByRelease<&str> =
     ByRelease("BYRADIUS and BYBOX", &[(Since::valkey(9, 0), "BYRADIUS, BYBOX and BYPOLYGON")]);
 const NAMES_MISSING_MEMBER: Since = Since::valkey(9, 0);
 
-/// The forms of the question.
+/// The variant of the search command.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum GeoForm {
-    /// GEORADIUS, which may store.
+    /// GEORADIUS and GEORADIUS_RO.
     Radius,
-    /// GEORADIUSBYMEMBER, which may store.
+    /// GEORADIUSBYMEMBER and GEORADIUSBYMEMBER_RO.
     RadiusByMember,
-    /// GEOSEARCH
     Search,
-    /// GEOSEARCHSTORE
     SearchStore,
 }
 
-/// What is wanted in which area.
+/// A parsed geospatial search.
 #[derive(Debug, Default)]
 pub(super) struct GeoQuestion<'a> {
-    /// The middle. There is none if there is no sorted set in which its member could be.
+    /// The centre of the search, or `None` if it is given as a member of a missing key.
     pub(super) from: Option<GeoPoint>,
     has_from: bool,
-    /// The area, in metres, and how many of them the unit has.
+    /// The search area in metres, and the length of the requested unit in metres.
     pub(super) shape: Option<(GeoShape, f64)>,
     pub(super) with_distance: bool,
     pub(super) with_hash: bool,
     pub(super) with_coordinates: bool,
-    /// Whether the nearest come first, or the farthest.
+    /// `Some(true)` for ASC, `Some(false)` for DESC.
     pub(super) nearest_first: Option<bool>,
     pub(super) count: Option<usize>,
-    /// Any will do.
+    /// The ANY option: stop as soon as `count` matches are found.
     pub(super) any: bool,
-    /// Where the result goes.
+    /// The destination key, if the result is stored.
     pub(super) target: Option<&'a [u8]>,
-    /// Whether scores are distances there.
+    /// The STOREDIST option: store distances as the scores.
     pub(super) stores_distances: bool,
 }
 
@@ -72,7 +70,7 @@ fn rectangle(words: &[Vec<u8>], release: Release) -> Result<(GeoShape, f64), Com
     Ok((GeoShape::Box(width * metres, height * metres), metres))
 }
 
-/// The place of a member; none without a sorted set.
+/// Returns a member's position, or `None` if the key does not exist.
 fn member(db: &mut Db<'_>, source: usize, member: usize) -> Result<Option<GeoPoint>, CommandError> {
     let (key, member, release) = (db.key(source), db.word(member), db.release);
     let Some(set) = read(db, key)? else { return Ok(None) };
@@ -86,7 +84,7 @@ fn member(db: &mut Db<'_>, source: usize, member: usize) -> Result<Option<GeoPoi
 }
 
 impl<'a> GeoQuestion<'a> {
-    /// Reads all words of a command whose sorted set is at `source`.
+    /// Parses the whole command. `source` is the index of the source key.
     pub(super) fn parse(
         db: &mut Db<'a>,
         form: GeoForm,
@@ -116,7 +114,7 @@ impl<'a> GeoQuestion<'a> {
         Ok(question)
     }
 
-    /// Reads the option at a place; returns how many words belong to it.
+    /// Parses the option at index `at` and returns the number of values it consumed.
     fn option(
         &mut self,
         db: &mut Db<'a>,
@@ -126,7 +124,7 @@ impl<'a> GeoQuestion<'a> {
     ) -> Result<usize, CommandError> {
         let left = db.args.len() - at - 1;
         let searches = matches!(form, GeoForm::Search | GeoForm::SearchStore);
-        // The names that end in `_ro` do not store.
+        // The `_RO` variants do not accept STORE.
         let stores = !searches && !db.name.ends_with("_ro");
         let name = db.word(at).to_ascii_lowercase();
         match name.as_slice() {

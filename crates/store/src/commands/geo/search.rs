@@ -1,4 +1,4 @@
-//! GEOSEARCH and GEORADIUS: which places are near.
+//! Execution of GEOSEARCH and GEORADIUS.
 
 use std::sync::Arc;
 
@@ -13,14 +13,14 @@ use crate::keys::sorted_set::{IntervalEnd, ScoredMember, SortedSet};
 use crate::resp3::Reply;
 use crate::rules::version::Release;
 
-/// A member that is near enough.
+/// A member within the search area.
 struct FoundPlace {
     distance: f64,
     score: f64,
     member: Arc<[u8]>,
 }
 
-/// The members in an area, in the order of the cells in which they are; not more than `limit`.
+/// Returns up to `limit` members within the area, in geohash cell order.
 fn find(set: &SortedSet, from: GeoPoint, shape: GeoShape, limit: usize) -> Vec<FoundPlace> {
     let areas = from.scores_around(shape).into_iter();
     let members = areas.flat_map(|scores| {
@@ -34,7 +34,7 @@ fn find(set: &SortedSet, from: GeoPoint, shape: GeoShape, limit: usize) -> Vec<F
     near.take(limit).collect()
 }
 
-/// How many are looked for before any is sorted out.
+/// Returns the number of matches after which the search can stop. Only ANY allows stopping early.
 fn limit(question: &GeoQuestion<'_>) -> usize {
     question.count.filter(|_| question.any).unwrap_or(usize::MAX)
 }
@@ -57,10 +57,7 @@ fn shown(place: FoundPlace, question: &GeoQuestion<'_>, metres: f64, release: Re
     }
 }
 
-/// - `GEORADIUS key longitude latitude radius unit [option …]`, and GEORADIUS_RO, which does not store
-/// - `GEORADIUSBYMEMBER key member radius unit [option …]`, and GEORADIUSBYMEMBER_RO, which does not store
-/// - `GEOSEARCH key FROMMEMBER member|FROMLONLAT longitude latitude BYRADIUS radius unit|BYBOX width height unit [option …]`
-/// - `GEOSEARCHSTORE destination source …`, with the same words behind
+/// Implements GEORADIUS, GEORADIUSBYMEMBER, their `_RO` variants, GEOSEARCH and GEOSEARCHSTORE.
 pub fn search(db: &mut Db<'_>, form: GeoForm) -> CommandResult {
     let source = if form == GeoForm::SearchStore { 2 } else { 1 };
     let question = GeoQuestion::parse(db, form, source)?;
@@ -71,7 +68,7 @@ pub fn search(db: &mut Db<'_>, form: GeoForm) -> CommandResult {
         found = find(set, from, shape, limit(&question));
         metres = unit;
     }
-    // Of some, the nearest are meant.
+    // COUNT without ANY implies ASC, so that the nearest members are returned.
     let order =
         question.nearest_first.or((question.count.is_some() && !question.any).then_some(true));
     if let Some(nearest_first) = order {

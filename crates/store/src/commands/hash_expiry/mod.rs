@@ -13,7 +13,7 @@ use words::{Existence, Lifetime};
 /// Milliseconds added before truncating to seconds: Redis rounds up, Valkey to the nearest.
 const ROUNDING: ByRelease<i64> = ByRelease(999, &[(Since::VALKEY, 500)]);
 
-/// `HEXPIRE|HPEXPIRE|HEXPIREAT|HPEXPIREAT key time [NX|XX|GT|LT] FIELDS count field …`
+/// Implements `HEXPIRE|HPEXPIRE|HEXPIREAT|HPEXPIREAT key time [NX|XX|GT|LT] FIELDS count field …`.
 pub fn expire(db: &mut Db<'_>, time: TimeUnit) -> CommandResult {
     let (deadline, condition, fields) = words::expire(db, time)?;
     let key = db.key(1);
@@ -41,10 +41,10 @@ pub fn expire(db: &mut Db<'_>, time: TimeUnit) -> CommandResult {
     Ok(Reply::Array(known.iter().map(|before| Reply::Int(answer(before))).collect()))
 }
 
-/// Gives fields that are there another time to die, or none, and lets the replicas do the same. Says whether it has come
-/// already: then they are deleted.
+/// Sets or clears the TTL of existing fields and propagates the change. If the deadline has already
+/// passed, deletes the fields and returns true.
 fn set_lifetime(db: &mut Db<'_>, fields: &[Vec<u8>], lifetime: Lifetime) -> bool {
-    // A replica leaves it to its master to find out what is over.
+    // A replica never expires fields on its own; it waits for the master's HDEL.
     let is_over = |at: Millis| at <= db.now && !db.server.is_from_master();
     let is_over = matches!(lifetime, Lifetime::Until(at) if is_over(at));
     if fields.is_empty() || lifetime == Lifetime::AsBefore {
@@ -74,7 +74,7 @@ fn set_lifetime(db: &mut Db<'_>, fields: &[Vec<u8>], lifetime: Lifetime) -> bool
     false
 }
 
-/// Deletes fields, and the hash with the last one.
+/// Deletes fields, and deletes the key if the hash becomes empty.
 fn delete(db: &mut Db<'_>, fields: &[Vec<u8>]) {
     let key = db.key(1);
     let Ok(Some(hash)) = hash::write(db, key) else { return };
@@ -93,7 +93,7 @@ fn of_each(fields: &[Vec<u8>], answer: impl Fn(&[u8]) -> i64) -> Reply {
     Reply::Array(fields.iter().map(|field| Reply::Int(answer(field))).collect())
 }
 
-/// `HTTL|HPTTL|HEXPIRETIME|HPEXPIRETIME key FIELDS count field …`
+/// Implements `HTTL|HPTTL|HEXPIRETIME|HPEXPIRETIME key FIELDS count field …`.
 pub fn ttl(db: &mut Db<'_>, unit: TimeUnit) -> CommandResult {
     let origin = unit.origin(db.now);
     let rounding = if unit.millis == 1 { 0 } else { ROUNDING.get(db.release) };
@@ -107,7 +107,7 @@ pub fn ttl(db: &mut Db<'_>, unit: TimeUnit) -> CommandResult {
     }))
 }
 
-/// `HPERSIST key FIELDS count field …`
+/// Implements `HPERSIST key FIELDS count field …`.
 pub fn hpersist(db: &mut Db<'_>) -> CommandResult {
     let fields = words::fields(db, words::BAD_COUNT)?;
     let key = db.key(1);
@@ -123,7 +123,7 @@ pub fn hpersist(db: &mut Db<'_>) -> CommandResult {
     Ok(reply)
 }
 
-/// `HGETDEL key FIELDS count field …`
+/// Implements `HGETDEL key FIELDS count field …`.
 pub fn hgetdel(db: &mut Db<'_>) -> CommandResult {
     let fields = words::fields(db, words::BAD_COUNT)?;
     let values = hash::values(db, fields)?;
@@ -131,7 +131,7 @@ pub fn hgetdel(db: &mut Db<'_>) -> CommandResult {
     Ok(values)
 }
 
-/// `HGETEX key [EX … | PX … | EXAT … | PXAT … | PERSIST] FIELDS count field …`
+/// Implements `HGETEX key [EX … | PX … | EXAT … | PXAT … | PERSIST] FIELDS count field …`.
 pub fn hgetex(db: &mut Db<'_>) -> CommandResult {
     let (lifetime, fields) = words::get(db)?;
     let values = hash::values(db, fields)?;
@@ -148,7 +148,8 @@ pub fn hgetex(db: &mut Db<'_>) -> CommandResult {
     Ok(values)
 }
 
-/// `HSETEX key [FNX | FXX] [EX … | PX … | EXAT … | PXAT … | KEEPTTL] FIELDS count field value …`
+/// Implements
+/// `HSETEX key [FNX | FXX] [EX … | PX … | EXAT … | PXAT … | KEEPTTL] FIELDS count field value …`.
 pub fn hsetex(db: &mut Db<'_>) -> CommandResult {
     let (existence, lifetime, pairs) = words::set(db)?;
     let key = db.key(1);

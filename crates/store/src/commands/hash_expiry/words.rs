@@ -1,5 +1,7 @@
-//! What the words of these commands mean. Valkey and Redis take them in the same order and refuse others in words of their
-//! own; later releases of Redis take them in any order.
+//! Argument parsing for the hash field expiry commands.
+//!
+//! Valkey and Redis expect the same argument order but report different errors. Redis 8.4 and later
+//! accept options in any order.
 
 use crate::commands::error::{integer, text};
 use crate::commands::key::ExpireOptions;
@@ -11,7 +13,7 @@ const OPTIONS_IN_ANY_ORDER: Since = Since::redis(8, 4);
 /// Valkey implemented these commands independently, with its own parser and errors.
 const VALKEY_SYNTAX: Since = Since::VALKEY;
 
-/// What Valkey says to a number of fields that is not theirs.
+/// Valkey's error for a `numfields` that does not match the number of fields.
 pub(super) const BAD_COUNT: CommandError = CommandError::fixed(
     "ERR numfields should be greater than 0 and match the provided number of fields",
 );
@@ -25,10 +27,10 @@ const MISSING: CommandError = CommandError::fixed("ERR missing FIELDS argument")
 const TOO_SHORT: CommandError =
     CommandError::fixed("ERR FIELDS requires at least numfields and one field argument");
 const REPEATED: CommandError = CommandError::fixed("ERR FIELDS keyword specified multiple times");
-/// The latest time that Redis keeps for a field.
+/// The largest field expiry time that Redis supports, in Unix milliseconds.
 const LATEST: i64 = (1 << 48) - 1;
 
-/// How long fields live.
+/// The TTL change to apply to fields.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Lifetime {
     AsBefore,
@@ -36,7 +38,7 @@ pub(super) enum Lifetime {
     Until(Millis),
 }
 
-/// Which fields have to be there already.
+/// The FNX or FXX condition of HSETEX.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Existence {
     None,
@@ -62,7 +64,7 @@ fn deadline(db: &Db<'_>, unit: TimeUnit, word: &[u8]) -> Parsed<Millis> {
     at.ok_or_else(wrong)
 }
 
-/// `FIELDS count field …` behind the key. Valkey answers `wrong` to another count.
+/// Parses `FIELDS count field …` after the key. `wrong` is Valkey's error for a mismatched count.
 pub(super) fn fields<'a>(db: &Db<'a>, wrong: CommandError) -> Parsed<Words<'a>> {
     match VALKEY_SYNTAX.is_in(db.release) {
         true if !db.is(2, "fields") => Err(CommandError::SYNTAX),
@@ -71,14 +73,14 @@ pub(super) fn fields<'a>(db: &Db<'a>, wrong: CommandError) -> Parsed<Words<'a>> 
     }
 }
 
-/// A count, and so many fields.
+/// Parses a count followed by exactly that many fields of `each` arguments.
 fn counted(words: &[Vec<u8>], each: usize, wrong: CommandError) -> Parsed<&[Vec<u8>]> {
     let Some((count, fields)) = words.split_first() else { return Err(wrong) };
     let count = usize::try_from(integer(count)?).ok().and_then(|count| count.checked_mul(each));
     if count == Some(fields.len()) && !fields.is_empty() { Ok(fields) } else { Err(wrong) }
 }
 
-/// `FIELDS count field …`, and nothing else. `wrong` is said to what is no count.
+/// Parses `FIELDS count field …` with no trailing arguments. Returns `wrong` for an invalid count.
 fn strict_fields(words: &[Vec<u8>], wrong: CommandError) -> Parsed<&[Vec<u8>]> {
     let [fields, count, names @ ..] = words else { return Err(MISPLACED) };
     if !is_keyword(fields, "fields") {
@@ -88,7 +90,7 @@ fn strict_fields(words: &[Vec<u8>], wrong: CommandError) -> Parsed<&[Vec<u8>]> {
     if usize::try_from(count) == Ok(names.len()) { Ok(names) } else { Err(MISMATCH) }
 }
 
-/// What Valkey has in front of `FIELDS`, and what follows it.
+/// Splits the arguments at the FIELDS keyword, as Valkey does.
 fn around_fields<'a>(db: &Db<'a>, first: usize) -> Parsed<(Words<'a>, Words<'a>)> {
     let words = &db.args[first..];
     let at = words[..words.len() - 1].iter().position(|word| is_keyword(word, "fields"));
@@ -96,8 +98,10 @@ fn around_fields<'a>(db: &Db<'a>, first: usize) -> Parsed<(Words<'a>, Words<'a>)
     Ok((&words[..at], &words[at + 1..]))
 }
 
-/// Reads words in any order. `option` is given what is not about fields, with what follows it, and says how many words it
-/// has understood. `wrong` is said to what is no count, and each field has `each` words.
+/// Parses options and the FIELDS block in any order.
+///
+/// `option` is called with the remaining arguments and returns how many it consumed. Each field
+/// takes `each` arguments, and `wrong` is the error for an invalid count.
 fn free<'a>(
     words: Words<'a>,
     each: usize,
@@ -131,12 +135,12 @@ fn unknown(word: &[u8]) -> CommandError {
     CommandError::err(format_args!("unknown argument: {}", text(word)))
 }
 
-/// `time [NX | XX | GT | LT] FIELDS count field …`
+/// Parses `time [NX | XX | GT | LT] FIELDS count field …`.
 pub(super) fn expire<'a>(
     db: &Db<'a>,
     time: TimeUnit,
 ) -> Parsed<(Millis, ExpireOptions, Words<'a>)> {
-    /// What Redis says to what is no count.
+    /// Redis's error for an invalid `numfields`.
     const NO_COUNT: CommandError =
         CommandError::fixed("ERR Parameter `numFields` should be greater than 0");
     if VALKEY_SYNTAX.is_in(db.release) {
@@ -169,8 +173,8 @@ pub(super) fn expire<'a>(
     Ok((deadline, ExpireOptions::parse(&conditions)?, fields))
 }
 
-/// Reads an option that says how long fields live, and says how many words it has. `same` is the word for what needs no
-/// time.
+/// Parses a TTL option and returns the number of arguments consumed, or `None` for any other
+/// option. `same` is the keyword that takes no value (PERSIST or KEEPTTL).
 fn lifetime(
     db: &Db<'_>,
     words: &[Vec<u8>],
@@ -198,7 +202,7 @@ fn lifetime(
     Ok(Some(2))
 }
 
-/// What HGETEX is told: how long the fields live from now on, and which they are.
+/// Parses the arguments of HGETEX into the TTL change and the fields.
 pub(super) fn get<'a>(db: &Db<'a>) -> Parsed<(Lifetime, Words<'a>)> {
     const NO_COUNT: CommandError = CommandError::fixed("ERR invalid number of fields");
     let same = ("persist", Lifetime::Endless);
@@ -226,7 +230,7 @@ pub(super) fn get<'a>(db: &Db<'a>) -> Parsed<(Lifetime, Words<'a>)> {
     Ok((found.unwrap_or(Lifetime::AsBefore), fields))
 }
 
-/// What HSETEX is told: which fields have to be there, how long they live from now on, and the fields with their values.
+/// Parses the arguments of HSETEX into the condition, the TTL change and the field-value pairs.
 pub(super) fn set<'a>(db: &Db<'a>) -> Parsed<(Option<Existence>, Lifetime, Words<'a>)> {
     const NO_COUNT: CommandError = CommandError::fixed("ERR invalid number of fields");
     let is_valkey = VALKEY_SYNTAX.is_in(db.release);

@@ -7,23 +7,22 @@ use crate::commands::{CommandError, CommandResult, Db};
 use crate::resp3::Reply;
 use crate::text::float;
 
-/// Which members ZADD touches, and what it answers.
 #[derive(Debug, Clone, Copy, Default)]
 struct ZaddOptions {
-    /// NX: only new ones.
+    /// NX: only add new members.
     absent: bool,
-    /// XX: only old ones.
+    /// XX: only update existing members.
     present: bool,
-    /// GT or LT: old ones only if the new score is greater, or less.
+    /// GT or LT: only update a member if its new score is greater or less.
     only_if: Option<Ordering>,
-    /// CH: changed ones count, too.
+    /// CH: count updated members in the reply as well as added ones.
     counts_changed: bool,
-    /// INCR: the score is added to the old one.
+    /// INCR: add to the existing score.
     increments: bool,
 }
 
 impl ZaddOptions {
-    /// Reads the options; returns where the first score is.
+    /// Parses the options and returns them with the index of the first score.
     fn parse(db: &Db<'_>) -> Result<(ZaddOptions, usize), CommandError> {
         let mut options = ZaddOptions::default();
         let (mut greater, mut less) = (false, false);
@@ -64,7 +63,8 @@ impl ZaddOptions {
         Ok((options, at))
     }
 
-    /// The score that a member shall have, if that is to be changed. Refuses a sum that is no number.
+    /// Returns the member's new score, or `None` if the options rule out the update. Fails if the
+    /// result is NaN.
     fn score(&self, before: Option<f64>, given: f64) -> Result<Option<f64>, CommandError> {
         let Some(before) = before else { return Ok((!self.present).then_some(given)) };
         if self.absent {
@@ -108,13 +108,13 @@ fn add(db: &mut Db<'_>, options: ZaddOptions, first: usize) -> CommandResult {
     Ok(Reply::Int((added + if options.counts_changed { updated } else { 0 }) as i64))
 }
 
-/// `ZADD key [NX|XX] [GT|LT] [CH] [INCR] score member [score member …]`
+/// Implements `ZADD key [NX|XX] [GT|LT] [CH] [INCR] score member [score member …]`.
 pub fn zadd(db: &mut Db<'_>) -> CommandResult {
     let (options, first) = ZaddOptions::parse(db)?;
     add(db, options, first)
 }
 
-/// ZINCRBY key increment member
+/// Implements `ZINCRBY key increment member`.
 pub fn zincrby(db: &mut Db<'_>) -> CommandResult {
     add(db, ZaddOptions { increments: true, ..ZaddOptions::default() }, 2)
 }

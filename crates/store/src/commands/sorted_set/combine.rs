@@ -1,4 +1,4 @@
-//! ZUNION, ZINTER and ZDIFF, and the forms of them that store or count.
+//! ZUNION, ZINTER, ZDIFF, their STORE variants and ZINTERCARD.
 
 use std::collections::BTreeMap;
 
@@ -14,7 +14,7 @@ use crate::text::float;
 
 const QUOTES_COMMAND_NAME: Since = Since::redis(7, 0);
 
-/// What becomes of the scores of a member that several sets have.
+/// The AGGREGATE option, which combines the scores of a member found in several sets.
 #[derive(Debug, Clone, Copy, Default)]
 enum Aggregate {
     #[default]
@@ -33,12 +33,12 @@ impl Aggregate {
     }
 }
 
-/// The opposite infinities have no sum, and infinity times zero is no number: both count as zero.
+/// Maps NaN to zero, as Redis does for `inf + -inf` and `inf * 0`.
 fn number_or_zero(number: f64) -> f64 {
     if number.is_nan() { 0.0 } else { number }
 }
 
-/// What is put together, and what is wanted of it.
+/// The parsed arguments of a sorted set operation.
 struct CombineQuestion<'a> {
     keys: &'a [Vec<u8>],
     weights: Vec<f64>,
@@ -47,7 +47,7 @@ struct CombineQuestion<'a> {
     limit: usize,
 }
 
-/// Which options there are.
+/// The command variant, which determines the options it accepts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum CombinePurpose {
     Show,
@@ -56,7 +56,7 @@ enum CombinePurpose {
 }
 
 impl CombineQuestion<'_> {
-    /// Reads the words from the number of keys on.
+    /// Parses the arguments starting at `numkeys`.
     fn parse<'a>(
         db: &Db<'a>,
         at: usize,
@@ -108,14 +108,15 @@ impl CombineQuestion<'_> {
         Ok(question)
     }
 
-    /// The sorted set that comes of it.
+    /// Computes the resulting sorted set.
     fn answer(&self, db: &mut Db<'_>, combination: Combination) -> Result<SortedSet, CommandError> {
         let mut sources = Vec::new();
         for (key, weight) in self.keys.iter().zip(&self.weights) {
             sources.push((source(db, key)?, *weight));
         }
         if combination != Combination::Difference {
-            // Sums of fractions depend on the order.
+            // Floating-point addition is not associative, so process the inputs smallest first,
+            // like Redis.
             sources.sort_by_key(|(source, _)| source.len());
         }
         let mut sources = sources.into_iter().map(|(source, weight)| {
@@ -165,7 +166,7 @@ fn limit(word: &[u8]) -> Result<usize, CommandError> {
     }
 }
 
-/// The members of a sorted set, or those of a set, each of which counts one.
+/// Returns the scored members of an input key. Members of a plain set have a score of 1.
 fn source(db: &mut Db<'_>, key: &[u8]) -> Result<Vec<ScoredMember>, CommandError> {
     match db.read(key) {
         None => Ok(Vec::new()),
@@ -178,23 +179,21 @@ fn source(db: &mut Db<'_>, key: &[u8]) -> Result<Vec<ScoredMember>, CommandError
     }
 }
 
-/// - `ZINTER|ZUNION numkeys key [key …] [WEIGHTS weight …] [AGGREGATE SUM|MIN|MAX] [WITHSCORES]`
-/// - `ZDIFF numkeys key [key …] [WITHSCORES]`
+/// Implements ZINTER, ZUNION and ZDIFF.
 pub fn combine_and_reply(db: &mut Db<'_>, combination: Combination) -> CommandResult {
     let question = CombineQuestion::parse(db, 1, combination, CombinePurpose::Show)?;
     let set = question.answer(db, combination)?;
     Ok(listed(set.iter(), question.with_scores.then_some(db.release)))
 }
 
-/// - `ZINTERSTORE|ZUNIONSTORE destination numkeys key [key …] [WEIGHTS weight …] [AGGREGATE SUM|MIN|MAX]`
-/// - `ZDIFFSTORE destination numkeys key [key …]`
+/// Implements ZINTERSTORE, ZUNIONSTORE and ZDIFFSTORE.
 pub fn combine_and_store(db: &mut Db<'_>, combination: Combination) -> CommandResult {
     let question = CombineQuestion::parse(db, 2, combination, CombinePurpose::Store)?;
     let (target, set) = (db.key(1), question.answer(db, combination)?);
     store(db, target, set)
 }
 
-/// `ZINTERCARD numkeys key [key …] [LIMIT limit]`
+/// Implements `ZINTERCARD numkeys key [key …] [LIMIT limit]`.
 pub fn zintercard(db: &mut Db<'_>) -> CommandResult {
     let question = CombineQuestion::parse(db, 1, Combination::Intersection, CombinePurpose::Count)?;
     let len = question.answer(db, Combination::Intersection)?.len();

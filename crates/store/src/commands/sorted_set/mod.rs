@@ -1,4 +1,4 @@
-//! Sorted sets.
+//! Sorted set commands.
 
 mod add;
 mod combine;
@@ -23,12 +23,12 @@ const PRINTS_SHORTEST_SCORES: Since = Since::redis(7, 2);
 
 accessors!(SortedSet, SortedSet);
 
-/// Puts a sorted set in the place of what a key held, or deletes the key if the set is empty. Answers with its length.
+/// Stores a sorted set at `target` and replies with its size. An empty set deletes the key.
 pub(super) fn store(db: &mut Db<'_>, target: Key<'_>, set: SortedSet) -> CommandResult {
     db.store(target, set.len(), Value::SortedSet(set))
 }
 
-/// A number as a server of this release prints it.
+/// Formats a score the way `release` does.
 pub(super) fn printed(number: f64, release: Release) -> String {
     match PRINTS_SHORTEST_SCORES.is_in(release) {
         true => float::shortest(number),
@@ -46,7 +46,8 @@ fn scored(it: &ScoredMember, release: Release) -> Vec<Reply> {
     vec![Reply::bulk(&it.member), Reply::Double(printed(it.score, release))]
 }
 
-/// Returns members, paired with their scores if a release to format them for is given.
+/// Builds a reply from members. Scores are included if `scores_for` gives a release to format them
+/// for.
 fn listed<'s>(
     members: impl Iterator<Item = &'s ScoredMember>,
     scores_for: Option<Release>,
@@ -59,26 +60,25 @@ fn listed<'s>(
     }
 }
 
-/// ZCARD key
 pub fn zcard(db: &mut Db<'_>) -> CommandResult {
     let key = db.key(1);
     Ok(Reply::Int(read(db, key)?.map_or(0, SortedSet::len) as i64))
 }
 
-/// ZSCORE key member
+/// Implements `ZSCORE key member`.
 pub fn zscore(db: &mut Db<'_>) -> CommandResult {
     let (key, member, release) = (db.key(1), db.word(2), db.release);
     Ok(score_of(read(db, key)?, member, release))
 }
 
-/// `ZMSCORE key member [member …]`
+/// Implements `ZMSCORE key member [member …]`.
 pub fn zmscore(db: &mut Db<'_>) -> CommandResult {
     let (key, members, release) = (db.key(1), &db.args[2..], db.release);
     let set = read(db, key)?;
     Ok(Reply::Array(members.iter().map(|member| score_of(set, member, release)).collect()))
 }
 
-/// `ZREM key member [member …]`
+/// Implements `ZREM key member [member …]`.
 pub fn zrem(db: &mut Db<'_>) -> CommandResult {
     let (key, members) = (db.key(1), &db.args[2..]);
     let removed = write(db, key)?
@@ -87,7 +87,7 @@ pub fn zrem(db: &mut Db<'_>) -> CommandResult {
     Ok(Reply::Int(removed as i64))
 }
 
-/// `ZRANK|ZREVRANK key member [WITHSCORE]`
+/// Implements `ZRANK|ZREVRANK key member [WITHSCORE]`.
 pub fn rank(db: &mut Db<'_>, direction: Direction) -> CommandResult {
     let (key, member, release) = (db.key(1), db.word(2), db.release);
     let with_score = match db.args {
@@ -111,7 +111,7 @@ pub fn rank(db: &mut Db<'_>, direction: Direction) -> CommandResult {
     })
 }
 
-/// `ZRANDMEMBER key [count [WITHSCORES]]`: a negative count may repeat members.
+/// Implements `ZRANDMEMBER key [count [WITHSCORES]]`. A negative count allows duplicates.
 pub fn zrandmember(db: &mut Db<'_>) -> CommandResult {
     let (key, release) = (db.key(1), db.release);
     let question = DrawQuestion::parse(db, "withscores")?;

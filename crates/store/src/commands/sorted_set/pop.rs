@@ -1,4 +1,4 @@
-//! Taking members off an end of a sorted set, at once or as soon as there are any.
+//! Sorted set pops and their blocking variants.
 
 use crate::commands::blocking::{BlockingOutcome, BlockingResult, KeyWait, ScorePopping};
 use crate::commands::error::{self, CommandResult, integer};
@@ -14,12 +14,10 @@ use crate::time::Millis;
 
 const REJECTS_NEGATIVE_COUNT: Since = Since::redis(7, 0);
 
-/// An end of a sorted set.
+/// The MIN or MAX end of a sorted set.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ScoreEnd {
-    /// MIN
     Lowest,
-    /// MAX
     Highest,
 }
 
@@ -43,7 +41,7 @@ impl ScoreEnd {
         (0..count).filter_map(one).collect()
     }
 
-    /// What goes to replicas when members were popped: the number only if the client gave one.
+    /// Returns the command to propagate for a pop. It only includes a count if the client gave one.
     fn propagated(self, key: &[u8], count: Option<usize>) -> Args {
         let name = match self {
             ScoreEnd::Lowest => "ZPOPMIN",
@@ -55,7 +53,7 @@ impl ScoreEnd {
     }
 }
 
-/// What BZPOPMIN answers, or BZMPOP if the client gave a number.
+/// Builds the reply to BZPOPMIN or BZPOPMAX, or to ZMPOP and BZMPOP if `in_pairs` is set.
 fn popped(key: &[u8], popped: &[ScoredMember], in_pairs: bool, release: Release) -> Reply {
     let members = popped.iter().map(|it| scored(it, release));
     let key = Reply::bulk(key);
@@ -65,7 +63,7 @@ fn popped(key: &[u8], popped: &[ScoredMember], in_pairs: bool, release: Release)
     })
 }
 
-/// `ZPOPMIN|ZPOPMAX key [count]`
+/// Implements `ZPOPMIN|ZPOPMAX key [count]`.
 pub fn pop(db: &mut Db<'_>, end: ScoreEnd) -> CommandResult {
     let (key, release) = (db.key(1), db.release);
     let count = match db.args {
@@ -107,7 +105,7 @@ fn multi_pop(
     Ok(ScorePopping { until, keys, end, count: Some(count) })
 }
 
-/// `ZMPOP numkeys key [key …] MIN|MAX [COUNT count]`
+/// Implements `ZMPOP numkeys key [key …] MIN|MAX [COUNT count]`.
 pub fn zmpop(db: &mut Db<'_>) -> CommandResult {
     let popping = multi_pop(db, 1, None)?;
     Ok(pop_first(db, &popping)?.unwrap_or(Reply::NilArray))
@@ -120,13 +118,13 @@ fn pop_or_block(db: &mut Db<'_>, popping: ScorePopping) -> BlockingResult {
     })
 }
 
-/// `BZMPOP timeout numkeys key [key …] MIN|MAX [COUNT count]`
+/// Implements `BZMPOP timeout numkeys key [key …] MIN|MAX [COUNT count]`.
 pub fn bzmpop(db: &mut Db<'_>) -> BlockingResult {
     let popping = multi_pop(db, 2, db.deadline_in_seconds(1)?)?;
     pop_or_block(db, popping)
 }
 
-/// `BZPOPMIN|BZPOPMAX key [key …] timeout`
+/// Implements `BZPOPMIN|BZPOPMAX key [key …] timeout`.
 pub fn pop_one_or_block(db: &mut Db<'_>, end: ScoreEnd) -> BlockingResult {
     let last = db.args.len() - 1;
     let (until, keys) = (db.deadline_in_seconds(last)?, db.args[1..last].to_vec());

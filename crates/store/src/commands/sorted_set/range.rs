@@ -1,4 +1,4 @@
-//! Ranges of sorted sets: by rank, by score, and by the order of bytes.
+//! Sorted set range commands, by rank, score or lexicographic order.
 
 use std::ops::Range;
 
@@ -10,18 +10,15 @@ use crate::keys::sorted_set::{IntervalEnd, ScoredMember, SortedSet};
 use crate::resp3::Reply;
 use crate::text::float;
 
-/// What the ends of a range are.
+/// How the bounds of a range are interpreted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum RangeKind {
-    /// Positions.
     Ranks,
-    /// BYSCORE
     Scores,
-    /// BYLEX
+    /// Lexicographic bounds (BYLEX).
     Members,
 }
 
-/// A range of a sorted set.
 #[derive(Debug, Clone, Copy)]
 enum SortedRange<'a> {
     Ranks(i64, i64),
@@ -42,7 +39,8 @@ impl SortedRange<'_> {
         })
     }
 
-    /// The places of its members; those of ranks that count from the end, if `reverse`.
+    /// Resolves the range to indices in `set`. If `reverse` is set, ranks count from the highest
+    /// score.
     fn places(&self, set: &SortedSet, reverse: bool) -> Range<usize> {
         match *self {
             SortedRange::Ranks(start, end) => {
@@ -73,20 +71,21 @@ fn member(text: &[u8]) -> Result<IntervalEnd<&[u8]>, CommandError> {
     }
 }
 
-/// What ZRANGE and its like were asked.
+/// The parsed arguments of ZRANGE and related commands.
 struct RangeQuestion<'a> {
     range: SortedRange<'a>,
-    /// The greatest first.
+    /// Return the highest scores first.
     reverse: bool,
     with_scores: bool,
-    /// So many are left out, …
+    /// The LIMIT offset.
     skip: usize,
-    /// … and so many shown at most.
+    /// The LIMIT count.
     limit: usize,
 }
 
 impl RangeQuestion<'_> {
-    /// Reads the words from the start of the range on. What the name of the command says is not said again.
+    /// Parses the arguments starting at the range. Options already implied by the command name
+    /// (`named`) are rejected.
     fn parse<'a>(
         db: &Db<'a>,
         first: usize,
@@ -131,7 +130,7 @@ impl RangeQuestion<'_> {
             (start, end) = (end, start);
         }
         let range = SortedRange::parse(kind, start, end)?;
-        // A negative limit is none; of a negative number that is left out nothing is left.
+        // A negative count means no limit, and a negative offset gives an empty result.
         let skip = usize::try_from(skip).unwrap_or(usize::MAX);
         let limit = usize::try_from(limit).unwrap_or(usize::MAX);
         Ok(RangeQuestion { range, reverse, with_scores, skip, limit })
@@ -146,8 +145,8 @@ impl RangeQuestion<'_> {
     }
 }
 
-/// `ZRANGE key start stop [BYSCORE|BYLEX] [REV] [LIMIT offset count] [WITHSCORES]`. ZREVRANGE, ZRANGEBYSCORE and the
-/// other older forms state the kind and the direction in their name, which `named` gives.
+/// Implements ZRANGE. For older commands such as ZREVRANGE and ZRANGEBYSCORE, `named` gives the
+/// range kind and direction implied by the name.
 pub fn range(db: &mut Db<'_>, named: Option<(RangeKind, Direction)>) -> CommandResult {
     let question = RangeQuestion::parse(db, 2, named, false)?;
     let (key, release) = (db.key(1), db.release);
@@ -155,7 +154,7 @@ pub fn range(db: &mut Db<'_>, named: Option<(RangeKind, Direction)>) -> CommandR
     Ok(listed(found.into_iter(), question.with_scores.then_some(release)))
 }
 
-/// `ZRANGESTORE destination key start stop [BYSCORE|BYLEX] [REV] [LIMIT offset count]`
+/// Implements `ZRANGESTORE destination key start stop [BYSCORE|BYLEX] [REV] [LIMIT offset count]`.
 pub fn zrangestore(db: &mut Db<'_>) -> CommandResult {
     let question = RangeQuestion::parse(db, 3, None, true)?;
     let (target, source) = (db.key(1), db.key(2));
@@ -164,20 +163,20 @@ pub fn zrangestore(db: &mut Db<'_>) -> CommandResult {
     store(db, target, found)
 }
 
-/// `ZCOUNT|ZLEXCOUNT key min max`
+/// Implements `ZCOUNT|ZLEXCOUNT key min max`.
 pub fn count(db: &mut Db<'_>, kind: RangeKind) -> CommandResult {
     let range = SortedRange::parse(kind, db.word(2), db.word(3))?;
     let key = db.key(1);
     Ok(Reply::Int(read(db, key)?.map_or(0, |set| range.places(set, false).len()) as i64))
 }
 
-/// `ZREMRANGEBYRANK|ZREMRANGEBYSCORE|ZREMRANGEBYLEX key min max`
+/// Implements `ZREMRANGEBYRANK|ZREMRANGEBYSCORE|ZREMRANGEBYLEX key min max`.
 pub fn remove_range(db: &mut Db<'_>, kind: RangeKind) -> CommandResult {
     let range = SortedRange::parse(kind, db.word(2), db.word(3))?;
     let key = db.key(1);
     let removed = write(db, key)?.map_or(0, |set| {
         let doomed = range.places(set, false);
-        // From behind, so that the places of the others stay.
+        // Remove from the back so that the remaining indices stay valid.
         doomed.rev().filter_map(|at| set.remove_at(at)).count()
     });
     db.set_changed(key, removed);

@@ -11,25 +11,26 @@ use crate::rules::Since;
 const HAS_AUTO_SEQUENCE: Since = Since::redis(7, 0);
 const STANDARD_ARITY_ERROR: Since = Since::redis(7, 0);
 
-/// How many items are cut off at once at most, if only whole nodes are and the client names no number.
+/// The default LIMIT for approximate trimming.
 const CUT_AT_ONCE: usize = 10_000;
 
-/// How a stream is trimmed.
+/// The MAXLEN or MINID option of XADD and XTRIM.
 #[derive(Debug, Clone, Copy)]
 struct Trimming {
     limit: StreamLimit,
-    /// Only whole nodes go, and so many items at most; 0 is any number.
+    /// For approximate trimming (`~`), the maximum number of entries to remove, where 0 means no
+    /// limit. Only whole nodes are removed.
     only_nodes: Option<usize>,
-    /// Which word is the limit.
+    /// The argument index of the threshold.
     at: usize,
 }
 
-/// The id that XADD was given.
+/// The ID argument of XADD.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum NewId {
-    /// `*`
+    /// A fully generated ID (`*`).
     Next,
-    /// `5-*`, since Redis 7.0
+    /// A given timestamp with a generated sequence number (`5-*`), since Redis 7.0.
     NextOf(u64),
     Given(StreamId),
 }
@@ -43,7 +44,7 @@ struct AddOptions {
 }
 
 impl AddOptions {
-    /// Reads the options, and the id if there is one; returns the place behind them.
+    /// Parses the options and, for XADD, the ID. Also returns the index of the next argument.
     fn parse(db: &Db<'_>, adds: bool) -> Result<(AddOptions, usize), CommandError> {
         let mut options = AddOptions::default();
         let (mut limit, mut is_about, mut most) = (None, false, None);
@@ -92,7 +93,8 @@ impl AddOptions {
                 "ERR syntax error, XTRIM must be called with a trimming strategy",
             ));
         }
-        // What a master tells its replicas is exact, and has the other words of the client.
+        // A master rewrites `~` to `=` but keeps the client's LIMIT, so replicas must accept the
+        // combination.
         if most.is_some() && !is_about && !db.server.is_from_master() {
             return Err(CommandError::fixed(
                 "ERR syntax error, LIMIT cannot be used without the special ~ option",
@@ -119,7 +121,8 @@ impl Trimming {
         stream.trim(self.limit, self.only_nodes)
     }
 
-    /// Lets the words of the client trim a copy to the same items.
+    /// Rewrites approximate trimming in `words` as exact trimming, so that replicas keep the same
+    /// entries.
     fn make_exact(self, stream: &Stream, words: &mut Args) {
         if self.only_nodes.is_none() {
             return;
@@ -135,7 +138,7 @@ impl Trimming {
     }
 }
 
-/// `XADD key [NOMKSTREAM] [MAXLEN|MINID [=|~] threshold [LIMIT count]] *|id field value [field value …]`
+/// Syntax: `XADD key [NOMKSTREAM] [MAXLEN|MINID [=|~] threshold [LIMIT count]] *|id field value [field value …]`.
 pub fn xadd(db: &mut Db<'_>) -> CommandResult {
     let (options, at) = AddOptions::parse(db, true)?;
     let words = &db.args[at..];
@@ -178,7 +181,7 @@ pub fn xadd(db: &mut Db<'_>) -> CommandResult {
     Ok(Reply::bulk(id.to_string()))
 }
 
-/// `XTRIM key MAXLEN|MINID [=|~] threshold [LIMIT count]`
+/// Implements `XTRIM key MAXLEN|MINID [=|~] threshold [LIMIT count]`.
 pub fn xtrim(db: &mut Db<'_>) -> CommandResult {
     let (options, _) = AddOptions::parse(db, false)?;
     let key = db.key(1);

@@ -1,4 +1,4 @@
-//! XCLAIM and XAUTOCLAIM: giving a reader what another has got and not acknowledged.
+//! XCLAIM and XAUTOCLAIM, which transfer pending entries to another consumer.
 
 use crate::commands::error::{CommandResult, integer, text};
 use crate::commands::stream::deliver::{claimed, tell};
@@ -15,32 +15,33 @@ use crate::time::Millis;
 /// Claiming a deleted entry removes it from the pending list.
 const DROPS_DELETED_ENTRIES: Since = Since::redis(7, 0);
 
-/// How items are claimed.
+/// The parameters of a claim.
 struct ItemClaim<'a> {
     key: &'a [u8],
     group: &'a [u8],
     consumer: &'a [u8],
     least_idle: i64,
     now: Millis,
-    /// When the items count as delivered.
+    /// The delivery time to record.
     delivered: Millis,
-    /// How often they count as delivered, if not once more.
+    /// The RETRYCOUNT option. If `None`, the delivery count is incremented.
     deliveries: Option<u64>,
-    /// Also what no reader has.
+    /// The FORCE option: also claim entries that are not pending.
     force: bool,
     only_ids: bool,
-    /// Deleted items are not claimed, but forgotten. Redis 6.2 gives nothing for them.
+    /// True if deleted entries are dropped from the pending list. Redis 6.2 claims them and replies
+    /// with nil instead.
     forgets_deleted: bool,
 }
 
-/// What came of an item that was to be claimed.
+/// The result of claiming one entry.
 enum ClaimedItem {
     Shown(Reply),
     Deleted,
 }
 
 impl ItemClaim<'_> {
-    /// Claims an item, if it may be claimed.
+    /// Claims an entry if it is eligible, and appends the commands to propagate to `told`.
     fn apply(
         &self,
         stream: &mut Stream,
@@ -52,7 +53,8 @@ impl ItemClaim<'_> {
         let before = group.pending.get(&id);
         if item.is_none() && (self.forgets_deleted || before.is_none()) {
             let forgotten = before?.clone();
-            // A replica does not find the item either.
+            // The entry is deleted on replicas too, so this XCLAIM removes it from their pending
+            // lists.
             told.push(claimed(self.key, self.group, id, &forgotten, group.last_id));
             group.acknowledge(id);
             return Some(ClaimedItem::Deleted);
@@ -105,7 +107,7 @@ fn claim<'a>(db: &Db<'a>) -> Result<ItemClaim<'a>, CommandError> {
     })
 }
 
-/// Reads the options of XCLAIM behind its ids; returns the last id that the group shall know.
+/// Parses the options that follow XCLAIM's IDs, and returns the LASTID value.
 fn options(
     db: &Db<'_>,
     claim: &mut ItemClaim<'_>,
@@ -142,7 +144,7 @@ fn options(
     Ok(last_id)
 }
 
-/// `XCLAIM key group consumer min-idle-time id [id …] [IDLE ms] [TIME ms] [RETRYCOUNT count] [FORCE] [JUSTID] [LASTID id]`
+/// Syntax: `XCLAIM key group consumer min-idle-time id [id …] [IDLE ms] [TIME ms] [RETRYCOUNT count] [FORCE] [JUSTID] [LASTID id]`.
 pub fn xclaim(db: &mut Db<'_>) -> CommandResult {
     let key = db.key(1);
     if group_mut(db, key, db.word(2))?.is_none() {
@@ -172,9 +174,9 @@ pub fn xclaim(db: &mut Db<'_>) -> CommandResult {
     Ok(Reply::Array(found))
 }
 
-/// `XAUTOCLAIM key group consumer min-idle-time start [COUNT count] [JUSTID]`
+/// Implements `XAUTOCLAIM key group consumer min-idle-time start [COUNT count] [JUSTID]`.
 pub fn xautoclaim(db: &mut Db<'_>) -> CommandResult {
-    /// So many times as many items as are wanted are looked at.
+    /// At most `count` times this many pending entries are scanned.
     const LOOKED_AT: usize = 10;
     let mut claim = claim(db)?;
     let (key, start) = (db.key(1), bound(db.word(5), false)?);

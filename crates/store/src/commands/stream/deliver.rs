@@ -1,4 +1,4 @@
-//! Giving items of a stream to a reader of a group.
+//! Delivery of stream entries to the consumers of a group.
 
 use crate::commands::Db;
 use crate::commands::blocking::GroupReader;
@@ -19,11 +19,12 @@ const PROPAGATES_ATOMICALLY: Since = Since::redis(7, 0);
 /// Replicas get the new last ID after all entries, not with each XCLAIM.
 const PROPAGATES_LAST_ID_ONCE: Since = Since::redis(8, 10);
 
-/// What a reader asks of a stream.
+/// One consumer's read from one stream.
 pub(super) struct GroupRead<'a> {
     pub(super) key: &'a [u8],
     pub(super) reader: &'a GroupReader,
-    /// The id behind which it begins; the greatest of all stands for what no reader of its group has.
+    /// The ID to read after. `StreamId::MAX` stands for `>`, meaning entries never delivered to the
+    /// group.
     pub(super) after: StreamId,
     pub(super) count: usize,
     pub(super) now: Millis,
@@ -31,7 +32,7 @@ pub(super) struct GroupRead<'a> {
 }
 
 impl GroupRead<'_> {
-    /// The items that the reader gets, if there are any, and what replicas have to know of that.
+    /// Performs the read. Returns the entries, if any, and the commands to propagate.
     pub(super) fn answer(&self, stream: &mut Stream) -> (Option<Vec<Reply>>, Vec<Args>) {
         let name = &self.reader.group;
         let Some(last_id) = stream.groups.get(name).map(|group| group.last_id) else {
@@ -58,12 +59,12 @@ impl GroupRead<'_> {
         (items, told)
     }
 
-    /// An XGROUP command about this group.
+    /// Builds an XGROUP command for this group.
     fn words(&self, subcommand: &str, word: &[u8]) -> Args {
         args([b"XGROUP", subcommand.as_bytes(), self.key, &self.reader.group, word])
     }
 
-    /// Gives items that no reader of the group has got yet to this one.
+    /// Delivers entries that the group has not seen yet to this consumer.
     fn deliver(&self, stream: &mut Stream, told: &mut Vec<Args>) -> Option<Vec<Reply>> {
         let counts = COUNTS_ENTRIES_READ.is_in(self.release);
         let tells_progress = ALWAYS_PROPAGATES_SETID.is_in(self.release);
@@ -98,7 +99,7 @@ impl GroupRead<'_> {
         Some(items.iter().map(shown).collect())
     }
 
-    /// What the reader has got and not acknowledged. Of deleted items only the id is left.
+    /// Returns the consumer's pending entries. Deleted entries appear as an ID with no fields.
     fn history(&self, stream: &mut Stream) -> Option<Vec<Reply>> {
         let consumer =
             stream.groups.get(&self.reader.group)?.consumers.get(&self.reader.consumer)?;
@@ -118,7 +119,7 @@ impl GroupRead<'_> {
     }
 }
 
-/// The words that give an item to the same reader at a replica.
+/// Builds the XCLAIM command that replicates a delivery.
 pub(super) fn claimed(
     key: &[u8],
     group: &[u8],
@@ -142,7 +143,7 @@ pub(super) fn claimed(
     words
 }
 
-/// Lets words go to the replicas: before Redis 7 one by one, later as a transaction.
+/// Propagates commands, individually before Redis 7 and as one transaction since.
 pub(super) fn tell(db: &mut Db<'_>, mut told: Vec<Args>) {
     let last = told.pop();
     if !PROPAGATES_ATOMICALLY.is_in(db.release) {

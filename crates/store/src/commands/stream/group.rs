@@ -1,4 +1,4 @@
-//! XGROUP and XACK: groups of readers.
+//! XGROUP and XACK, which manage consumer groups.
 
 use crate::commands::error::{CommandResult, text};
 use crate::commands::stream::{id, read, write, write_or_create};
@@ -13,7 +13,7 @@ const HAS_ENTRIESREAD: Since = Since::redis(7, 0);
 /// Deleting a consumer that does not exist is not a change.
 const SKIPS_MISSING_CONSUMER: Since = Since::redis(7, 0);
 
-/// There is no group of this name.
+/// Returns the NOGROUP error for a missing consumer group.
 pub(super) fn no_group(group: &[u8], key: &[u8]) -> CommandError {
     CommandError::coded(format_args!(
         "NOGROUP No such consumer group '{}' for key name '{}'",
@@ -22,7 +22,8 @@ pub(super) fn no_group(group: &[u8], key: &[u8]) -> CommandError {
     ))
 }
 
-/// There is no such key, or no group of this name. Some commands do not say which.
+/// Returns the NOGROUP error used by commands that do not distinguish a missing key from a missing
+/// group.
 pub(super) fn no_key_or_group(group: &[u8], key: &[u8]) -> CommandError {
     CommandError::coded(format_args!(
         "NOGROUP No such key '{}' or consumer group '{}'",
@@ -31,7 +32,6 @@ pub(super) fn no_key_or_group(group: &[u8], key: &[u8]) -> CommandError {
     ))
 }
 
-/// A group, to be changed.
 pub(super) fn group_mut<'c>(
     db: &'c mut Db<'_>,
     key: Key<'_>,
@@ -40,7 +40,7 @@ pub(super) fn group_mut<'c>(
     Ok(write(db, key)?.and_then(|stream| stream.groups.get_mut(group)))
 }
 
-/// `XGROUP CREATE|SETID|DESTROY|CREATECONSUMER|DELCONSUMER key group [option …]`
+/// Implements `XGROUP CREATE|SETID|DESTROY|CREATECONSUMER|DELCONSUMER key group [option …]`.
 pub fn xgroup(db: &mut Db<'_>) -> CommandResult {
     let words = db.args.len();
     if words == 2 && db.is(1, "help") {
@@ -84,12 +84,10 @@ pub fn xgroup(db: &mut Db<'_>) -> CommandResult {
     Ok(Reply::ok())
 }
 
-/// The options of XGROUP CREATE and SETID.
 #[derive(Debug, Default)]
 struct GroupOptions {
-    /// MKSTREAM
     makes_stream: bool,
-    /// ENTRIESREAD
+    /// The ENTRIESREAD option.
     read: Option<u64>,
 }
 
@@ -117,7 +115,7 @@ impl GroupOptions {
     }
 }
 
-/// The id behind which a group begins to read.
+/// Parses the group's starting ID, where `$` means the stream's last ID.
 fn start(db: &mut Db<'_>, key: Key<'_>) -> Result<StreamId, CommandError> {
     match db.word(4) {
         b"$" => Ok(read(db, key)?.map_or(StreamId::default(), |stream| stream.last_id)),
@@ -161,7 +159,7 @@ fn delete_consumer(db: &mut Db<'_>) -> CommandResult {
     Ok(Reply::Int(pending.unwrap_or(0) as i64))
 }
 
-/// `XACK key group id [id …]`
+/// Implements `XACK key group id [id …]`.
 pub fn xack(db: &mut Db<'_>) -> CommandResult {
     let (key, name, words) = (db.key(1), db.word(2), &db.args[3..]);
     if group_mut(db, key, name)?.is_none() {

@@ -1,4 +1,4 @@
-//! XINFO: what a server knows of a stream.
+//! The XINFO command.
 
 use crate::commands::stream::group::no_group;
 use crate::commands::stream::{read, shown, shown_id};
@@ -20,14 +20,13 @@ const OMITS_ROOT_NODE: Since = Since::redis(8, 4);
 /// The lag of a group that is behind the first entry is the length of the stream.
 const UNREAD_LAG_IS_LENGTH: Since = Since::redis(7, 4);
 
-/// Names and values, one behind the other.
 type InfoFields = Vec<(&'static str, Reply)>;
 
 fn count(number: usize) -> Reply {
     Reply::Int(number as i64)
 }
 
-/// `XINFO STREAM key [FULL [COUNT count]]`, `XINFO GROUPS key`, `XINFO CONSUMERS key group`
+/// Implements XINFO STREAM, XINFO GROUPS and XINFO CONSUMERS.
 pub fn xinfo(db: &mut Db<'_>) -> CommandResult {
     let words = db.args.len();
     if words == 2 && db.is(1, "help") {
@@ -63,7 +62,7 @@ pub fn xinfo(db: &mut Db<'_>) -> CommandResult {
     Ok(in_full(&stream, if most == 0 { usize::MAX } else { most }, release))
 }
 
-/// What both forms of XINFO STREAM begin with.
+/// Returns the fields common to XINFO STREAM and XINFO STREAM FULL.
 fn head(stream: &Stream, release: Release) -> InfoFields {
     let mut fields = vec![
         ("length", count(stream.len())),
@@ -80,7 +79,7 @@ fn head(stream: &Stream, release: Release) -> InfoFields {
         ]);
     }
     if REPORTS_IDEMPOTENCY.is_in(release) {
-        // Which items were added twice is not looked at.
+        // Idempotent XADD is not modelled, so these are the default values.
         fields.extend([
             ("idmp-duration", Reply::Int(100)),
             ("idmp-maxsize", Reply::Int(100)),
@@ -104,8 +103,8 @@ fn of_stream(stream: &Stream, release: Release) -> Reply {
     Reply::map(fields)
 }
 
-/// How many nodes the tree has in which a real server keeps the parts of a stream: a node where ids part, and one for
-/// each row of bytes between such places.
+/// Computes `radix-tree-nodes`: one node for each branching point among the node IDs, plus one for
+/// each compressed run of bytes in between.
 fn tree_nodes(stream: &Stream, release: Release) -> usize {
     fn below(ids: &[[u8; 16]], from: usize) -> usize {
         let (Some(first), Some(last)) = (ids.first(), ids.last()) else { return 1 };
@@ -135,7 +134,7 @@ fn of_group(
     fields
 }
 
-/// How far a group has come, which Redis 7.0 and later tell.
+/// Returns the `entries-read` and `lag` fields, added in Redis 7.0.
 fn progress(stream: &Stream, group: &StreamGroup, release: Release) -> InfoFields {
     if !REPORTS_LAG.is_in(release) {
         return Vec::new();

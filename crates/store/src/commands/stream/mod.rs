@@ -1,4 +1,4 @@
-//! Streams.
+//! Stream commands.
 
 mod add;
 mod claim;
@@ -42,13 +42,12 @@ fn shown_id(id: StreamId) -> Reply {
     Reply::bulk(id.to_string())
 }
 
-/// XLEN key
 pub fn xlen(db: &mut Db<'_>) -> CommandResult {
     let key = db.key(1);
     Ok(Reply::Int(read(db, key)?.map_or(0, Stream::len) as i64))
 }
 
-/// An end of a range; one in front of which stands a parenthesis does not belong to it.
+/// Parses a range bound. A leading `(` makes it exclusive.
 fn bound(text: &[u8], end: bool) -> Result<StreamId, CommandError> {
     match text {
         b"-" => return Ok(StreamId::default()),
@@ -65,7 +64,7 @@ fn bound(text: &[u8], end: bool) -> Result<StreamId, CommandError> {
     moved.ok_or(CommandError::fixed(what))
 }
 
-/// `XRANGE key start end [COUNT count]`, or XREVRANGE with `end` before `start`
+/// Implements XRANGE and XREVRANGE. The latter takes `end` before `start`.
 pub fn range(db: &mut Db<'_>, direction: Direction) -> CommandResult {
     let reverse = direction == Direction::Reverse;
     let (from, to) = if reverse { (3, 2) } else { (2, 3) };
@@ -89,7 +88,7 @@ pub fn range(db: &mut Db<'_>, direction: Direction) -> CommandResult {
     }))
 }
 
-/// `XDEL key id [id …]`
+/// Implements `XDEL key id [id …]`.
 pub fn xdel(db: &mut Db<'_>) -> CommandResult {
     let (key, words) = (db.key(1), &db.args[2..]);
     if write(db, key)?.is_none() {
@@ -102,7 +101,7 @@ pub fn xdel(db: &mut Db<'_>) -> CommandResult {
     Ok(Reply::Int(deleted as i64))
 }
 
-/// `XSETID key last-id [ENTRIESADDED entries-added MAXDELETEDID max-deleted-id]`
+/// Implements `XSETID key last-id [ENTRIESADDED entries-added MAXDELETEDID max-deleted-id]`.
 pub fn xsetid(db: &mut Db<'_>) -> CommandResult {
     let (key, last_id) = (db.key(1), id(db.word(2), 0)?);
     let (mut added, mut last_deleted) = (None, None);

@@ -1,4 +1,4 @@
-//! XPENDING: what readers have not acknowledged.
+//! XPENDING, which lists entries that were delivered but not acknowledged.
 
 use crate::commands::error::{CommandResult, integer};
 use crate::commands::stream::group::no_key_or_group;
@@ -8,7 +8,7 @@ use crate::keys::stream::StreamId;
 use crate::keys::stream_group::StreamGroup;
 use crate::resp3::Reply;
 
-/// Which of them are wanted.
+/// The filter of the extended form of XPENDING.
 struct PendingQuestion<'a> {
     least_idle: i64,
     from: StreamId,
@@ -18,7 +18,7 @@ struct PendingQuestion<'a> {
 }
 
 impl PendingQuestion<'_> {
-    /// Reads `[[IDLE min-idle-time] start end count [consumer]]`.
+    /// Parses `[[IDLE min-idle-time] start end count [consumer]]`.
     fn parse(words: &[Vec<u8>]) -> Result<Option<PendingQuestion<'_>>, CommandError> {
         let (least_idle, words) = match words {
             [] => return Ok(None),
@@ -38,7 +38,8 @@ impl PendingQuestion<'_> {
     }
 }
 
-/// The number of items, the first and the last, and how many each reader has.
+/// Builds the summary reply: the pending count, the lowest and highest ID, and the count per
+/// consumer.
 fn summary(group: &StreamGroup) -> Reply {
     let (Some(first), Some(last)) = (group.pending.keys().next(), group.pending.keys().next_back())
     else {
@@ -56,7 +57,7 @@ fn summary(group: &StreamGroup) -> Reply {
     ])
 }
 
-/// `XPENDING key group [[IDLE min-idle-time] start end count [consumer]]`
+/// Implements `XPENDING key group [[IDLE min-idle-time] start end count [consumer]]`.
 pub fn xpending(db: &mut Db<'_>) -> CommandResult {
     let question = PendingQuestion::parse(&db.args[3..])?;
     let (key, name, now) = (db.key(1), db.word(2), db.now);

@@ -1,4 +1,4 @@
-//! XREAD and XREADGROUP: reading what is new.
+//! XREAD and XREADGROUP.
 
 use crate::commands::blocking::{
     BlockingOutcome, BlockingResult, GroupReader, KeyWait, Reading, deadline_in_millis,
@@ -19,13 +19,13 @@ const PLUS_IS_LAST_ENTRY: Since = Since::redis(7, 4);
 /// `+` stands for the last ID, even if that entry was deleted.
 const PLUS_IS_LAST_ID: Since = Since::VALKEY;
 
-/// What XREAD or XREADGROUP was asked.
+/// The parsed arguments of XREAD or XREADGROUP.
 struct StreamRead {
     blocks: bool,
     reading: Reading,
 }
 
-/// `XREAD [COUNT count] [BLOCK milliseconds] STREAMS key [key …] id [id …]`
+/// Implements `XREAD [COUNT count] [BLOCK milliseconds] STREAMS key [key …] id [id …]`.
 pub fn xread(db: &mut Db<'_>) -> BlockingResult {
     let StreamRead { blocks, reading } = question(db)?;
     let mut found = Vec::new();
@@ -37,7 +37,7 @@ pub fn xread(db: &mut Db<'_>) -> BlockingResult {
     Ok(reply_or_block(db, found, blocks.then_some(reading)))
 }
 
-/// `XREADGROUP GROUP group consumer [COUNT count] [BLOCK milliseconds] [NOACK] STREAMS key [key …] id [id …]`
+/// Syntax: `XREADGROUP GROUP group consumer [COUNT count] [BLOCK milliseconds] [NOACK] STREAMS key [key …] id [id …]`.
 pub fn xreadgroup(db: &mut Db<'_>) -> BlockingResult {
     let StreamRead { blocks, reading } = question(db)?;
     let (now, release) = (db.now, db.release);
@@ -124,7 +124,7 @@ fn unbalanced(db: &Db<'_>) -> CommandError {
     ))
 }
 
-/// The id behind which a reader begins; the greatest of all stands for what no reader of its group has.
+/// Resolves the ID to read after. `>` is represented as `StreamId::MAX`.
 fn start(
     db: &mut Db<'_>,
     key: &[u8],
@@ -192,7 +192,7 @@ fn of_stream(stream: &Stream, key: &[u8], reading: &Reading, at: usize) -> Optio
     (!items.is_empty()).then(|| of_key(key, items))
 }
 
-/// What a client of a group asks of one of its streams.
+/// Builds the consumer group read for the stream at index `at`.
 fn of_group<'r>(
     reading: &'r Reading,
     at: usize,

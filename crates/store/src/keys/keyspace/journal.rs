@@ -1,25 +1,26 @@
-//! How keys were before they were changed since the append-only file was last synced.
+//! An undo log of the changes since the last AOF fsync, used to simulate losing unsynced writes.
 //!
-//! Only a key's first change since then is noted, so a journal is never larger than what was changed.
+//! Only the first change to each key is recorded, so the log never has more entries than there are
+//! changed keys.
 
 use std::collections::BTreeMap;
 
 use crate::keys::footprint::{Footprint, MemoryTally};
 use crate::keys::keyspace::{Keyspace, StoredValue};
 
-/// The keys that were changed, and how each was before: `None` if it was not there. Without a journal
-/// nothing is noted.
+/// The previous value of each changed key, or `None` for a key that did not exist. Nothing is
+/// recorded until the journal is started.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Journal {
     noted: Option<BTreeMap<Vec<u8>, Option<StoredValue>>>,
-    /// Whether a key was changed since that was last asked for.
+    /// True if a key has changed since the last call to `take_touched`.
     touched: bool,
-    /// How often all keys had been deleted at once when it began.
+    /// The flush count when the journal was started.
     flushes: u32,
 }
 
 impl Journal {
-    /// Whether changes are noted, and that of this key is not yet.
+    /// Returns true if the journal is active and has no entry for `key` yet.
     #[inline]
     pub(super) fn lacks(&mut self, key: &[u8]) -> bool {
         let Some(noted) = &self.noted else { return false };
@@ -27,7 +28,7 @@ impl Journal {
         !noted.contains_key(key)
     }
 
-    /// Notes how a key is before it is changed.
+    /// Records a key's previous value, unless it already has an entry.
     #[inline]
     pub(super) fn note(&mut self, key: &[u8], before: Option<&StoredValue>) {
         let Some(noted) = &mut self.noted else { return };
@@ -39,18 +40,18 @@ impl Journal {
 }
 
 impl Keyspace {
-    /// Notes from now on how keys were before they were changed.
+    /// Starts a new, empty journal.
     pub fn begin_journal(&mut self) {
         self.journal =
             Journal { noted: Some(BTreeMap::new()), touched: false, flushes: self.flushes };
     }
 
-    /// Notes nothing any more.
+    /// Stops journalling and discards the entries.
     pub fn end_journal(&mut self) {
         self.journal = Journal::default();
     }
 
-    /// The keys alone, for a file or another process.
+    /// Returns a copy without the journal, for saving or for sending to another process.
     #[must_use]
     pub fn without_journal(&self) -> Keyspace {
         let mut keys = self.clone();
@@ -58,7 +59,6 @@ impl Keyspace {
         keys
     }
 
-    /// Whether changes are noted.
     pub fn has_journal(&self) -> bool {
         self.journal.noted.is_some()
     }
@@ -68,17 +68,17 @@ impl Keyspace {
         self.journal.noted.as_ref().is_some_and(|noted| noted.contains_key(key))
     }
 
-    /// Whether anything was changed that is noted.
+    /// Returns true if the journal has recorded any change.
     pub fn is_changed(&self) -> bool {
         self.journal.noted.as_ref().is_some_and(|noted| !noted.is_empty())
     }
 
-    /// Whether a key was given for changing since this was last asked.
+    /// Returns true if any key was accessed for writing since the last call.
     pub fn take_touched(&mut self) -> bool {
         std::mem::take(&mut self.journal.touched)
     }
 
-    /// The keys as they were when the journal began.
+    /// Undoes every change made since the journal was started.
     #[must_use]
     pub fn rolled_back(mut self) -> Keyspace {
         if self.has_journal() {

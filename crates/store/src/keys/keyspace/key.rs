@@ -1,15 +1,12 @@
-//! A key that knows its slot, so that the slot is computed once however often the key is looked up.
+//! A key paired with its hash slot, so that repeated lookups only compute the slot once.
 
 use std::ops::Deref;
 
 use crate::slot::Slot;
 
-/// The bytes of a key, and the slot that they are in.
 #[derive(Debug, Clone, Copy)]
 pub struct Key<'a> {
-    /// The bytes.
     pub bytes: &'a [u8],
-    /// The slot.
     pub slot: Slot,
 }
 

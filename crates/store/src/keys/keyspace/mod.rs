@@ -1,7 +1,7 @@
 //! The keys of a node, grouped by slot.
 //!
-//! Keys are kept in the order of (slot, bytes): CLUSTER GETKEYSINSLOT answers in that order in Redis,
-//! too; KEYS and SCAN, which answer in the random order of a hash table there, follow it here.
+//! Keys are ordered by slot and then by bytes, which matches CLUSTER GETKEYSINSLOT in Redis. KEYS
+//! and SCAN use the same order here, whereas Redis returns them in hash table order.
 
 mod journal;
 mod key;
@@ -25,54 +25,53 @@ use crate::time::Millis;
 pub use crate::keys::keyspace::key::Key;
 pub use crate::keys::value::Value;
 
-/// A key's value and its time to die.
+/// A key's value and expiry time.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct StoredValue {
-    /// The value.
     pub value: Value,
-    /// When it expires, on the wall clock.
+    /// The wall-clock time at which the key expires.
     pub expires: Option<Millis>,
-    /// Whether it is a string that was changed in place, which Redis then keeps as raw bytes.
+    /// True for a string that was modified in place, which Redis stores with the `raw` encoding.
     pub raw: bool,
 }
 
 impl StoredValue {
-    /// The name that OBJECT ENCODING gives it.
+    /// Returns the OBJECT ENCODING name in Redis 6.2.
     #[must_use]
     pub fn encoding(&self) -> &'static str {
         if self.raw { "raw" } else { self.value.encoding() }
     }
 
-    /// The name that it gives it in this release.
+    /// Returns the OBJECT ENCODING name in `release`.
     #[must_use]
     pub fn encoding_in(&self, release: Release) -> &'static str {
         if self.raw { "raw" } else { self.value.encoding_in(release) }
     }
 }
 
-/// All keys of database 0, the only one of a cluster node.
+/// The keys of database 0, which is the only database in cluster mode.
 #[derive(Debug, Clone, Default)]
 pub struct Keyspace {
     shelves: Shelves,
     len: usize,
     deadlines: BTreeSet<(Millis, Vec<u8>)>,
-    /// When fields of hashes may be due. A hash with such fields stands here with a time that is not later than the first of
-    /// theirs, and may stand here without any.
+    /// An index of hashes with field TTLs. Each is listed no later than its earliest field expiry,
+    /// and stale entries are allowed.
     field_deadlines: BTreeSet<(Millis, Vec<u8>)>,
-    /// The sum of all deadlines.
+    /// The sum of all key deadlines, for computing the average TTL.
     deadline_sum: i128,
-    /// When this copy was written to disk, in Unix seconds, if it is one.
+    /// For a snapshot, the time it was saved, in Unix seconds.
     pub saved_at: Option<i64>,
-    /// Where in which replication history this copy was made, if it is one and that is known.
+    /// For a snapshot, the replication ID and offset it was taken at, if known.
     pub position: Option<Position>,
-    /// The replication history in which this copy was made, if it is one. A node does not know it: no file tells it,
-    /// and [`Keyspace::position`] is left out of most. It is for observers.
+    /// For a snapshot, the replication ID it was taken under. Unlike [`Keyspace::position`], this
+    /// is always recorded, but it is only for observers because real files do not contain it.
     pub copied_in: Option<ReplicationId>,
-    /// How often all keys were deleted at once, which changes no history's name. For those, too.
+    /// The number of flushes, for observers only. A flush does not change the replication ID.
     pub flushes: u32,
-    /// What was changed since the append-only file was last synced.
+    /// The undo log of changes since the last AOF fsync.
     journal: Journal,
-    /// The functions that clients have loaded. They are no keys, but go wherever these go.
+    /// The loaded function libraries, which are saved and replicated along with the keys.
     pub libraries: Arc<Libraries>,
 }
 
@@ -88,32 +87,29 @@ impl PartialEq for Keyspace {
 impl Eq for Keyspace {}
 
 impl Keyspace {
-    /// How many keys there are.
     #[must_use]
     pub fn len(&self) -> usize {
         self.len
     }
 
-    /// Whether there are no keys.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.len == 0
     }
 
-    /// Looks a key up, expired or not.
+    /// Looks up a key without checking whether it has expired.
     #[must_use]
     pub fn get<'k>(&self, key: impl Into<Key<'k>>) -> Option<&StoredValue> {
         let key = key.into();
         self.shelves.slot(key.slot)?.get(&key)
     }
 
-    /// A key's entry, to be changed in place. Its time to die is changed by
-    /// [`Keyspace::set_expiry`] only.
+    /// Returns a key's entry for modification. Use [`Keyspace::set_expiry`] to change its TTL.
     pub fn entry_mut<'k>(&mut self, key: impl Into<Key<'k>>) -> Option<&mut StoredValue> {
         let key = key.into();
         let has_journal = self.has_journal();
         let keys = self.shelves.place_mut(key.slot)?.as_mut()?;
-        // What copies share is copied to be changed, and not for a key that is not there.
+        // Check that the key exists first, to avoid cloning a shared slot for nothing.
         if has_journal || Arc::strong_count(keys) > 1 {
             let before = keys.get(&key)?;
             if self.journal.lacks(&key) {
@@ -123,7 +119,7 @@ impl Keyspace {
         Arc::make_mut(keys).get_mut(&key)
     }
 
-    /// Notes how a key is before it is changed.
+    /// Records a key's current state in the journal before it is modified.
     fn note(&mut self, key: Key<'_>) {
         if self.journal.lacks(&key) {
             let before = self.get(key).cloned();
@@ -131,12 +127,11 @@ impl Keyspace {
         }
     }
 
-    /// A key's value, to be changed in place.
     pub fn value_mut<'k>(&mut self, key: impl Into<Key<'k>>) -> Option<&mut Value> {
         self.entry_mut(key).map(|entry| &mut entry.value)
     }
 
-    /// Gives a key a new value. A key that was there keeps its time to die.
+    /// Sets a key's value. An existing key keeps its TTL.
     pub fn insert<'k>(&mut self, key: impl Into<Key<'k>>, value: Value) {
         let key = key.into();
         self.note(key);
@@ -167,7 +162,7 @@ impl Keyspace {
         }
     }
 
-    /// Gives a key a string, into the memory of the string that was there.
+    /// Sets a key to a string, reusing the old string's allocation if possible.
     pub fn insert_string<'k>(&mut self, key: impl Into<Key<'k>>, string: &[u8]) {
         let key = key.into();
         match self.entry_mut(key) {
@@ -179,14 +174,15 @@ impl Keyspace {
         }
     }
 
-    /// A string was changed in place.
+    /// Marks a string as modified in place, which gives it the `raw` encoding.
     pub fn make_raw<'k>(&mut self, key: impl Into<Key<'k>>) {
         if let Some(entry) = self.entry_mut(key) {
             entry.raw = true;
         }
     }
 
-    /// The keys as a process has them that loads this copy: each value anew.
+    /// Returns the keyspace that results from loading this snapshot. Loading resets string
+    /// encodings.
     #[must_use]
     pub fn loaded(&self) -> Keyspace {
         let mut keys = self.replayed();
@@ -197,13 +193,14 @@ impl Keyspace {
         keys
     }
 
-    /// The keys as a process has them that makes all changes again of which this copy came.
+    /// Returns the keyspace that results from replaying the commands behind this snapshot.
+    /// Encodings are preserved.
     #[must_use]
     pub fn replayed(&self) -> Keyspace {
         Keyspace { saved_at: None, position: None, ..self.clone() }
     }
 
-    /// A copy of the keys of these slots.
+    /// Returns a copy that contains only the keys in `slots`.
     #[must_use]
     pub fn only(&self, slots: &SlotSet) -> Keyspace {
         let mut copy = self.replayed();
@@ -214,7 +211,7 @@ impl Keyspace {
         copy
     }
 
-    /// Takes over some keys of another copy, from this one on in its order, each value anew.
+    /// Loads `count` keys from a snapshot, starting at index `from`.
     pub fn load_part(&mut self, copy: &Keyspace, from: usize, count: usize) {
         for (key, entry) in copy.iter().skip(from).take(count) {
             self.insert(key, entry.value.clone());
@@ -222,7 +219,6 @@ impl Keyspace {
         }
     }
 
-    /// Deletes a key.
     pub fn remove<'k>(&mut self, key: impl Into<Key<'k>>) -> Option<StoredValue> {
         let key = key.into();
         self.shelves.slot(key.slot)?.get(&key)?;
@@ -240,7 +236,7 @@ impl Keyspace {
         Some(entry)
     }
 
-    /// Sets or takes away a key's time to die; returns the one it had.
+    /// Sets or clears a key's expiry time, and returns the previous one.
     pub fn set_expiry<'k>(
         &mut self,
         key: impl Into<Key<'k>>,
@@ -261,7 +257,7 @@ impl Keyspace {
         before
     }
 
-    /// Deletes all keys, not the functions; returns how many keys there were.
+    /// Deletes all keys but keeps the function libraries. Returns the number of keys deleted.
     pub fn clear(&mut self) -> usize {
         let before = self.len;
         let mut journal = std::mem::take(&mut self.journal);
@@ -272,17 +268,17 @@ impl Keyspace {
         before
     }
 
-    /// All keys in order.
+    /// Iterates over all keys in slot order.
     pub fn iter(&self) -> impl Iterator<Item = (&[u8], &StoredValue)> {
         self.shelves.occupied().flat_map(|(_, keys)| keys.iter())
     }
 
-    /// The slots that hold keys, ascending.
+    /// Iterates over the non-empty slots in ascending order.
     pub fn slots(&self) -> impl Iterator<Item = Slot> {
         self.shelves.occupied().map(|(slot, _)| slot)
     }
 
-    /// A field of a hash has got a time to die.
+    /// Adds a hash to the field expiry index. Call this after setting a field's TTL.
     pub fn note_field_deadline<'k>(&mut self, key: impl Into<Key<'k>>) {
         let key = key.into();
         let Some(StoredValue { value: Value::Hash(hash), .. }) = self.get(key) else { return };
@@ -291,14 +287,14 @@ impl Keyspace {
         }
     }
 
-    /// Whether fields of a hash may be due.
+    /// Returns true if any hash may have expired fields.
     #[inline]
     pub fn has_dead_fields(&self, now: Millis) -> bool {
         self.field_deadlines.first().is_some_and(|(first, _)| *first < now)
     }
 
-    /// The next hash of which fields may be due, and those that are. It is not told of again until that is
-    /// [noted](Keyspace::note_field_deadline).
+    /// Pops the next hash from the field expiry index and returns its expired fields. The caller
+    /// must [re-index](Keyspace::note_field_deadline) the hash afterwards.
     pub fn take_dead_fields(&mut self, now: Millis) -> Option<(Vec<u8>, Vec<Vec<u8>>)> {
         if !self.has_dead_fields(now) {
             return None;
@@ -314,7 +310,7 @@ impl Keyspace {
         Some((key, fields))
     }
 
-    /// How many hashes have fields with a time to die.
+    /// Returns the number of hashes that have a field with a TTL.
     pub fn hashes_with_deadlines(&self) -> usize {
         let keys: BTreeSet<&[u8]> =
             self.field_deadlines.iter().map(|(_, key)| key.as_slice()).collect();
@@ -325,13 +321,13 @@ impl Keyspace {
         keys.into_iter().filter(has_deadlines).count()
     }
 
-    /// How many keys have a time to die.
+    /// Returns the number of keys with a TTL.
     #[must_use]
     pub fn expiring(&self) -> usize {
         self.deadlines.len()
     }
 
-    /// The times to die and their keys, earliest first.
+    /// Iterates over the keys with a TTL, earliest deadline first.
     pub fn deadlines(&self) -> impl Iterator<Item = (Millis, &[u8])> {
         self.deadlines.iter().map(|(deadline, key)| (*deadline, key.as_slice()))
     }
@@ -341,25 +337,25 @@ impl Keyspace {
         self.deadline_sum -= i128::from(deadline.0);
     }
 
-    /// The mean of all times to die, if there are any.
+    /// Returns the mean expiry time, or `None` if no key has a TTL.
     #[must_use]
     pub fn mean_deadline(&self) -> Option<Millis> {
         let mean = self.deadline_sum.checked_div(self.deadlines.len() as i128)?;
         i64::try_from(mean).ok().map(Millis)
     }
 
-    /// The keys of a slot in byte order (§9.14).
+    /// Iterates over the keys of a slot in byte order (§9.14).
     pub fn keys_in_slot(&self, slot: Slot) -> impl Iterator<Item = &[u8]> {
         self.shelves.slot(slot).into_iter().flat_map(SlotKeys::iter).map(|(key, _)| key)
     }
 
-    /// How many keys a slot holds (§9.13).
+    /// Returns the number of keys in a slot (§9.13).
     #[must_use]
     pub fn count_in_slot(&self, slot: Slot) -> usize {
         self.shelves.slot(slot).map_or(0, SlotKeys::len)
     }
 
-    /// Deletes all keys of a slot (§5.8.6); returns how many they were.
+    /// Deletes all keys in a slot and returns their number (§5.8.6).
     pub fn delete_slot(&mut self, slot: Slot) -> usize {
         let Some(keys) = self.shelves.place_mut(slot).and_then(Option::take) else { return 0 };
         self.len -= keys.len();

@@ -1,18 +1,18 @@
-//! Where the keys of each slot stand.
+//! A sparse two-level table from slots to their keys.
 
 use std::sync::Arc;
 
 use crate::keys::keyspace::slot_keys::SlotKeys;
 use crate::slot::Slot;
 
-/// So many slots stand side by side.
+/// The number of slots per page.
 const SHELF: usize = 64;
 
-/// The keys of some slots that follow each other. Copies of a keyspace have what neither has changed
-/// in common.
+/// A page of consecutive slots. Each slot's keys are copy-on-write, so clones of a keyspace share
+/// unchanged slots.
 type Shelf = [Option<Arc<SlotKeys>>; SHELF];
 
-/// The keys of all slots, as far as there are any.
+/// The keys of every slot. Pages are allocated on first use.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Shelves(Vec<Option<Box<Shelf>>>);
 
@@ -29,7 +29,8 @@ impl Shelves {
         Some(&mut shelf[slot.index() % SHELF])
     }
 
-    /// The keys of a slot, to be added to: no longer those of copies.
+    /// Returns a slot's keys for modification, creating the slot or unsharing it from clones as
+    /// needed.
     pub(super) fn slot_or_new(&mut self, slot: Slot) -> &mut SlotKeys {
         let at = slot.index() / SHELF;
         if at >= self.0.len() {
@@ -39,7 +40,7 @@ impl Shelves {
         Arc::make_mut(shelf[slot.index() % SHELF].get_or_insert_default())
     }
 
-    /// The slots that hold keys, ascending, and their keys.
+    /// Iterates over the non-empty slots and their keys in ascending order.
     pub(super) fn occupied(&self) -> impl Iterator<Item = (Slot, &SlotKeys)> {
         let shelves = (0..).step_by(SHELF).zip(&self.0);
         shelves.filter_map(|(first, shelf)| Some((first, shelf.as_ref()?))).flat_map(
@@ -50,7 +51,7 @@ impl Shelves {
         )
     }
 
-    /// Every slot that holds keys, ascending, to be changed.
+    /// Iterates mutably over the keys of each non-empty slot.
     pub(super) fn occupied_mut(&mut self) -> impl Iterator<Item = &mut Arc<SlotKeys>> {
         self.0.iter_mut().flatten().flat_map(|shelf| shelf.iter_mut()).flatten()
     }

@@ -4,15 +4,15 @@ use std::collections::BTreeMap;
 
 use crate::keys::keyspace::StoredValue;
 
-/// So many keys are kept side by side. Most slots have one or two.
+/// The maximum number of keys kept in a sorted `Vec`. Most slots only have one or two.
 const FEW: usize = 32;
 
 type KeyBytes = Box<[u8]>;
 
-/// The keys of one slot. What once had many stays as it is.
+/// The keys of one slot. A slot that has grown into a `BTreeMap` is never converted back.
 #[derive(Debug, Clone)]
 pub(super) enum SlotKeys {
-    /// Sorted.
+    /// Sorted by key.
     Few(Vec<(KeyBytes, StoredValue)>),
     Many(BTreeMap<KeyBytes, StoredValue>),
 }
@@ -23,7 +23,7 @@ impl Default for SlotKeys {
     }
 }
 
-/// Where a key is, or where it belongs.
+/// Binary-searches for `key`, with a fast path for a slot with a single key.
 #[inline]
 fn place(keys: &[(KeyBytes, StoredValue)], key: &[u8]) -> Result<usize, usize> {
     match keys {
@@ -56,7 +56,7 @@ impl SlotKeys {
         }
     }
 
-    /// Puts a key in that is not there.
+    /// Inserts a key that must not exist yet.
     pub(super) fn insert(&mut self, key: &[u8], entry: StoredValue) {
         if let SlotKeys::Few(keys) = self
             && keys.len() == FEW

@@ -1,4 +1,4 @@
-//! A whole RDB file: what stands before the keys, the keys, and the checksum behind them.
+//! Serialisation of a complete RDB file.
 
 use super::library::write_libraries;
 use super::write::{length, string, value};
@@ -7,7 +7,7 @@ use crate::keys::dump::MEMORY_WHEN_CREATED;
 use crate::keys::keyspace::Keyspace;
 use crate::rules::Version;
 
-/// What stands before each part of a file.
+/// RDB opcodes.
 mod mark {
     pub(super) const FACT: u8 = 0xfa;
     pub(super) const SIZES: u8 = 0xfb;
@@ -16,7 +16,7 @@ mod mark {
     pub(super) const END: u8 = 0xff;
 }
 
-/// The file of these keys.
+/// Serialises the keyspace as an RDB file.
 #[must_use]
 pub fn file(keys: &Keyspace) -> Vec<u8> {
     let mut out = format!("REDIS{VERSION:04}").into_bytes();

@@ -1,8 +1,7 @@
-//! Intsets: sorted integers, all as wide as the widest needs.
+//! The intset encoding: a sorted array of integers, all stored at the width of the largest.
 
 use std::collections::BTreeSet;
 
-/// Writes a set of integers.
 pub(super) fn write(integers: &BTreeSet<i64>) -> Vec<u8> {
     let fits = |low: i64, high: i64| integers.iter().all(|it| (low..=high).contains(it));
     let width: u32 = if fits(i16::MIN.into(), i16::MAX.into()) {
@@ -21,7 +20,6 @@ pub(super) fn write(integers: &BTreeSet<i64>) -> Vec<u8> {
     out
 }
 
-/// Reads a set of integers.
 pub(super) fn read(bytes: &[u8]) -> Option<BTreeSet<i64>> {
     let (head, content) = bytes.split_at_checked(8)?;
     let word = |at: usize| head[at..at + 4].try_into().map(u32::from_le_bytes).ok();

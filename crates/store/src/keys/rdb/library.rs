@@ -1,12 +1,13 @@
-//! Libraries of functions, as FUNCTION DUMP writes them and FUNCTION RESTORE reads them: their texts, one behind the other.
+//! The payload format of FUNCTION DUMP and FUNCTION RESTORE, which is a sequence of library
+//! sources.
 
 use super::write::string;
 use super::{CHECKSUM, Unreadable, decode};
 
-/// What stands before the text of a library.
+/// The opcode that precedes each library.
 const LIBRARY: u8 = 0xf5;
 
-/// These texts with a footer, in this version of the format.
+/// Serialises library sources as a payload with the given RDB version.
 #[must_use]
 pub fn dump_libraries<'a>(codes: impl Iterator<Item = &'a [u8]>, version: u16) -> Vec<u8> {
     let mut bytes = Vec::new();
@@ -17,7 +18,7 @@ pub fn dump_libraries<'a>(codes: impl Iterator<Item = &'a [u8]>, version: u16) -
     bytes
 }
 
-/// Writes texts as they stand in a file, too.
+/// Writes library sources in the format shared by payloads and RDB files.
 pub(super) fn write_libraries<'a>(codes: impl Iterator<Item = &'a [u8]>, out: &mut Vec<u8>) {
     for code in codes {
         out.push(LIBRARY);
@@ -25,15 +26,16 @@ pub(super) fn write_libraries<'a>(codes: impl Iterator<Item = &'a [u8]>, out: &m
     }
 }
 
-/// The texts in what FUNCTION DUMP has written, in this version of the format or an older one.
+/// Extracts the library sources from a FUNCTION DUMP payload.
 ///
 /// # Errors
-/// If it comes from a newer version, was damaged, or holds something else.
+/// Fails if the payload is newer than `version`, is corrupt or contains anything other than
+/// libraries.
 pub fn restore_libraries(bytes: &[u8], version: u16) -> Result<Vec<Vec<u8>>, Unreadable> {
     restore_libraries_within(bytes, version, u64::MAX).unwrap_or(Err(Unreadable::Value))
 }
 
-/// Like [`restore_libraries`], but returns `None` as soon as the texts turn out to need more than `limit` bytes.
+/// Like [`restore_libraries`], but returns `None` as soon as the sources exceed `limit` bytes.
 pub fn restore_libraries_within(
     bytes: &[u8],
     version: u16,
@@ -58,7 +60,7 @@ mod tests {
         let codes = [b"#!lua name=a\n".repeat(20), b"#!lua name=b\n".to_vec(), b"12".to_vec()];
         let bytes = dump_libraries(codes.iter().map(Vec::as_slice), 10);
         assert_eq!(restore_libraries(&bytes, 11), Ok(codes.to_vec()));
-        assert_eq!(restore_libraries(&bytes, 9), Err(Unreadable::Footer), "it is newer");
+        assert_eq!(restore_libraries(&bytes, 9), Err(Unreadable::Footer), "the payload version is too new");
         assert_eq!(restore_libraries(&bytes[1..], 11), Err(Unreadable::Footer));
         assert_eq!(restore_libraries(&dump_libraries([].into_iter(), 10), 10), Ok(Vec::new()));
     }

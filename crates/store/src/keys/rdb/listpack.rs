@@ -1,10 +1,10 @@
-//! Listpacks: what streams are made of.
+//! The listpack encoding, used here for stream nodes.
 
-/// Bytes before the elements: the size of all, and how many elements there are.
+/// The header holds the total size and the element count.
 const HEADER_BYTES: usize = 6;
 const END: u8 = 0xff;
 
-/// A listpack that is being written.
+/// An incremental listpack encoder.
 #[derive(Debug, Default)]
 pub(super) struct ListpackWriter {
     body: Vec<u8>,
@@ -12,12 +12,12 @@ pub(super) struct ListpackWriter {
 }
 
 impl ListpackWriter {
-    /// How many bytes it will have.
+    /// Returns the size of the finished listpack in bytes.
     pub(super) fn bytes(&self) -> usize {
         HEADER_BYTES + self.body.len() + 1
     }
 
-    /// Adds a number.
+    /// Appends an integer in its smallest encoding.
     pub(super) fn number(&mut self, number: i64) {
         let start = self.body.len();
         match number {
@@ -39,7 +39,7 @@ impl ListpackWriter {
         self.body.extend(bytes);
     }
 
-    /// Adds a string, or the number that it spells.
+    /// Appends a string, encoding it as an integer if possible.
     pub(super) fn word(&mut self, word: &[u8]) {
         if let Some(number) = crate::text::number::parse(word) {
             return self.number(number);
@@ -54,7 +54,7 @@ impl ListpackWriter {
         self.end_element(start);
     }
 
-    /// Behind an element stands how long it is, to be read backwards.
+    /// Appends the back-length, which allows the listpack to be traversed in reverse.
     fn end_element(&mut self, start: usize) {
         let len = self.body.len() - start;
         let groups = back_len_bytes(len);
@@ -84,7 +84,7 @@ fn back_len_bytes(len: usize) -> usize {
     }
 }
 
-/// The elements of a listpack.
+/// Decodes a listpack. Returns `None` if it is malformed.
 pub(super) fn read(bytes: &[u8]) -> Option<Vec<Vec<u8>>> {
     let size = u32::from_le_bytes(bytes.get(..4)?.try_into().ok()?) as usize;
     if size != bytes.len() || bytes.last() != Some(&END) || size <= HEADER_BYTES {
@@ -100,7 +100,7 @@ pub(super) fn read(bytes: &[u8]) -> Option<Vec<Vec<u8>>> {
     Some(elements)
 }
 
-/// The first element, and how many bytes it has.
+/// Decodes the first element and returns it with its encoded size.
 fn element(bytes: &[u8]) -> Option<(Vec<u8>, usize)> {
     let first = bytes[0];
     let integer =

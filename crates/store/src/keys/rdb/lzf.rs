@@ -1,9 +1,9 @@
-//! Unpacking LZF, which real nodes use for strings of more than 20 bytes.
+//! LZF decompression. Redis compresses RDB strings longer than 20 bytes with LZF.
 
 /// A back reference of three bytes expands to at most 264.
 pub(super) const RATIO_MAX: usize = 88;
 
-/// Unpacks to exactly `length` bytes.
+/// Decompresses `packed`. Returns `None` unless the output is exactly `length` bytes.
 pub(super) fn unpack(packed: &[u8], length: usize) -> Option<Vec<u8>> {
     let mut out = Vec::new();
     let mut rest = packed.iter().copied();
@@ -17,7 +17,7 @@ pub(super) fn unpack(packed: &[u8], length: usize) -> Option<Vec<u8>> {
             let count = if short == 7 { short + usize::from(rest.next()?) } else { short } + 2;
             let back = usize::from(control & 0x1f) << 8 | usize::from(rest.next()?);
             let from = out.len().checked_sub(back + 1)?;
-            // The copy may reach into what it writes.
+            // Copy byte by byte, because the source may overlap the output.
             for at in from..from + count {
                 out.push(*out.get(at)?);
             }

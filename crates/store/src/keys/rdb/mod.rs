@@ -1,7 +1,7 @@
-//! Values as DUMP writes them and RESTORE reads them, and whole files: the RDB format, version 9.
+//! RDB version 9 serialisation, for DUMP, RESTORE and whole files.
 //!
-//! What is written is what a real 6.2 node writes with `rdbcompression no`; what is read may be
-//! compressed. Only the types that a virtual node knows can be read.
+//! The output matches Redis 6.2 with `rdbcompression no`, and the reader also accepts compressed
+//! input. Only the modelled types can be read.
 
 mod file;
 mod intset;
@@ -23,14 +23,14 @@ pub use library::{dump_libraries, restore_libraries};
 pub(crate) use stream::{item_bytes, node_bytes};
 pub use write::{length_bytes, string_bytes, value as encode_value, value_bytes};
 
-/// The RDB version of 6.2.
+/// The RDB version of Redis 6.2.
 const VERSION: u16 = 9;
-/// Version and checksum behind a dumped value.
+/// The size of the version and checksum that end a DUMP payload.
 const FOOTER_BYTES: usize = 10;
 
 static CHECKSUM: Crc<u64> = Crc::<u64>::new(&CRC_64_REDIS);
 
-/// The numbers of the types of values.
+/// RDB value type codes.
 mod kind {
     pub(super) const STRING: u8 = 0;
     pub(super) const LIST: u8 = 1;
@@ -44,20 +44,20 @@ mod kind {
     pub(super) const HASH_ZIPLIST: u8 = 13;
     pub(super) const LIST_QUICKLIST: u8 = 14;
     pub(super) const STREAM_LISTPACKS: u8 = 15;
-    /// Since Redis 7.4.
+    /// Added in Redis 7.4.
     pub(super) const HASH_WITH_DEADLINES: u8 = 24;
 }
 
-/// Why something cannot be restored.
+/// The reason a payload cannot be restored.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Unreadable {
-    /// It comes from a newer version, or was damaged.
+    /// The RDB version is too new or the checksum is wrong.
     Footer,
-    /// It is not a value that a node knows.
+    /// The value is malformed or has an unsupported type.
     Value,
 }
 
-/// A value with its footer, as DUMP answers.
+/// Serialises a value as a DUMP payload.
 #[must_use]
 pub fn dump(value: &Value) -> Vec<u8> {
     let mut bytes = encode_value(value);
@@ -67,10 +67,10 @@ pub fn dump(value: &Value) -> Vec<u8> {
     bytes
 }
 
-/// Reads what DUMP has written.
+/// Deserialises a DUMP payload.
 ///
 /// # Errors
-/// If it comes from a newer version, was damaged, or holds something unknown.
+/// Fails if the version is too new, the checksum is wrong or the value is malformed.
 pub fn restore(bytes: &[u8]) -> Result<Value, Unreadable> {
     restore_within(bytes, u64::MAX).unwrap_or(Err(Unreadable::Value))
 }
@@ -95,7 +95,8 @@ fn decode<T>(
     (!reader.is_over_limit()).then_some(decoded)
 }
 
-/// What stands before a good footer of this version of the format or an older one.
+/// Verifies the checksum and that the version is at most `newest`, and returns the payload without
+/// its footer.
 fn split_footer(bytes: &[u8], newest: u16) -> Result<&[u8], Unreadable> {
     let body = bytes.len().checked_sub(FOOTER_BYTES).ok_or(Unreadable::Footer)?;
     let (body, footer) = bytes.split_at(body);
@@ -108,7 +109,7 @@ fn split_footer(bytes: &[u8], newest: u16) -> Result<&[u8], Unreadable> {
     Ok(body)
 }
 
-/// A signed number of one to eight bytes, lowest first.
+/// Decodes a little-endian signed integer of one to eight bytes.
 fn signed(bytes: &[u8]) -> i64 {
     let sign = if bytes.last().is_some_and(|last| last & 0x80 != 0) { 0xff } else { 0 };
     let mut wide = [sign; 8];
@@ -196,7 +197,7 @@ mod tests {
         ]
     }
 
-    /// A group, of which one reader has all items and another one none.
+    /// Adds a group with two consumers, one of which has every entry pending.
     fn add_group(stream: &mut Stream) {
         let mut group = StreamGroup { last_id: stream.last_id, ..StreamGroup::default() };
         for consumer in [b"busy", b"idle"] {
@@ -233,7 +234,7 @@ mod tests {
         stream.add(StreamId { ms: 1, seq: 2 }, vec![b"field".to_vec(), b"value".to_vec()]);
         add_group(&mut stream);
         let Ok(Value::Stream(read)) = restore(&dump(&Value::Stream(stream.clone()))) else {
-            panic!("a stream");
+            panic!("expected a stream");
         };
         let (before, after) = (&stream.groups[&b"group"[..]], &read.groups[&b"group"[..]]);
         assert_eq!(before.pending, after.pending);
@@ -268,7 +269,7 @@ mod tests {
 
         #[test]
         fn nonsense_is_refused_not_believed(body in prop::collection::vec(any::<u8>(), 0..60)) {
-            // Whatever comes out: reading it must not panic.
+            // The result does not matter, as long as reading does not panic.
             let _ = read::value(&mut read::RdbReader::new(&body, u64::MAX));
         }
     }

@@ -1,4 +1,4 @@
-//! Reading values. Nothing that is read is trusted: what makes no sense is no value.
+//! RDB value decoding. The input is untrusted, and anything malformed yields `None`.
 
 use crate::keys::footprint::{ELEMENT_BYTES, Footprint};
 use crate::keys::keyspace::Value;
@@ -8,7 +8,7 @@ use crate::keys::value::{Hash, Set};
 use crate::text::float;
 use crate::time::Millis;
 
-/// A value with its type, without a footer.
+/// Reads a type byte followed by a value.
 pub(super) fn value(reader: &mut RdbReader<'_>) -> Option<Value> {
     let [kind] = reader.array()?;
     match kind {
@@ -55,7 +55,7 @@ fn list(elements: Vec<Vec<u8>>) -> Option<Value> {
     (!elements.is_empty()).then(|| Value::List(elements.into()))
 }
 
-/// A set. What fits into an intset becomes one, however it was written.
+/// Builds a set, using the intset encoding if it fits, regardless of how it was stored.
 fn set(members: Vec<Vec<u8>>) -> Option<Value> {
     let count = members.len();
     let mut set = Set::default();
@@ -65,7 +65,7 @@ fn set(members: Vec<Vec<u8>>) -> Option<Value> {
     (count > 0 && set.len() == count).then_some(Value::Set(set))
 }
 
-/// A sorted set. One that fits into a ziplist becomes one, however it was written.
+/// Builds a sorted set, using the ziplist encoding if it fits, regardless of how it was stored.
 fn sorted_set(members: Vec<(Vec<u8>, f64)>) -> Option<Value> {
     let mut set = SortedSet::default();
     let are_good = members
@@ -74,7 +74,7 @@ fn sorted_set(members: Vec<(Vec<u8>, f64)>) -> Option<Value> {
     (are_good && !set.is_empty()).then_some(Value::SortedSet(set))
 }
 
-/// A hash with fields that die before it does.
+/// Reads a hash with field TTLs.
 fn hash_with_deadlines(reader: &mut RdbReader<'_>) -> Option<Value> {
     let first = i64::from_le_bytes(reader.array()?);
     let mut hash = Hash::default();
@@ -91,7 +91,7 @@ fn hash_with_deadlines(reader: &mut RdbReader<'_>) -> Option<Value> {
     (!hash.fields.is_empty()).then_some(Value::Hash(hash))
 }
 
-/// A hash. What fits into a ziplist becomes one, however it was written.
+/// Builds a hash, using the ziplist encoding if it fits, regardless of how it was stored.
 fn hash(words: &[Vec<u8>]) -> Option<Value> {
     let mut hash = Hash::default();
     for pair in words.chunks(2) {
@@ -103,17 +103,17 @@ fn hash(words: &[Vec<u8>]) -> Option<Value> {
     (!hash.fields.is_empty()).then_some(Value::Hash(hash))
 }
 
-/// What a length stands for.
+/// A decoded RDB length prefix.
 enum Length {
-    /// So many of what follows.
+    /// An ordinary length or count.
     Plain(usize),
-    /// A string in a special encoding.
+    /// A marker for an integer-encoded or compressed string.
     Special(u8),
 }
 
 pub(super) struct RdbReader<'a> {
     rest: &'a [u8],
-    /// The memory that is left for the decoded data. `None` once it is exceeded.
+    /// The remaining memory budget for decoded data, or `None` once it is exceeded.
     room: Option<u64>,
 }
 
@@ -132,7 +132,8 @@ impl<'a> RdbReader<'a> {
         self.room.map(drop)
     }
 
-    /// Reads a ziplist, listpack or intset, and checks that it can be expanded: an element may take only two bytes.
+    /// Reads a ziplist, listpack or intset, and checks that its worst-case expansion (one element
+    /// per two bytes) fits the budget.
     pub(super) fn packed(&mut self) -> Option<Vec<u8>> {
         let room = self.room;
         let packed = self.string()?;
@@ -192,7 +193,8 @@ impl<'a> RdbReader<'a> {
             Length::Special(3) => {
                 let (packed, length) = (self.plain_length()?, self.plain_length()?);
                 let packed = self.take(packed)?;
-                // A larger length is corrupt rather than too large.
+                // LZF cannot expand this much, so treat the payload as corrupt rather than over
+                // budget.
                 (length <= packed.len().saturating_mul(lzf::RATIO_MAX)).then_some(())?;
                 self.allocate(length as u64)?;
                 return lzf::unpack(packed, length);
@@ -206,7 +208,8 @@ impl<'a> RdbReader<'a> {
         self.array().map(f64::from_le_bytes)
     }
 
-    /// A score as old servers wrote it: text behind its length, and three lengths for what has no digits.
+    /// Reads a score in the old text format, where the lengths 253, 254 and 255 mean NaN, `inf` and
+    /// `-inf`.
     fn text_score(&mut self) -> Option<f64> {
         match self.array()? {
             [253] => None,
@@ -216,7 +219,7 @@ impl<'a> RdbReader<'a> {
         }
     }
 
-    /// A counted sequence of groups of strings.
+    /// Reads a count, followed by that many groups of `group` strings.
     fn strings(&mut self, group: usize) -> Option<Vec<Vec<u8>>> {
         let count = self.plain_length()?.checked_mul(group)?;
         (0..count).map(|_| self.string()).collect()

@@ -1,5 +1,5 @@
-//! Streams in RDB: items in listpacks, each of which tells ids and fields once and for the items only
-//! what is different.
+//! The RDB encoding of streams. Each listpack starts with a master entry, and the other entries are
+//! stored as deltas from its ID and field names.
 
 use super::read::RdbReader;
 use super::write::{length, string};
@@ -17,7 +17,7 @@ fn fields(item: &Item) -> impl Iterator<Item = &Vec<u8>> {
     item.words.iter().step_by(2)
 }
 
-/// How many bytes an item adds to a node that began with `master`.
+/// Returns the encoded size of an entry in a node with the given master entry.
 pub(crate) fn item_bytes(master: &Item, item: &Item) -> usize {
     let mut alone = listpack::ListpackWriter::default();
     let empty = alone.bytes();
@@ -25,7 +25,7 @@ pub(crate) fn item_bytes(master: &Item, item: &Item) -> usize {
     alone.bytes() - empty
 }
 
-/// How many bytes a node has that this item is alone in.
+/// Returns the size of a new node that contains only `item`.
 pub(crate) fn node_bytes(item: &Item) -> usize {
     written(item, std::iter::once(item), 1).bytes()
 }
@@ -61,7 +61,7 @@ fn write_item(out: &mut listpack::ListpackWriter, master: &Item, item: &Item) {
     }
 }
 
-/// Writes a stream without its type.
+/// Writes a stream, without the type byte.
 pub(super) fn write(out: &mut Vec<u8>, stream: &Stream) {
     let nodes = stream.nodes();
     length(out, nodes.len());
@@ -95,7 +95,6 @@ fn write_group(out: &mut Vec<u8>, name: &[u8], group: &StreamGroup) {
     }
 }
 
-/// Reads a stream.
 pub(super) fn read(reader: &mut RdbReader<'_>) -> Option<Stream> {
     let mut stream = Stream::default();
     for _ in 0..reader.plain_length()? {
@@ -150,11 +149,11 @@ fn read_group(reader: &mut RdbReader<'_>) -> Option<StreamGroup> {
             group.deliver(id, PendingItem { consumer: name.clone(), delivered, deliveries });
         }
     }
-    // Each item waits for one reader.
+    // Every pending entry must belong to a consumer.
     (group.pending.len() == times.len()).then_some(group)
 }
 
-/// Reads the items of a node, and how many there were before some were deleted.
+/// Reads a node's live entries, and returns them with the entry count including deleted ones.
 fn read_node(reader: &mut RdbReader<'_>, key: &[u8], bytes: &[u8]) -> Option<(Vec<Item>, usize)> {
     let master = StreamId::of_bytes(key)?;
     let mut elements = listpack::read(bytes)?.into_iter();
@@ -203,7 +202,7 @@ fn words(elements: &mut impl Iterator<Item = Vec<u8>>, count: usize) -> Option<V
 mod tests {
     use super::*;
 
-    /// A stream of so many items with one value each.
+    /// Returns a stream of `count` entries with one field each.
     fn stream(count: u64, value: &[u8]) -> Stream {
         let mut stream = Stream::default();
         for seq in 1..=count {

@@ -1,4 +1,4 @@
-//! Writing values.
+//! RDB value encoding and size computation.
 
 use crate::keys::keyspace::Value;
 use crate::keys::rdb::{intset, kind, stream, ziplist};
@@ -6,10 +6,10 @@ use crate::keys::sorted_set::SortedSet;
 use crate::keys::value::{Hash, Set};
 use crate::text::{float, number};
 
-/// A node of a quicklist is a ziplist of at most this many bytes (`list-max-ziplist-size -2`).
+/// The maximum size of a quicklist node (`list-max-ziplist-size -2`).
 const QUICKLIST_NODE_BYTES: usize = 8_192;
 
-/// A value with its type, without a footer.
+/// Encodes a value with its type byte, but without a DUMP footer.
 #[must_use]
 pub fn value(value: &Value) -> Vec<u8> {
     let mut out = Vec::new();
@@ -53,7 +53,8 @@ fn write_set(out: &mut Vec<u8>, set: &Set) {
     }
 }
 
-/// Large ones are written from their end, so that each member goes to the front when they are read.
+/// Writes a sorted set. Like Redis, this writes a skiplist in reverse so that loading always
+/// inserts at the head.
 fn write_sorted_set(out: &mut Vec<u8>, set: &SortedSet) {
     if set.is_large {
         out.push(kind::SORTED_SET);
@@ -77,7 +78,7 @@ fn write_hash(out: &mut Vec<u8>, hash: &Hash) {
         out.extend(first.0.to_le_bytes());
         length(out, hash.fields.len());
         for (field, value) in &hash.fields {
-            // How much later than the first one it dies, and one more; 0 if it does not.
+            // The TTL is stored relative to the earliest one, plus 1. Zero means no TTL.
             let later = hash.deadline(field).map_or(0, |deadline| (deadline - first).0 + 1);
             length(out, usize::try_from(later).unwrap_or_default());
             string(out, field);
@@ -93,7 +94,7 @@ fn write_hash(out: &mut Vec<u8>, hash: &Hash) {
     }
 }
 
-/// The nodes of a list that was filled from its head.
+/// Splits a list into ziplist nodes, filling them from the head.
 fn quicklist<'a>(elements: impl Iterator<Item = &'a Vec<u8>>) -> Vec<Vec<u8>> {
     let mut nodes: Vec<Vec<&Vec<u8>>> = Vec::new();
     let mut room = Room::default();
@@ -107,7 +108,7 @@ fn quicklist<'a>(elements: impl Iterator<Item = &'a Vec<u8>>) -> Vec<Vec<u8>> {
     nodes.into_iter().map(ziplist::write).collect()
 }
 
-/// How many bytes the nodes of a list take, each with its length, and their number.
+/// Returns the encoded size of a quicklist without building it.
 fn quicklist_bytes<'a>(elements: impl Iterator<Item = &'a Vec<u8>>) -> u64 {
     let (mut room, mut full, mut count) = (Room::default(), 0, 0);
     let (mut size, mut previous) = (0, 0);
@@ -125,14 +126,15 @@ fn quicklist_bytes<'a>(elements: impl Iterator<Item = &'a Vec<u8>>) -> u64 {
     length_bytes(count) + full + if count > 0 { bytes(size) } else { 0 }
 }
 
-/// How full a node of a quicklist is, as it is reckoned when elements come.
+/// The estimated size of the quicklist node being filled.
 #[derive(Default)]
 struct Room {
     used: Option<usize>,
 }
 
 impl Room {
-    /// Puts an element into the node, or into the next one if there is no more room. Says whether there was.
+    /// Adds an element. Returns true if it fits in the current node, or false if it starts a new
+    /// one.
     fn takes(&mut self, content: usize) -> bool {
         let more = content + ziplist::link_bytes(content);
         let fits = self.used.is_some_and(|used| used + more <= QUICKLIST_NODE_BYTES);
@@ -142,7 +144,7 @@ impl Room {
     }
 }
 
-/// How many bytes [`value`] takes.
+/// Returns the size of the output of [`value`].
 #[must_use]
 pub fn value_bytes(value: &Value) -> u64 {
     match value {
@@ -152,7 +154,7 @@ pub fn value_bytes(value: &Value) -> u64 {
     }
 }
 
-/// How many bytes a length takes.
+/// Returns the encoded size of a length prefix.
 #[must_use]
 pub const fn length_bytes(length: usize) -> u64 {
     match length {
@@ -163,7 +165,7 @@ pub const fn length_bytes(length: usize) -> u64 {
     }
 }
 
-/// How many bytes a string takes.
+/// Returns the encoded size of a string.
 #[must_use]
 pub fn string_bytes(bytes: &[u8]) -> u64 {
     match number::parse(bytes) {
@@ -174,7 +176,7 @@ pub fn string_bytes(bytes: &[u8]) -> u64 {
     }
 }
 
-/// A length, in as few bytes as it needs.
+/// Writes a length prefix in its shortest form.
 pub(super) fn length(out: &mut Vec<u8>, length: usize) {
     match length {
         0..0x40 => out.push(length as u8),
@@ -190,7 +192,7 @@ pub(super) fn length(out: &mut Vec<u8>, length: usize) {
     }
 }
 
-/// A string, or the number that it spells.
+/// Writes a string, encoding it as an integer if possible.
 pub(super) fn string(out: &mut Vec<u8>, bytes: &[u8]) {
     let number = number::parse(bytes);
     if let Some(small) = number.and_then(|number| i8::try_from(number).ok()) {

@@ -1,16 +1,15 @@
-//! Ziplists: entries one behind the other, each with the length of the one before it.
+//! The ziplist encoding, in which each entry starts with the length of the previous one.
 
 use crate::keys::rdb::signed;
 use crate::text::number;
 
-/// Bytes of a ziplist without entries: its size, the place of its last entry, their count, the end.
+/// The size of an empty ziplist: total size, tail offset, entry count and end marker.
 pub(super) const FRAME_BYTES: usize = 11;
 const HEAD_BYTES: usize = 10;
 const END: u8 = 0xff;
-/// Strings of this length and more are never taken for numbers.
+/// Strings of at least this length are never encoded as integers.
 const NUMBER_BYTES: usize = 32;
 
-/// Writes a ziplist.
 pub(super) fn write<'a>(entries: impl IntoIterator<Item = &'a Vec<u8>>) -> Vec<u8> {
     let mut out = vec![0; HEAD_BYTES];
     let (mut previous, mut tail, mut count) = (0, HEAD_BYTES, 0_usize);
@@ -31,13 +30,13 @@ pub(super) fn write<'a>(entries: impl IntoIterator<Item = &'a Vec<u8>>) -> Vec<u
     let size = out.len() as u32;
     out[0..4].copy_from_slice(&size.to_le_bytes());
     out[4..8].copy_from_slice(&(tail as u32).to_le_bytes());
-    // A count that does not fit is found out by walking.
+    // `u16::MAX` tells readers to count the entries by traversal.
     let count = u16::try_from(count).unwrap_or(u16::MAX);
     out[8..10].copy_from_slice(&count.to_le_bytes());
     out
 }
 
-/// How many bytes an entry takes without the length of the one before it.
+/// Returns the encoded size of an entry, excluding its `prevlen` field.
 pub(super) fn content_bytes(entry: &[u8]) -> usize {
     match as_number(entry) {
         Some(0..=12) => 1,
@@ -49,17 +48,17 @@ pub(super) fn content_bytes(entry: &[u8]) -> usize {
     }
 }
 
-/// How many bytes the length of an entry takes in the one behind it.
+/// Returns the size of the `prevlen` field for a previous entry of this length.
 pub(super) const fn link_bytes(previous: usize) -> usize {
     if previous < 254 { 1 } else { 5 }
 }
 
-/// The number that an entry is taken for.
+/// Returns the entry's value if it should be encoded as an integer.
 fn as_number(entry: &[u8]) -> Option<i64> {
     if entry.len() < NUMBER_BYTES { number::parse(entry) } else { None }
 }
 
-/// An entry without the length of the one before it.
+/// Writes an entry without its `prevlen` field.
 fn content(out: &mut Vec<u8>, entry: &[u8]) {
     match as_number(entry) {
         Some(number) => integer(out, number),
@@ -77,7 +76,7 @@ fn content(out: &mut Vec<u8>, entry: &[u8]) {
     }
 }
 
-/// A number: its width and as many bytes.
+/// Writes an integer in its smallest encoding.
 fn integer(out: &mut Vec<u8>, number: i64) {
     if let 0..=12 = number {
         return out.push(0xf1 + number as u8);
@@ -87,7 +86,7 @@ fn integer(out: &mut Vec<u8>, number: i64) {
     out.extend(&number.to_le_bytes()[..width]);
 }
 
-/// In how many bytes a number fits, behind the code that says so.
+/// Returns the encoding byte and the width in bytes for an integer.
 fn width(number: i64) -> (u8, usize) {
     const I24: std::ops::Range<i64> = -(1 << 23)..1 << 23;
     match number {
@@ -99,7 +98,7 @@ fn width(number: i64) -> (u8, usize) {
     }
 }
 
-/// Reads a ziplist.
+/// Decodes a ziplist. Returns `None` if it is malformed.
 pub(super) fn read(bytes: &[u8]) -> Option<Vec<Vec<u8>>> {
     let size = u32::from_le_bytes(bytes.get(..4)?.try_into().ok()?);
     if size as usize != bytes.len() || bytes.len() < FRAME_BYTES || *bytes.last()? != END {

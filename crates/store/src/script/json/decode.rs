@@ -1,4 +1,4 @@
-//! JSON as a value of Lua.
+//! Decodes JSON into Lua values.
 
 use mlua::{Lua, Result, Value};
 
@@ -20,10 +20,9 @@ pub(super) fn decode(lua: &Lua, text: &[u8], depth_max: i64) -> Result<Value> {
     }
 }
 
-/// A token.
 #[derive(Debug, Clone, PartialEq)]
 enum JsonToken {
-    /// One of `{}[]:,`
+    /// One of the punctuation characters `{}[]:,`.
     Sign(u8),
     Text(Vec<u8>),
     Number(f64),
@@ -33,11 +32,11 @@ enum JsonToken {
     Bad(&'static str),
 }
 
-/// A token and where it begins.
+/// A token and its byte offset.
 type JsonPlace = (usize, JsonToken);
 
 impl JsonToken {
-    /// What errors call it.
+    /// Returns the token's name in `cjson` error messages.
     fn name(&self) -> &'static str {
         match self {
             JsonToken::Sign(b'{') => "T_OBJ_BEGIN",
@@ -182,7 +181,7 @@ impl JsonDecoder<'_> {
         number.map_or(JsonToken::Bad("invalid number"), JsonToken::Number)
     }
 
-    /// What stands up to the next quotation mark.
+    /// Reads a string up to its closing quote.
     fn string(&mut self) -> std::result::Result<Vec<u8>, &'static str> {
         let mut text = Vec::new();
         loop {
@@ -216,7 +215,7 @@ impl JsonDecoder<'_> {
         Ok(())
     }
 
-    /// A letter as one group of four digits, or as two.
+    /// Decodes a `\u` escape, which may be a surrogate pair.
     fn letter(&mut self) -> Option<char> {
         let high = self.four_digits()?;
         if !(0xD800..0xDC00).contains(&high) {

@@ -1,4 +1,4 @@
-//! A value of Lua as JSON.
+//! Encodes Lua values as JSON.
 
 use mlua::{Lua, Result, Table, Value};
 
@@ -127,7 +127,8 @@ impl JsonEncoder<'_> {
         Ok(())
     }
 
-    /// How long a table is, if it is an array: all of its keys are positive integers.
+    /// Returns the table's length if it should be encoded as an array, which requires positive
+    /// integer keys.
     fn length(&self, table: &Table) -> Result<Option<i64>> {
         let (mut last, mut count) = (0, 0_i64);
         for field in table.pairs::<Value, Value>() {

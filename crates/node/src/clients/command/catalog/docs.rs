@@ -1,8 +1,7 @@
-//! COMMAND DOCS: since when a release has each command, and the group that it belongs to. Descriptions and arguments are left
-//! out.
+//! COMMAND DOCS. Only the `since` and `group` fields are modelled.
 //!
-//! A line of the table has the name of a command, its group, and the first releases of Redis and, if that is another
-//! number, of Valkey.
+//! Each line of `docs.txt` holds a command name, its group, the Redis release that added it and, if
+//! different, the Valkey release.
 
 use crate::clients::command::catalog::facts;
 use crate::clients::command::error::text;
@@ -14,7 +13,7 @@ const USES_LAST_COLUMN: Since = Since::VALKEY;
 
 const TABLE: &str = include_str!("docs.txt");
 
-/// `COMMAND DOCS [name …]`. Names that the release does not have are left out.
+/// Implements `COMMAND DOCS [name …]`. Unknown names are skipped.
 pub(crate) fn docs(release: Release, wanted: &[Vec<u8>]) -> Reply {
     let names = facts::names(release);
     let described: Vec<&str> = match wanted {
@@ -30,7 +29,7 @@ pub(crate) fn docs(release: Release, wanted: &[Vec<u8>]) -> Reply {
     Reply::Map(described.into_iter().flat_map(|name| entry(release, name)).collect())
 }
 
-/// A name and what is told of it.
+/// Returns the name and documentation map for one command.
 fn entry(release: Release, name: &str) -> [Reply; 2] {
     let is_it = |line: &&str| {
         line.split_once(' ').is_some_and(|(command, _)| command.eq_ignore_ascii_case(name))

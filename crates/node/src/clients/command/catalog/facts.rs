@@ -1,8 +1,8 @@
-//! What COMMAND INFO tells of each command since Redis 7.0, as servers were recorded to tell it.
+//! COMMAND INFO replies for Redis 7.0 and later, recorded from real servers.
 //!
-//! A line of the table has letters for the versions in which it holds, the name of a command, and its fields: arity, flags,
-//! positions of keys, categories, tips, and where keys are. Lists stand in square brackets. Keys at a fixed place are
-//! `(flags;first last step limit)`.
+//! Each line of `facts.txt` holds letters for the versions it applies to, a command name, and the
+//! reply fields: arity, flags, key positions, categories, tips and key specs. Lists are in square
+//! brackets. An index-based key spec is written `(flags;first last step limit)`.
 
 use std::iter::Peekable;
 use std::str::Chars;
@@ -26,7 +26,7 @@ const RECORDING: ByRelease<char> = ByRelease(
 
 const TABLE: &str = include_str!("facts.txt");
 
-/// The names and fields of all commands and subcommands of a release.
+/// Returns the name and unparsed fields of every command and subcommand in `release`.
 fn lines(release: Release) -> impl Iterator<Item = (&'static str, &'static str)> {
     let letter = RECORDING.get(release);
     TABLE.lines().filter_map(move |line| {
@@ -35,18 +35,18 @@ fn lines(release: Release) -> impl Iterator<Item = (&'static str, &'static str)>
     })
 }
 
-/// The names of all commands of a release, those of subcommands as `client|list`.
+/// Returns the command names in `release`. Subcommands are written as `client|list`.
 pub(super) fn names(release: Release) -> impl Iterator<Item = &'static str> {
     lines(release).map(|(name, _)| name)
 }
 
-/// What is told of a command; nothing if the release does not have it.
+/// Returns the COMMAND INFO entry for `name`, or `None` if the release lacks the command.
 pub(super) fn describe(release: Release, name: &str) -> Option<Reply> {
     let (name, fields) = lines(release).find(|(own, _)| own.eq_ignore_ascii_case(name))?;
     Some(description(release, name, fields))
 }
 
-/// What is told of all commands. Subcommands stand inside theirs.
+/// Returns the COMMAND INFO entry of every command, with subcommands nested under their parent.
 pub(super) fn describe_all(release: Release) -> Vec<Reply> {
     let commands = lines(release).filter(|(name, _)| !name.contains('|'));
     commands.map(|(name, fields)| description(release, name, fields)).collect()
@@ -63,14 +63,14 @@ fn description(release: Release, name: &str, fields: &str) -> Reply {
     Reply::Array(elements)
 }
 
-/// The elements up to the end of a list.
+/// Parses list elements up to the closing bracket.
 fn list(text: &mut Peekable<Chars<'_>>, is_nested: bool) -> Vec<Reply> {
     let mut elements = Vec::new();
     while let Some(character) = text.next() {
         match character {
             ' ' => {}
             ']' => break,
-            // A command's own lists are sets. Those within them are the maps of key specs, and their flags.
+            // Top-level lists are sets. Nested lists are key spec maps, except for their `flags`.
             '[' if is_nested && elements.last() != Some(&Reply::bulk("flags")) => {
                 elements.push(Reply::Map(list(text, true)));
             }
@@ -94,7 +94,7 @@ fn list(text: &mut Peekable<Chars<'_>>, is_nested: bool) -> Vec<Reply> {
     elements
 }
 
-/// `(+RO +access;1 0 1 0)`
+/// Parses an index-based key spec such as `(+RO +access;1 0 1 0)`.
 fn keys_at_a_place(text: &mut Peekable<Chars<'_>>) -> Reply {
     let mut part = |end: char| text.by_ref().take_while(|c| *c != end).collect::<String>();
     let (flags, numbers) = (part(';'), part(')'));
@@ -117,7 +117,7 @@ mod tests {
     #[test]
     fn the_command_table_agrees_with_the_recordings() {
         let mut differences = Vec::new();
-        // Redis 7.2 has no recording of its own.
+        // There is no recording for Redis 7.2.
         let versions =
             Version::ALL.into_iter().filter(|(name, _)| !["6.2.3", "redis-7.2"].contains(name));
         for release in versions.map(|(_, version)| version.release()) {

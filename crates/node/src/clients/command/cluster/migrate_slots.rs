@@ -1,5 +1,4 @@
-//! CLUSTER MIGRATESLOTS and its like, which came with Valkey 9: slots are given to another node with all their keys at
-//! once.
+//! Valkey 9's atomic slot migration commands, MIGRATESLOTS and CANCELSLOTMIGRATIONS.
 
 use crate::clients::command::cluster::{find, slots};
 use crate::clients::command::error::{CommandResult, text};
@@ -13,7 +12,7 @@ fn refuse<T>(why: impl std::fmt::Display) -> Result<T, CommandError> {
     Err(CommandError::err(why))
 }
 
-/// `CLUSTER MIGRATESLOTS SLOTSRANGE first last … NODE id [SLOTSRANGE …]`
+/// Implements `CLUSTER MIGRATESLOTS SLOTSRANGE first last … NODE id [SLOTSRANGE …]`.
 pub(super) fn migrate_slots(call: &mut CommandCall<'_, '_>) -> CommandResult {
     if let Some(obstacle) = call.node.job_obstacle() {
         return refuse(obstacle);
@@ -42,7 +41,8 @@ pub(super) fn migrate_slots(call: &mut CommandCall<'_, '_>) -> CommandResult {
     Ok(Reply::ok())
 }
 
-/// Pairs of a first and a last slot, up to a word that is no number, and where that is. All are mine.
+/// Parses slot ranges up to the first non-numeric argument, and returns them with that argument's
+/// index. This node must own all of the slots.
 fn ranges(call: &CommandCall<'_, '_>, from: usize) -> Result<(SlotSet, usize), CommandError> {
     let mut all = SlotSet::default();
     let mut runs: Vec<(Slot, Slot)> = Vec::new();
@@ -97,7 +97,6 @@ fn target(call: &CommandCall<'_, '_>, at: usize) -> Result<PeerIx, CommandError>
     }
 }
 
-/// `CLUSTER CANCELSLOTMIGRATIONS`
 pub(super) fn cancel(call: &mut CommandCall<'_, '_>) -> CommandResult {
     match call.node.cancel_jobs(call.ctx) {
         true => Ok(Reply::ok()),

@@ -1,4 +1,4 @@
-//! CLUSTER MIGRATION, which came with Redis 8.4: slots are got from their owner with all their keys at once.
+//! CLUSTER MIGRATION, the atomic slot migration command added in Redis 8.4.
 
 use crate::clients::command::cluster::slots;
 use crate::clients::command::error::{CommandResult, text};
@@ -10,7 +10,8 @@ const ARITY: CommandError =
     CommandError::fixed("ERR wrong number of arguments for 'cluster|migration' command");
 const UNKNOWN: CommandError = CommandError::fixed("ERR unknown argument");
 
-/// `CLUSTER MIGRATION IMPORT first last … | STATUS [ID id | ALL] | CANCEL [ID id | ALL]`
+/// Implements
+/// `CLUSTER MIGRATION IMPORT first last … | STATUS [ID id | ALL] | CANCEL [ID id | ALL]`.
 pub(super) fn migration(call: &mut CommandCall<'_, '_>) -> CommandResult {
     if call.args.len() < 4 {
         return Err(ARITY);
@@ -33,7 +34,7 @@ pub(super) fn migration(call: &mut CommandCall<'_, '_>) -> CommandResult {
     })
 }
 
-/// The task that is meant, or all.
+/// Parses `ID id` or `ALL`. Returns `None` for `ALL`.
 fn meant(call: &CommandCall<'_, '_>) -> Result<Option<String>, CommandError> {
     match call.args.len() {
         4 if call.is(3, "all") => Ok(None),
@@ -43,7 +44,7 @@ fn meant(call: &CommandCall<'_, '_>) -> Result<Option<String>, CommandError> {
     }
 }
 
-/// Pairs of a first and a last slot.
+/// Parses pairs of start and end slots.
 fn ranges(words: &[Vec<u8>]) -> Result<SlotSet, CommandError> {
     if !words.len().is_multiple_of(2) {
         return Err(ARITY);
@@ -60,7 +61,8 @@ fn ranges(words: &[Vec<u8>]) -> Result<SlotSet, CommandError> {
     Ok(all)
 }
 
-/// `CLUSTER SYNCSLOTS …`: what my master tells me of its migrations. No client may say it.
+/// Implements CLUSTER SYNCSLOTS, with which a master replicates its migration state. Ordinary
+/// clients may not send it.
 pub(super) fn sync_slots(call: &mut CommandCall<'_, '_>) -> CommandResult {
     if call.node.replication.upstream.link() != Some(call.client) {
         return Err(CommandError::fixed(

@@ -1,6 +1,6 @@
-//! CLUSTER: every subcommand with its checks in Redis's order (§9).
+//! The CLUSTER command. Each subcommand runs its checks in the same order as Redis (§9).
 //!
-//! A subcommand that is known but has the wrong number of arguments is as unknown as any other word
+//! A known subcommand with the wrong number of arguments gets the same error as an unknown one
 //! (§9.0.1).
 
 mod migrate_slots;
@@ -27,7 +27,6 @@ use sim_store::rules::Since;
 
 const REPLICATE_TAKES_NO_ONE: Since = Since::valkey(9, 0);
 
-/// CLUSTER subcommand …
 pub(super) fn cluster(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let subcommand = text(call.word(1)).to_ascii_lowercase();
     if !call.ctx.out.beliefs {
@@ -89,7 +88,8 @@ fn carry_out(call: &mut CommandCall<'_, '_>, subcommand: &str) -> CommandResult 
     }
 }
 
-/// What a subcommand changes in my view or in my place, if it does.
+/// Classifies a subcommand that changes cluster state, for the event log. Returns `None` for any
+/// other subcommand.
 fn order(call: &CommandCall<'_, '_>, subcommand: &str) -> Option<Order> {
     let node = |at| find(call, at).map(|ix| call.node.bus.table.node(ix));
     let slot = || slots::parse(call.word(2)).ok();
@@ -117,13 +117,13 @@ fn order(call: &CommandCall<'_, '_>, subcommand: &str) -> Option<Order> {
     })
 }
 
-/// The node that an argument names, if it is known (§9.0.4).
+/// Looks up the node whose ID is in argument `at` (§9.0.4).
 fn find(call: &CommandCall<'_, '_>, at: usize) -> Option<PeerIx> {
     let id = NodeId::from_argument(call.word(at))?;
     call.node.bus.table.find_id(call.ctx.ids, id)
 }
 
-/// The node that an argument names.
+/// Like `find`, but returns an error if the node is unknown.
 fn known(call: &CommandCall<'_, '_>, at: usize) -> Result<PeerIx, CommandError> {
     find(call, at)
         .ok_or_else(|| CommandError::err(format_args!("Unknown node {}", text(call.word(at)))))

@@ -16,7 +16,7 @@ use sim_store::text::number;
 
 const FAILOVER_TAKES_REPLICAID: Since = Since::valkey(9, 0);
 
-/// `CLUSTER MEET ip port [bus-port]` (§9.2)
+/// Implements `CLUSTER MEET ip port [bus-port]` (§9.2).
 pub(super) fn meet(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let number = |at: usize, which: &str| {
         let argument = call.word(at);
@@ -41,14 +41,14 @@ pub(super) fn meet(call: &mut CommandCall<'_, '_>) -> CommandResult {
     Ok(Reply::ok())
 }
 
-/// A literal address with usable ports.
+/// Returns the endpoint if `ip` is a literal IP address and both ports are valid.
 fn endpoint(ip: &str, port: i64, cport: i64) -> Option<Endpoint> {
     let usable = |port| u16::try_from(port).ok().filter(|&port| port != 0);
     let ip: IpAddr = ip.parse().ok()?;
     Some(Endpoint { ip: Some(ip), port: usable(port)?, cport: usable(cport)?, pport: 0 })
 }
 
-/// CLUSTER BUMPEPOCH (§9.10)
+/// Implements `CLUSTER BUMPEPOCH` (§9.10).
 pub(super) fn bump_epoch(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let bumped = call.node.with_bus(call.ctx, Bus::bump_epoch_without_consensus);
     let bus = &call.node.bus;
@@ -56,13 +56,13 @@ pub(super) fn bump_epoch(call: &mut CommandCall<'_, '_>) -> CommandResult {
     Ok(Reply::Status(format!("{} {epoch}", if bumped { "BUMPED" } else { "STILL" })))
 }
 
-/// CLUSTER SAVECONFIG (§9.11)
+/// Implements `CLUSTER SAVECONFIG` (§9.11).
 pub(super) fn save_config(call: &mut CommandCall<'_, '_>) -> CommandResult {
     call.node.bus.save_config(call.ctx, true);
     Ok(Reply::ok())
 }
 
-/// CLUSTER FORGET id (§9.17)
+/// Implements `CLUSTER FORGET id` (§9.17).
 pub(super) fn forget(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let node = known(call, 2)?;
     let bus = &call.node.bus;
@@ -76,7 +76,7 @@ pub(super) fn forget(call: &mut CommandCall<'_, '_>) -> CommandResult {
         if bus.owns_slots(node) {
             return Err(CommandError::fixed("ERR Can't forget a node that owns slots"));
         }
-        // Without the others I do not know which nodes own slots.
+        // Without a majority, this node's view of slot ownership may be stale.
         if !bus.hears_most_masters(call.ctx.now.millis(), call.node.config.node_timeout) {
             return Err(CommandError::fixed(
                 "ERR Can't forget a node while most masters are silent",
@@ -89,7 +89,7 @@ pub(super) fn forget(call: &mut CommandCall<'_, '_>) -> CommandResult {
     Ok(Reply::ok())
 }
 
-/// CLUSTER REPLICATE id (§9.18)
+/// Implements `CLUSTER REPLICATE id` (§9.18).
 pub(super) fn replicate(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let master = known(call, 2)?;
     let bus = &call.node.bus;
@@ -109,7 +109,8 @@ pub(super) fn replicate(call: &mut CommandCall<'_, '_>) -> CommandResult {
     Ok(Reply::ok())
 }
 
-/// CLUSTER REPLICATE NO ONE: a replica becomes an empty master of a shard of its own (since Valkey 9.0).
+/// Implements `CLUSTER REPLICATE NO ONE` (Valkey 9.0), which turns a replica into an empty master
+/// in a new shard.
 pub(super) fn found_shard(call: &mut CommandCall<'_, '_>) -> CommandResult {
     if !call.is(2, "no") || !call.is(3, "one") {
         return Err(call.wrong_words());
@@ -121,7 +122,7 @@ pub(super) fn found_shard(call: &mut CommandCall<'_, '_>) -> CommandResult {
     Ok(Reply::ok())
 }
 
-/// `CLUSTER FAILOVER [FORCE|TAKEOVER]` (§9.15)
+/// Implements `CLUSTER FAILOVER [FORCE|TAKEOVER]` (§9.15).
 pub(super) fn failover(call: &mut CommandCall<'_, '_>) -> CommandResult {
     if call.args.len() == 3 && !call.is(2, "force") && !call.is(2, "takeover") {
         return Err(CommandError::SYNTAX);
@@ -139,8 +140,9 @@ fn start_failover(call: &mut CommandCall<'_, '_>, mode: FailoverMode) -> Command
     Ok(call.node.with_bus(call.ctx, |bus, ctx| bus.start_manual_failover(ctx, mode, &client)))
 }
 
-/// CLUSTER FAILOVER FORCE REPLICAID id: my master exits, and this replica is to take over (since Valkey 9.0). It says so in
-/// the stream for all its replicas.
+/// Implements `CLUSTER FAILOVER FORCE REPLICAID id` (Valkey 9.0). A master that is shutting down
+/// sends this to all replicas through the replication stream, and only the named replica acts on
+/// it.
 pub(super) fn failover_as_told(call: &mut CommandCall<'_, '_>) -> CommandResult {
     if !FAILOVER_TAKES_REPLICAID.is_in(call.release()) {
         return Err(call.wrong_words());
@@ -154,7 +156,7 @@ pub(super) fn failover_as_told(call: &mut CommandCall<'_, '_>) -> CommandResult 
     Ok(Reply::ok())
 }
 
-/// CLUSTER SET-CONFIG-EPOCH epoch (§9.16)
+/// Implements `CLUSTER SET-CONFIG-EPOCH epoch` (§9.16).
 pub(super) fn set_config_epoch(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let number = call.integer(2)?;
     let Ok(epoch) = u64::try_from(number).map(Epoch) else {
@@ -175,7 +177,7 @@ pub(super) fn set_config_epoch(call: &mut CommandCall<'_, '_>) -> CommandResult 
     Ok(Reply::ok())
 }
 
-/// `CLUSTER RESET [HARD|SOFT]` (§9.21)
+/// Implements `CLUSTER RESET [HARD|SOFT]` (§9.21).
 pub(super) fn reset(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let hard = match call.args.len() {
         3 if call.is(2, "hard") => true,

@@ -1,4 +1,4 @@
-//! What a node tells of the cluster: NODES, INFO, SLOTS, LINKS, MYID, REPLICAS, COUNT-FAILURE-REPORTS.
+//! Read-only CLUSTER subcommands: INFO, SLOTS, LINKS, MYID, REPLICAS and COUNT-FAILURE-REPORTS.
 
 use crate::Node;
 use crate::clients::command::cluster::{known, shards};
@@ -15,9 +15,8 @@ const SLOTS_HAVE_METADATA: Since = Since::redis(7, 0);
 const COUNTS_EMPTY_QUEUE: Since = Since::redis(7, 2);
 
 impl Node {
-    /// The text of CLUSTER INFO.
     pub(crate) fn cluster_info_text(&self) -> String {
-        // The bus does not know of tasks.
+        // The bus has no access to migration tasks, so patch in the count here.
         let tasks = format!("active_tasks:{}", self.slot_migration.active_tasks());
         self.bus.info_text().replace("active_tasks:0", &tasks)
     }
@@ -27,7 +26,7 @@ pub(super) fn id(call: &CommandCall<'_, '_>, node: PeerIx) -> String {
     call.node.bus.id_of(call.ctx.ids, node).to_string()
 }
 
-/// CLUSTER SLOTS (§10.3)
+/// Implements `CLUSTER SLOTS` (§10.3).
 pub(super) fn slots(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let described = call.node.bus.slots.runs().map(|(first, last, owner)| {
         let replicas = call.node.bus.table.replicas(owner).iter().copied();
@@ -39,7 +38,8 @@ pub(super) fn slots(call: &mut CommandCall<'_, '_>) -> CommandResult {
     Ok(Reply::Array(described.collect()))
 }
 
-/// Whether clients are told of a replica. Since Redis 7.0 they are not if it has no data yet.
+/// Returns true if CLUSTER SLOTS should list a replica. Failed replicas are hidden, and since Redis
+/// 7.0 so are replicas with no data.
 fn is_usable(call: &CommandCall<'_, '_>, replica: PeerIx) -> bool {
     let has_failed = call.node.bus.table.flags(replica).any(Flags::FAIL);
     !has_failed
@@ -69,14 +69,14 @@ fn address(call: &CommandCall<'_, '_>, node: PeerIx) -> Reply {
     Reply::Array(fields)
 }
 
-/// CLUSTER LINKS: since Redis 7.0. A node does not remember which link another one has opened to it, so that counts as
-/// made together with its own.
+/// Implements CLUSTER LINKS (Redis 7.0). Inbound links are not tracked per peer, so each one
+/// reports the creation time of the matching outbound link.
 pub(super) fn links(call: &mut CommandCall<'_, '_>) -> CommandResult {
-    /// What an empty queue takes since Redis 7.2.
+    /// The size in bytes of an empty send queue, which is reported since Redis 7.2.
     const EMPTY_QUEUE: i64 = 48;
     let queue = if COUNTS_EMPTY_QUEUE.is_in(call.release()) { EMPTY_QUEUE } else { 0 };
     let table = &call.node.bus.table;
-    // The links of a cluster that begins formed are as old as its processes.
+    // In a pre-formed cluster, links report the process start time.
     let started = call.node.process.started;
     let link = |node, way| {
         Reply::map(vec![
@@ -98,7 +98,7 @@ pub(super) fn links(call: &mut CommandCall<'_, '_>) -> CommandResult {
     Ok(Reply::Array(links))
 }
 
-/// CLUSTER REPLICAS id (§9.19)
+/// Implements `CLUSTER REPLICAS id` (§9.19).
 pub(super) fn replicas(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let master = known(call, 2)?;
     let bus = &call.node.bus;
@@ -110,7 +110,7 @@ pub(super) fn replicas(call: &mut CommandCall<'_, '_>) -> CommandResult {
     Ok(Reply::Array(lines.collect()))
 }
 
-/// CLUSTER COUNT-FAILURE-REPORTS id (§9.20)
+/// Implements `CLUSTER COUNT-FAILURE-REPORTS id` (§9.20).
 pub(super) fn failure_reports(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let about = known(call, 2)?;
     let count = call.node.with_bus(call.ctx, |bus, ctx| bus.failure_report_count(ctx, about));

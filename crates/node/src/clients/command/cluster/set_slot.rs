@@ -1,7 +1,8 @@
-//! CLUSTER SETSLOT: opening a slot, closing it, and giving it an owner (§9.9).
+//! CLUSTER SETSLOT (§9.9).
 //!
-//! With `replicas-know-open-slots` a master sends the command to its replicas, too. With `setslot-waits-for-replicas` it does that first,
-//! and carries the command out when all have acknowledged it.
+//! With `replicas-know-open-slots`, a master also replicates the command. With
+//! `setslot-waits-for-replicas`, it replicates the command first and executes it once every replica
+//! has acknowledged it.
 
 use crate::bus::SlotAction;
 use crate::clients::client::{Acknowledgements, Block};
@@ -25,18 +26,19 @@ const BLOCKED_IN_EXEC: ByRelease<&str> = ByRelease(
     &[(Since::VALKEY, "multi.c:244"), (Since::valkey(9, 0), "multi.c:278")],
 );
 
-/// How long a master waits for its replicas, unless the command has a TIMEOUT.
+/// The default time to wait for replicas when SETSLOT has no TIMEOUT option.
 const PATIENCE: Millis = Millis(2_000);
 
-/// A command that has passed all checks.
+/// A validated SETSLOT command.
 struct SetSlot {
     slot: Slot,
     action: SlotAction,
-    /// Until when the master waits for its replicas. `None` is for ever.
+    /// The deadline for replica acknowledgements, or `None` to wait forever.
     until: Option<Millis>,
 }
 
-/// Sends a command to the replicas and lets the client wait, if it is SETSLOT and that has to come first. A wrong one is not sent.
+/// Replicates a valid SETSLOT ahead of executing it and blocks the client, if this version requires
+/// that. Returns `None` if the command should run immediately.
 pub(in crate::clients::command) fn ask_replicas(
     call: &mut CommandCall<'_, '_>,
 ) -> Option<CommandOutcome> {
@@ -62,14 +64,15 @@ pub(in crate::clients::command) fn ask_replicas(
     Some(CommandOutcome::Blocked(Block::SetSlot(awaited, command.into())))
 }
 
-/// Valkey lets the client wait although it is in a transaction, and EXEC asserts that it does not.
+/// Reproduces a Valkey crash: SETSLOT blocks the client inside MULTI, which trips an assertion in
+/// EXEC.
 fn crash_in_transaction(call: &mut CommandCall<'_, '_>) -> CommandOutcome {
     let place = BLOCKED_IN_EXEC.get(call.release());
     call.node.crash(call.ctx, Bug::Assertion("c->flag.blocked == 0", place));
     CommandOutcome::Replies(Vec::new())
 }
 
-/// CLUSTER SETSLOT slot …
+/// Implements `CLUSTER SETSLOT slot …`.
 pub(super) fn set(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let SetSlot { slot, action, .. } = check(call)?;
     let has_keys = call.node.keys.count_in_slot(slot) > 0;
@@ -84,7 +87,7 @@ pub(super) fn set(call: &mut CommandCall<'_, '_>) -> CommandResult {
     Ok(Reply::ok())
 }
 
-/// The checks, in the order of the server.
+/// Validates the command, running the checks in the same order as Redis.
 fn check(call: &CommandCall<'_, '_>) -> Result<SetSlot, CommandError> {
     let bus = &call.node.bus;
     if !bus.is_master() && call.node.replication.upstream.link() != Some(call.client) {
@@ -120,7 +123,8 @@ fn check(call: &CommandCall<'_, '_>) -> Result<SetSlot, CommandError> {
     Ok(SetSlot { slot, action, until: time_limit(call, words)? })
 }
 
-/// What TIMEOUT says among the words from `first` on. Valkey ignores other words.
+/// Parses the TIMEOUT option from the arguments starting at `first`. Like Valkey, this ignores any
+/// other arguments.
 fn time_limit(call: &CommandCall<'_, '_>, first: usize) -> Result<Option<Millis>, CommandError> {
     let mut until = Some(call.now() + PATIENCE);
     for at in (first..call.args.len()).filter(|&at| call.is(at, "timeout")) {
@@ -132,7 +136,7 @@ fn time_limit(call: &CommandCall<'_, '_>, first: usize) -> Result<Option<Millis>
     Ok(until)
 }
 
-/// The other side of an open slot.
+/// Returns the node named by SETSLOT MIGRATING or IMPORTING.
 fn other_side(call: &CommandCall<'_, '_>) -> Result<PeerIx, CommandError> {
     let other = find(call, 4).ok_or_else(|| {
         CommandError::err(format_args!("I don't know about node {}", text(call.word(4))))
@@ -140,7 +144,7 @@ fn other_side(call: &CommandCall<'_, '_>) -> Result<PeerIx, CommandError> {
     must_be_master(call, other)
 }
 
-/// In later versions only masters get slots.
+/// Rejects a replica as the target if `slots-go-to-masters` is enabled.
 fn must_be_master(call: &CommandCall<'_, '_>, node: PeerIx) -> Result<PeerIx, CommandError> {
     let bus = &call.node.bus;
     if bus.table.flags(node).is_replica() && bus.rules.version.has(Rule::SlotsGoToMasters) {
@@ -149,7 +153,7 @@ fn must_be_master(call: &CommandCall<'_, '_>, node: PeerIx) -> Result<PeerIx, Co
     Ok(node)
 }
 
-/// The node that SETSLOT NODE names, if the slot may go there.
+/// Returns the node named by SETSLOT NODE, after checking that the slot can be assigned to it.
 fn new_owner(call: &CommandCall<'_, '_>, slot: Slot) -> Result<PeerIx, CommandError> {
     let to = must_be_master(call, known(call, 4)?)?;
     let bus = &call.node.bus;

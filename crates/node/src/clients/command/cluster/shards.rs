@@ -1,4 +1,4 @@
-//! CLUSTER SHARDS: the nodes that belong together, and their slots (since Redis 7.0).
+//! CLUSTER SHARDS, added in Redis 7.0.
 
 use crate::clients::command::CommandCall;
 use crate::clients::command::cluster::report::id;
@@ -11,7 +11,6 @@ use sim_store::rules::Since;
 
 const SHOWS_SHARD_ID: Since = Since::valkey(9, 0);
 
-/// CLUSTER SHARDS
 pub(super) fn shards(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let shards = members(call);
     Ok(Reply::Array(shards.iter().map(|nodes| shard(call, nodes)).collect()))
@@ -21,7 +20,8 @@ pub(super) fn shard_id(call: &CommandCall<'_, '_>, node: PeerIx) -> String {
     call.node.bus.shard_id(call.ctx.ids, node).id().to_string()
 }
 
-/// The nodes of each shard. Shards are in the order of CLUSTER NODES, and the node that founded one is its first.
+/// Groups the known nodes by shard. Shards appear in CLUSTER NODES order, each starting with the
+/// node that created it.
 fn members(call: &CommandCall<'_, '_>) -> Vec<Vec<PeerIx>> {
     let bus = &call.node.bus;
     let table = &bus.table;
@@ -86,7 +86,8 @@ fn member(call: &CommandCall<'_, '_>, node: PeerIx) -> Reply {
     Reply::map(fields)
 }
 
-/// How far a node has come in the replication stream: what it has announced, or what I know of myself.
+/// Returns a node's replication offset. For a peer, this is the offset it last announced on the
+/// bus.
 pub(super) fn offset(call: &CommandCall<'_, '_>, node: PeerIx) -> u64 {
     let (bus, replication) = (&call.node.bus, &call.node.replication);
     match node == bus.myself {
@@ -102,7 +103,7 @@ mod tests {
     use sim_store::resp::Reply;
     use sim_store::rules::Version;
 
-    /// All words of a reply in their order.
+    /// Flattens a reply into a list of strings.
     fn words(reply: &Reply) -> Vec<String> {
         match reply {
             Reply::Array(parts) => parts.iter().flat_map(words).collect(),

@@ -1,4 +1,4 @@
-//! CLUSTER SLOT-STATS: how much is in each slot of a node (since Redis 8.2 and Valkey 8.0).
+//! CLUSTER SLOT-STATS, added in Redis 8.2 and Valkey 8.0.
 
 use std::cmp::Reverse;
 
@@ -45,7 +45,7 @@ fn in_order(call: &CommandCall<'_, '_>) -> CommandResult {
     Ok(Reply::Array(slots.into_iter().take(order.limit).map(|slot| describe(call, slot)).collect()))
 }
 
-/// What follows ORDERBY and its metric.
+/// The LIMIT and ASC/DESC options of ORDERBY.
 struct SlotOrder {
     limit: usize,
     ascending: bool,
@@ -82,14 +82,15 @@ impl SlotOrder {
     }
 }
 
-/// The slots that this node, or its master, serves.
+/// Returns the slots owned by this node or by its master.
 fn mine(call: &CommandCall<'_, '_>) -> Vec<Slot> {
     let bus = &call.node.bus;
     let me = bus.slot_speaker(bus.myself).unwrap_or(bus.myself);
     Slot::all().filter(|&slot| bus.slots.owner(slot) == Some(me)).collect()
 }
 
-/// What is told of each slot: with `cluster-slot-stats-enabled` more than the number of keys.
+/// Returns the metrics to report. Only `key-count` is available unless `cluster-slot-stats-enabled`
+/// is set.
 fn metrics(call: &CommandCall<'_, '_>) -> Vec<&'static str> {
     let setting = call.node.config.get("cluster-slot-stats-enabled").unwrap_or_default();
     let counts = |kind: &str| setting == "yes" || setting.split(' ').any(|word| word == kind);
@@ -117,7 +118,7 @@ fn value(call: &CommandCall<'_, '_>, slot: Slot, metric: &str) -> u64 {
     }
 }
 
-/// About how many bytes the keys of a slot take.
+/// Estimates the memory used by the keys in a slot, in bytes.
 fn memory_of_slot(call: &CommandCall<'_, '_>, slot: Slot) -> u64 {
     let keys = &call.node.keys;
     let of_key = |key| keys.get(key).map_or(0, |entry| diagnostics::memory_of(key, &entry.value));

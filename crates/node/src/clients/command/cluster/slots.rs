@@ -1,4 +1,5 @@
-//! The owners of slots: ADDSLOTS, DELSLOTS, FLUSHSLOTS, and what is in a slot (§9.7, §9.8, §9.12-§9.14).
+//! Subcommands that assign slots (ADDSLOTS, DELSLOTS, FLUSHSLOTS) or inspect their keys (§9.7,
+//! §9.8, §9.12-§9.14).
 
 use std::collections::BTreeSet;
 
@@ -9,18 +10,17 @@ use sim_store::rules::Rule;
 use sim_store::slot::Slot;
 use sim_store::text::number;
 
-/// The slot with this number, if there is one.
 fn slot(number: i64) -> Option<Slot> {
     u16::try_from(number).ok().and_then(Slot::new)
 }
 
-/// A slot as an argument (§9.0.6).
+/// Parses a slot number argument (§9.0.6).
 pub(super) fn parse(argument: &[u8]) -> Result<Slot, CommandError> {
     let number = number::parse(argument);
     number.and_then(slot).ok_or(CommandError::fixed("ERR Invalid or out of range slot"))
 }
 
-/// CLUSTER FLUSHSLOTS (§9.7)
+/// Implements `CLUSTER FLUSHSLOTS` (§9.7).
 pub(super) fn flush(call: &mut CommandCall<'_, '_>) -> CommandResult {
     if !call.node.keys.is_empty() {
         return Err(CommandError::fixed("ERR DB must be empty to perform CLUSTER FLUSHSLOTS."));
@@ -29,7 +29,8 @@ pub(super) fn flush(call: &mut CommandCall<'_, '_>) -> CommandResult {
     Ok(Reply::ok())
 }
 
-/// `CLUSTER FLUSHSLOT slot [ASYNC|SYNC]`: deletes all keys of a slot (since Valkey 9.0).
+/// Implements `CLUSTER FLUSHSLOT slot [ASYNC|SYNC]` (Valkey 9.0), which deletes every key in a
+/// slot.
 pub(super) fn delete_keys(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let slot = parse(call.word(2))?;
     if call.args.len() == 4 && !call.is(3, "async") && !call.is(3, "sync") {
@@ -46,10 +47,11 @@ pub(super) fn delete_keys(call: &mut CommandCall<'_, '_>) -> CommandResult {
     Ok(Reply::ok())
 }
 
-/// The slots that a command names. They must have an owner, or must have none.
+/// A parser for a command's slot arguments. The flag selects whether the slots must be assigned or
+/// unassigned.
 type NamedSlots = fn(&CommandCall<'_, '_>, bool) -> Result<BTreeSet<Slot>, CommandError>;
 
-/// The slots of ADDSLOTS and DELSLOTS. Nothing is done before all of them are right.
+/// Parses the slots of ADDSLOTS or DELSLOTS. All of them are validated before any is changed.
 pub(super) fn listed(
     call: &CommandCall<'_, '_>,
     assigned: bool,
@@ -61,7 +63,7 @@ pub(super) fn listed(
     Ok(slots)
 }
 
-/// The slots of ADDSLOTSRANGE and DELSLOTSRANGE, which name the first and the last of each range.
+/// Parses the slot ranges of ADDSLOTSRANGE or DELSLOTSRANGE.
 pub(super) fn ranged(
     call: &CommandCall<'_, '_>,
     assigned: bool,
@@ -76,7 +78,7 @@ pub(super) fn ranged(
     Ok(slots)
 }
 
-/// One more slot that a command names.
+/// Adds a slot to `slots`, rejecting duplicates and slots in the wrong state.
 fn take(
     call: &CommandCall<'_, '_>,
     slots: &mut BTreeSet<Slot>,
@@ -94,7 +96,8 @@ fn take(
     Ok(())
 }
 
-/// Every release lets a replica add and delete slots.
+/// Rejects slot changes on a replica if `replicas-change-no-slots` is enabled. Every real release
+/// allows them.
 fn may_change_slots(call: &CommandCall<'_, '_>) -> Result<(), CommandError> {
     let bus = &call.node.bus;
     match !bus.is_master() && bus.rules.version.has(Rule::ReplicasChangeNoSlots) {
@@ -103,7 +106,7 @@ fn may_change_slots(call: &CommandCall<'_, '_>) -> Result<(), CommandError> {
     }
 }
 
-/// CLUSTER ADDSLOTS and ADDSLOTSRANGE (§9.8)
+/// Implements CLUSTER ADDSLOTS and ADDSLOTSRANGE (§9.8).
 pub(super) fn add(call: &mut CommandCall<'_, '_>, named: NamedSlots) -> CommandResult {
     may_change_slots(call)?;
     let slots = named(call, false)?;
@@ -112,7 +115,8 @@ pub(super) fn add(call: &mut CommandCall<'_, '_>, named: NamedSlots) -> CommandR
     Ok(Reply::ok())
 }
 
-/// CLUSTER DELSLOTS and DELSLOTSRANGE: whatever the owners are, in my view only (§9.8).
+/// Implements CLUSTER DELSLOTS and DELSLOTSRANGE. They work on any owner's slots, but only change
+/// the local view (§9.8).
 pub(super) fn delete(call: &mut CommandCall<'_, '_>, named: NamedSlots) -> CommandResult {
     may_change_slots(call)?;
     let slots = named(call, true)?;
@@ -122,8 +126,8 @@ pub(super) fn delete(call: &mut CommandCall<'_, '_>, named: NamedSlots) -> Comma
     Ok(Reply::ok())
 }
 
-/// An order to give up a slot that I have just imported, and am not giving away, comes from another reshard or repair at the
-/// same time (`imports-are-defended`).
+/// Refuses to give up a slot that this node has just imported, because the command probably comes
+/// from a concurrent reshard or repair (`imports-are-defended`).
 pub(super) fn defend(call: &CommandCall<'_, '_>, slot: Slot) -> Result<(), CommandError> {
     if call.node.bus.defends(slot, call.ctx.now.millis()) {
         return Err(CommandError::err(format_args!("I have just imported hash slot {slot}")));
@@ -131,18 +135,18 @@ pub(super) fn defend(call: &CommandCall<'_, '_>, slot: Slot) -> Result<(), Comma
     Ok(())
 }
 
-/// CLUSTER KEYSLOT key (§9.12)
+/// Implements `CLUSTER KEYSLOT key` (§9.12).
 pub(super) fn key_slot(call: &mut CommandCall<'_, '_>) -> CommandResult {
     Ok(Reply::Int(Slot::of_key(call.word(2)).number().into()))
 }
 
-/// CLUSTER COUNTKEYSINSLOT slot (§9.13)
+/// Implements `CLUSTER COUNTKEYSINSLOT slot` (§9.13).
 pub(super) fn count_keys(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let slot = slot(call.integer(2)?).ok_or(CommandError::fixed("ERR Invalid slot"))?;
     Ok(Reply::Int(call.node.keys.count_in_slot(slot) as i64))
 }
 
-/// CLUSTER GETKEYSINSLOT slot count (§9.14)
+/// Implements `CLUSTER GETKEYSINSLOT slot count` (§9.14).
 pub(super) fn get_keys(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let (number, count) = (call.integer(2)?, call.integer(3)?);
     let (Some(slot), Ok(count)) = (slot(number), usize::try_from(count)) else {

@@ -1,4 +1,5 @@
-//! CLUSTER among several nodes. What a node alone answers is compared with recordings of a real one.
+//! Tests of CLUSTER subcommands on several nodes. Single-node replies are checked elsewhere against
+//! recordings of real servers.
 
 use crate::effect::Input;
 use crate::lab::{CLIENT, Lab, slot};
@@ -18,7 +19,7 @@ fn id(node: usize) -> String {
 }
 
 fn error(lab: &mut Lab, node: usize, words: &str) -> String {
-    lab.ask(node, words).error().expect("an error").to_owned()
+    lab.ask(node, words).error().expect("expected an error reply").to_owned()
 }
 
 fn ok(lab: &mut Lab, node: usize, words: &str) {
@@ -26,7 +27,7 @@ fn ok(lab: &mut Lab, node: usize, words: &str) {
 }
 
 fn bulks(reply: Reply) -> Vec<String> {
-    let Reply::Array(elements) = reply else { panic!("{reply:?} is no array") };
+    let Reply::Array(elements) = reply else { panic!("expected an array, got {reply:?}") };
     elements.iter().map(|element| element.text().expect("text").to_owned()).collect()
 }
 
@@ -56,7 +57,7 @@ fn a_node_can_be_forgotten_but_not_by_itself_nor_its_replica_9_17() {
     assert_eq!(lab.find(0, 2), None);
     assert_eq!(lab.ask(0, "GET {a}").error(), Some("CLUSTERDOWN Hash slot not served"));
     lab.run(30_000);
-    assert_eq!(lab.find(0, 2), None, "it is kept out for a minute");
+    assert_eq!(lab.find(0, 2), None, "the node is blacklisted for a minute");
     lab.run(35_000);
     assert!(lab.find(0, 2).is_some());
 }
@@ -121,7 +122,7 @@ fn slots_lists_owners_and_replicas_that_are_not_failing_10_3() {
         let ip = format!("10.0.0.{}", node + 1);
         Reply::Array(vec![Reply::bulk(ip), Reply::Int(7_000), Reply::bulk(id(node))])
     };
-    let Reply::Array(runs) = lab.ask(1, "CLUSTER SLOTS") else { panic!("no array") };
+    let Reply::Array(runs) = lab.ask(1, "CLUSTER SLOTS") else { panic!("expected an array") };
     assert_eq!(runs.len(), 3);
     let first = vec![Reply::Int(0), Reply::Int(5_460), entry(0), entry(3)];
     assert_eq!(runs[0], Reply::Array(first));
@@ -130,7 +131,7 @@ fn slots_lists_owners_and_replicas_that_are_not_failing_10_3() {
         node.bus.table.set_flags(master, Flags::FAIL);
         node.bus.table.set_flags(replica, Flags::FAIL);
     });
-    let Reply::Array(runs) = lab.ask(1, "CLUSTER SLOTS") else { panic!("no array") };
+    let Reply::Array(runs) = lab.ask(1, "CLUSTER SLOTS") else { panic!("expected an array") };
     let first = vec![Reply::Int(0), Reply::Int(5_460), entry(0)];
     assert_eq!(runs[0], Reply::Array(first));
 }
@@ -157,7 +158,7 @@ fn a_slot_is_moved_from_node_to_node_9_9() {
     assert_eq!(lab.ask(0, "CLUSTER COUNTKEYSINSLOT 3300"), Reply::Int(0));
     let pongs = lab.count(1, 2, MessageType::Pong);
     ok(&mut lab, 1, &format!("CLUSTER SETSLOT 3300 NODE {}", id(1)));
-    assert_eq!(lab.count(1, 2, MessageType::Pong), pongs + 1, "everybody is told at once");
+    assert_eq!(lab.count(1, 2, MessageType::Pong), pongs + 1, "the new owner broadcasts immediately");
     assert!(lab.logged(1, "configEpoch updated after importing slot 3300"));
     ok(&mut lab, 0, &format!("CLUSTER SETSLOT 3300 NODE {}", id(1)));
     lab.run(2_000);
@@ -289,7 +290,7 @@ fn a_published_message_reaches_listeners_of_other_nodes_4_7() {
 fn migrate_tells_what_the_target_said_11_16() {
     let mut lab = formed();
     ok(&mut lab, 0, "SET {b} v");
-    // Node 1 does not import the slot.
+    // Node 1 is not importing the slot yet.
     let moved = "ERR Target instance replied with error: MOVED 3300 10.0.0.1:7000";
     assert_eq!(error(&mut lab, 0, "MIGRATE 10.0.0.2 7000 {b} 0 100"), moved);
     ok(&mut lab, 1, &format!("CLUSTER SETSLOT 3300 IMPORTING {}", id(0)));
@@ -320,7 +321,7 @@ fn a_transaction_goes_on_after_a_migrate_in_it() {
 }
 
 fn text(lab: &mut Lab, node: usize, words: &str) -> String {
-    lab.ask(node, words).text().expect("a text").to_owned()
+    lab.ask(node, words).text().expect("expected a text reply").to_owned()
 }
 
 #[test]
@@ -376,7 +377,7 @@ fn slots_is_empty_where_no_slot_has_an_owner_9_5() {
         .iter()
         .map(|range| match range {
             Reply::Array(parts) => &parts[..2],
-            other => panic!("{other:?} is no range"),
+            other => panic!("expected a slot range, got {other:?}"),
         })
         .collect();
     assert_eq!(bounds, [[Reply::Int(5), Reply::Int(6)], [Reply::Int(8), Reply::Int(8)]]);

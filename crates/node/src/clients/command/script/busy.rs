@@ -1,5 +1,5 @@
-//! Endless scripts. The process has no time for anything else, tells other clients so after a while, and can be told to
-//! end the script.
+//! Scripts that never finish. Such a script blocks the event loop. After the time limit, other
+//! clients get BUSY errors and can kill it.
 
 use super::ScriptOrder;
 use crate::Node;
@@ -17,22 +17,21 @@ const SLOW_SCRIPT_WORDS: ByRelease<(&str, &str, &str)> =
     ByRelease(("Lua slow", "SHA1", ""), &[(Since::redis(7, 0), ("Slow", "name", "."))]);
 const LUA_IS_A_MODULE: Since = Since::valkey(9, 0);
 
-/// A script that goes on for ever.
+/// A script that exhausted its work budget and is treated as an infinite loop.
 #[derive(Debug, Clone)]
 pub(crate) struct BusyScript {
-    /// The client that waits for it.
+    /// The client that started the script.
     client: LinkId,
-    /// Its command.
     command: Args,
-    /// The name of the function, if it is one.
+    /// The function name, if the script was started by FCALL.
     function: Option<String>,
     since: Millis,
     has_written: bool,
-    /// What its client is told when it is killed.
+    /// The reply that the client gets if the script is killed.
     farewell: Reply,
 }
 
-/// Lets a client wait for a script that does not end by itself.
+/// Marks a script as busy and blocks its client.
 #[cfg_attr(not(feature = "scripts"), allow(dead_code))]
 pub(super) fn begin(
     call: &mut CommandCall<'_, '_>,
@@ -40,7 +39,7 @@ pub(super) fn begin(
     has_written: bool,
     farewell: Reply,
 ) -> CommandOutcome {
-    /// As long as any run.
+    /// Ten years, which is longer than any simulation.
     const FOR_EVER: Span = Span::secs(10 * 365 * 86_400);
     let limit = patience(call.node);
     let takes = if limit > 0 { Span::millis(limit as u64) } else { FOR_EVER };
@@ -64,16 +63,16 @@ pub(super) fn begin(
     CommandOutcome::Blocked(Block::Script)
 }
 
-/// After how many milliseconds others are told.
+/// Returns the time in milliseconds after which other clients get BUSY errors.
 fn patience(node: &Node) -> i64 {
     const USUAL: i64 = 5_000;
     let limit = |name| node.config.get(name)?.parse().ok();
-    // Since Redis 7.0 both names mean the same.
+    // The two settings are aliases since Redis 7.0.
     let limits = ["busy-reply-threshold", "lua-time-limit"].into_iter().filter_map(limit);
     limits.into_iter().find(|limit| *limit != USUAL).unwrap_or(USUAL)
 }
 
-/// Why a command is not carried out while a script goes on, if that is so.
+/// Returns the BUSY error if a script is running and this command is not allowed in the meantime.
 pub(in super::super) fn refusal(
     node: &Node,
     spec: &Spec,
@@ -98,7 +97,7 @@ pub(in super::super) fn refusal(
     (!is_allowed).then(|| CommandError::coded(text))
 }
 
-/// `SCRIPT KILL` and `FUNCTION KILL`
+/// Implements SCRIPT KILL and FUNCTION KILL.
 pub(in super::super) fn kill(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let Some(busy) = call.node.clients.scripts.busy.take() else {
         return Err(CommandError::fixed("NOTBUSY No scripts in execution right now."));
@@ -123,7 +122,7 @@ pub(in super::super) fn kill(call: &mut CommandCall<'_, '_>) -> CommandResult {
     Ok(Reply::ok())
 }
 
-/// What FUNCTION STATS tells of the function that is carried out.
+/// Returns the `running_script` field of FUNCTION STATS.
 pub(in super::super) fn running(call: &CommandCall<'_, '_>) -> Reply {
     let Some(busy) = &call.node.clients.scripts.busy else { return Reply::Nil };
     let lasts = (call.now() - busy.since).0;

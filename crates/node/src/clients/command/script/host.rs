@@ -1,4 +1,5 @@
-//! What a script may do at a node: commands under conditions of their own, and log lines.
+//! Connects the Lua interpreter to a node, and enforces the restrictions on commands called from
+//! scripts.
 
 use std::cell::Cell;
 use std::sync::Arc;
@@ -23,7 +24,7 @@ use sim_store::script::{
 use sim_store::slot::Slot;
 use sim_store::text::log::Level;
 
-/// The first words of errors about slots.
+/// The prefix of slot-related script errors.
 const SUBJECT: ByRelease<&str> = ByRelease("Lua script", &[(Since::redis(7, 0), "Script")]);
 /// `math.random` is not reseeded for each run.
 const KEEPS_RANDOM_STATE: Since = Since::redis(7, 0);
@@ -58,7 +59,7 @@ const SLOT_ERRORS_OMIT_SUBJECT: Since = Since::valkey(9, 0);
 const READ_ONLY: &str = "-READONLY You can't write against a read only replica.";
 const NO_REPLICAS: &str = "-NOREPLICAS Not enough good replicas to write.";
 
-/// Carries out a script for a client.
+/// Runs a script on behalf of a client.
 pub(super) fn run(call: &mut CommandCall<'_, '_>, order: &ScriptOrder) -> ControlResult {
     let release = call.release();
     check_flags(call, order)?;
@@ -84,7 +85,8 @@ pub(super) fn run(call: &mut CommandCall<'_, '_>, order: &ScriptOrder) -> Contro
         propagate::end(call.node, call.ctx);
     }
     memory?;
-    // The replies of a transaction come together: there the script just ends.
+    // EXEC must return all its replies at once, so inside a transaction the script is killed
+    // instead of blocking.
     if ending == ScriptEnding::Endless && !call.in_exec {
         let has_written = call.node.server.storage.dirty != changes;
         return Ok(busy::begin(call, order, has_written, reply));
@@ -92,7 +94,7 @@ pub(super) fn run(call: &mut CommandCall<'_, '_>, order: &ScriptOrder) -> Contro
     Ok(CommandOutcome::Reply(reply))
 }
 
-/// The functions that a library registers.
+/// Loads a library and returns the functions it registers.
 pub(super) fn functions_of(
     call: &mut CommandCall<'_, '_>,
     order: &ScriptOrder,
@@ -107,7 +109,7 @@ pub(super) fn functions_of(
 }
 
 impl ScriptOrder {
-    /// The same for the interpreter, without keys and arguments.
+    /// Converts the request to a `ScriptCall` with no keys or arguments.
     fn call(&self, goal: TextUse, release: Release) -> ScriptCall<'_> {
         ScriptCall {
             goal,
@@ -121,7 +123,7 @@ impl ScriptOrder {
     }
 }
 
-/// A script that says what it does is refused as a whole.
+/// Rejects a script before it runs if its declared flags conflict with the node's state.
 fn check_flags(call: &CommandCall<'_, '_>, order: &ScriptOrder) -> Result<(), CommandError> {
     let flags = order.flags;
     if flags.refuses_clusters && call.node.in_cluster_mode() {
@@ -139,19 +141,19 @@ fn check_flags(call: &CommandCall<'_, '_>, order: &ScriptOrder) -> Result<(), Co
 }
 
 impl Node {
-    /// Whether it is a replica that takes writes from its master only.
+    /// Returns true if this node is a read-only replica.
     fn refuses_writes(&self) -> bool {
         self.replication.master.is_some() && self.config.replica_read_only
     }
 }
 
-/// A node as a script sees it.
+/// The [`ScriptHost`] implementation backed by a node.
 struct NodeHost<'a, 'c> {
     node: &'a mut Node,
     ctx: &'a mut Ctx<'c>,
     client: LinkId,
     order: &'a ScriptOrder,
-    /// The slot of all keys so far.
+    /// The slot of the keys that the script has accessed so far.
     slot: Option<Slot>,
     /// The memory budget's count of refusals when the script started.
     refusals: u64,
@@ -176,7 +178,7 @@ impl ScriptHost for NodeHost<'_, '_> {
         let reply = match call(self.node, self.client, spec, &args, slot, true, self.ctx) {
             CommandOutcome::Reply(reply) | CommandOutcome::Farewell(reply) => reply,
             CommandOutcome::Replies(replies) => replies.into_iter().next().unwrap_or(Reply::Nil),
-            // No command waits within a script.
+            // Commands never block inside a script.
             CommandOutcome::Blocked(_) | CommandOutcome::Awaits(_) => Reply::NilArray,
         };
         self.processed_bytes += scanned + self.ctx.out.memory.work().wrapping_sub(charged);
@@ -243,7 +245,8 @@ impl<'a, 'c> NodeHost<'a, 'c> {
         }
     }
 
-    /// The command that these words are. None that virtual nodes lack.
+    /// Looks up a command and checks its arity. Returns `None` for a later command that is not
+    /// modelled.
     fn find(&self, command: &Args) -> Result<Option<&'static Spec>, String> {
         let release = self.node.config.version.release();
         let Some(spec) = lookup::find_in(&command[0], release) else {
@@ -258,7 +261,7 @@ impl<'a, 'c> NodeHost<'a, 'c> {
         Ok(Some(spec))
     }
 
-    /// Whether a script may say a command.
+    /// Checks that a script is allowed to run the command.
     fn check(&self, spec: &Spec) -> Result<(), String> {
         let release = self.node.config.version.release();
         let may_wait =
@@ -279,7 +282,7 @@ impl<'a, 'c> NodeHost<'a, 'c> {
         Err(refusal.to_owned())
     }
 
-    /// Whether the keys of a command are here; then their slot (§11.14).
+    /// Checks that this node serves the command's keys, and returns their slot (§11.14).
     fn check_slot(&mut self, spec: &'static Spec, command: &Args) -> Result<Option<Slot>, String> {
         let standing = self.node.clients.get(self.client).map(|client| client.standing());
         let standing = standing.unwrap_or_default();

@@ -1,4 +1,4 @@
-//! Functions: FCALL, and what FUNCTION LOAD makes of a text.
+//! FCALL, and the parsing of libraries for FUNCTION LOAD.
 
 use std::sync::Arc;
 
@@ -11,7 +11,7 @@ use sim_store::text::split_args::split_args;
 const BAD_NAME: &str = "ERR Library names can only contain letters, numbers, or underscores(_) and must be at \
                         least one character long";
 
-/// `FCALL function numkeys [key …] [argument …]`
+/// Implements `FCALL function numkeys [key …] [argument …]`.
 pub(in super::super) fn fcall(call: &mut CommandCall<'_, '_>) -> ControlResult {
     let libraries = Arc::clone(&call.node.keys.libraries);
     let name = text(call.word(1));
@@ -36,7 +36,7 @@ pub(in super::super) fn fcall(call: &mut CommandCall<'_, '_>) -> ControlResult {
     run(call, &order)
 }
 
-/// Reads a library: its name, and what it registers.
+/// Loads a library and returns its name and functions.
 pub(in super::super) fn load(
     call: &mut CommandCall<'_, '_>,
     code: &[u8],
@@ -56,7 +56,7 @@ pub(in super::super) fn load(
     Ok((name, Library { code: order.text, functions }))
 }
 
-/// The name in the first line: `#!lua name=mylib`.
+/// Parses the library name from a shebang line such as `#!lua name=mylib`.
 fn name_of(code: &[u8]) -> Result<String, CommandError> {
     if !code.starts_with(b"#!") {
         return Err(CommandError::err("Missing library metadata"));

@@ -1,15 +1,15 @@
-//! In place of the interpreter, in a build that has none.
+//! Stubs for builds without the `scripts` feature.
 
 use super::ScriptOrder;
 use crate::clients::command::{CommandCall, CommandError, ControlResult};
 use sim_store::keys::library::LibraryFunction;
 
-/// Nothing can be read here: no script is refused for a mistake.
+/// Accepts every script, because there is no parser to check it with.
 pub(super) fn check(_: &[u8]) -> Result<(), String> {
     Ok(())
 }
 
-/// No library is refused for its name either: it cannot be loaded.
+/// Accepts every name. Loading the library fails later anyway.
 pub(super) fn is_name(_: &str) -> bool {
     true
 }
@@ -24,5 +24,5 @@ pub(super) fn functions_of(
 pub(super) fn run(_: &mut CommandCall<'_, '_>, order: &ScriptOrder) -> ControlResult {
     let ScriptOrder { digest, is_function, keys, text, flags } = order;
     let _ = (digest, is_function, keys, text, flags);
-    Err(CommandError::err("this build has no scripts"))
+    Err(CommandError::err("this build does not support scripts"))
 }

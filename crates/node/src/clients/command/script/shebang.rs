@@ -1,4 +1,5 @@
-//! The first line of a script, by which Redis 7 and later learn what it may do: `#!lua flags=no-writes`.
+//! Parses the shebang line that declares a script's flags in Redis 7 and later, such as
+//! `#!lua flags=no-writes`.
 
 use crate::clients::command::CommandError;
 use crate::clients::command::error::text;
@@ -9,19 +10,18 @@ use sim_store::rules::version::Release;
 const HAS_SHEBANG: Since = Since::redis(7, 0);
 const HAS_PLUGGABLE_ENGINES: Since = Since::VALKEY;
 
-/// What a script may do.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(super) struct ScriptFlags {
-    /// It says so itself. One that says nothing is looked at command by command.
+    /// True if the script has a shebang. Otherwise each command is checked when it is called.
     pub(super) are_declared: bool,
     pub(super) only_reads: bool,
-    /// Its keys may be in several slots.
+    /// The `allow-cross-slot-keys` flag.
     pub(super) crosses_slots: bool,
     pub(super) allows_stale: bool,
     pub(super) refuses_clusters: bool,
 }
 
-/// What a function may do that has said this of itself.
+/// Returns the flags that a function was registered with.
 pub(super) fn of_function(function: &LibraryFunction) -> ScriptFlags {
     let has = |flag: &str| function.flags.contains(&flag);
     ScriptFlags {
@@ -33,7 +33,7 @@ pub(super) fn of_function(function: &LibraryFunction) -> ScriptFlags {
     }
 }
 
-/// Reads the first line.
+/// Parses the shebang line. Returns the default flags if there is none.
 pub(super) fn read(script: &[u8], release: Release) -> Result<ScriptFlags, CommandError> {
     let mut flags = ScriptFlags::default();
     if !HAS_SHEBANG.is_in(release) || !script.starts_with(b"#!") {
@@ -77,7 +77,7 @@ pub(super) fn read(script: &[u8], release: Release) -> Result<ScriptFlags, Comma
     Ok(flags)
 }
 
-/// A script as the interpreter can read it. Lines keep their numbers.
+/// Strips the shebang but keeps its newline, so that line numbers in errors stay correct.
 pub(super) fn without(script: &[u8], release: Release) -> &[u8] {
     if !HAS_SHEBANG.is_in(release) || !script.starts_with(b"#!") {
         return script;

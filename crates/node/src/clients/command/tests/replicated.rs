@@ -1,4 +1,4 @@
-//! What writes of every kind leave at a replica: the same as at the master.
+//! Checks that every kind of write leaves the replica with the same data as its master.
 
 use crate::effect::{Input, LinkId};
 use crate::lab::{CLIENT, Lab};
@@ -6,7 +6,8 @@ use sim_store::resp::args;
 
 const READER: LinkId = LinkId(2_000_001);
 
-/// Commands that draw, compute, wait or depend on the time. All keys are in `{b}`, which belongs to the first node.
+/// Writes that involve randomness, floating point, blocking or the clock. All keys use the tag
+/// `{b}`, which node 0 owns.
 const WRITES: &str = "\
 ZADD {b}z 1 a 2 b 3.25 c 4 d inf e -7 f
 ZADD {b}z GT CH 5 a 0 b

@@ -15,7 +15,7 @@ fn told(lab: &Lab) -> Vec<Reply> {
     own.filter_map(|(.., reply)| reply.clone()).collect()
 }
 
-/// Three masters and a replica of the first, with a client that waits there for `{b}`.
+/// Returns three masters and one replica, with a client blocked in XREAD on the replica.
 fn waiting_at_replica() -> Lab {
     let mut lab = Lab::formed(3, 1, 5_000);
     lab.run(3_000);
@@ -29,7 +29,7 @@ fn waiting_at_replica() -> Lab {
 fn who_waits_at_a_replica_reads_what_the_master_writes_11_13() {
     let mut lab = waiting_at_replica();
     lab.run(2_000);
-    assert_eq!(told(&lab), [], "it may wait here");
+    assert_eq!(told(&lab), [], "the client stays blocked on the replica");
     let added = lab.ask(0, "XADD {b} * foo bar");
     let item = Reply::Array(vec![
         added.clone(),
@@ -41,7 +41,7 @@ fn who_waits_at_a_replica_reads_what_the_master_writes_11_13() {
     lab.replies.retain(|(node, ..)| *node == 3);
     assert_eq!(told(&lab), [Reply::Array(vec![of_key])]);
     let keys = lab.node(0).keys.clone();
-    assert_eq!(keys, lab.node(3).keys, "with the id that the master gave");
+    assert_eq!(keys, lab.node(3).keys, "the replica uses the ID that the master generated");
 }
 
 #[test]
