@@ -20,8 +20,8 @@ const CLUSTER_KEYS: [(&str, &str); 8] = [
 ];
 const PER_MASTER: &str = "replicas-per-master";
 
-/// Normalises the tables of a scenario. Returns an error for each alias that has two readings. Spans beyond
-/// `file_length` belong to overrides from the command line.
+/// Normalises the tables of a scenario, and returns an error for each ambiguous alias. Spans beyond
+/// `file_length` belong to command-line overrides.
 pub(super) fn normalise(root: &mut TreeTable<'_>, file_length: usize) -> Vec<Diagnostic> {
     let mut errors = Vec::new();
     move_version_to_cluster(root, file_length);
@@ -56,7 +56,8 @@ fn integer(table: &TreeTable<'_>, key: &str) -> Option<u64> {
     u64::from_str_radix(number.as_str(), number.radix()).ok()
 }
 
-/// If both spellings are present, the alias stays and is reported as an unknown key.
+/// Renames `alias` to `canonical`. If both keys are present, the alias is left in place and later
+/// reported as an unknown key.
 fn rename(cluster: &mut TreeTable<'_>, alias: &str, canonical: &'static str) -> Option<Diagnostic> {
     let key = cluster.keys().find(|key| key.get_ref() == alias)?.clone();
     if cluster.get(canonical).is_some() {
@@ -70,7 +71,7 @@ fn rename(cluster: &mut TreeTable<'_>, alias: &str, canonical: &'static str) -> 
     let value = cluster.remove(&key)?;
     if let Some((masters, replicas)) = ambiguous {
         let message = format!("`{alias} = {replicas}` is ambiguous");
-        let error = Diagnostic::new(message, key.span(), "in total, or for each master?");
+        let error = Diagnostic::new(message, key.span(), "this could be the total or the number per master");
         let each = replicas / masters;
         let hint = format!("write `{PER_MASTER} = {each}` for {} in total", each * masters);
         return Some(error.hint(hint).about(Topic::Structure));
@@ -79,16 +80,17 @@ fn rename(cluster: &mut TreeTable<'_>, alias: &str, canonical: &'static str) -> 
     None
 }
 
-/// Reads `nodes = 6` as six empty nodes. In a formed cluster it would leave the number of masters open.
+/// Rewrites `nodes = 6` to six empty nodes. This is an error for a formed cluster, where the number
+/// of masters would be ambiguous.
 fn node_count(cluster: &mut TreeTable<'_>) -> Option<Diagnostic> {
     let count = integer(cluster, "nodes")?;
     let key = cluster.keys().find(|key| key.get_ref() == "nodes")?.clone();
     let value = cluster.remove(&key)?;
     let is_formed = cluster.get("formed").is_some_and(|it| it.get_ref().as_bool() != Some(false));
     if is_formed || cluster.get("masters").is_some() || cluster.get(PER_MASTER).is_some() {
-        let message = format!("`nodes = {count}` is only for empty nodes");
-        let error = Diagnostic::new(message, key.span(), "how many of them are masters?");
-        let hint = format!("write for example `masters = 3` and `{PER_MASTER} = 1`");
+        let message = format!("`nodes = {count}` can only be used for empty nodes");
+        let error = Diagnostic::new(message, key.span(), "does not specify how many are masters");
+        let hint = format!("use `masters = 3` and `{PER_MASTER} = 1`, for example");
         return Some(error.hint(hint).about(Topic::Structure));
     }
     cluster.insert(Spanned::new(key.span(), "masters".into()), value);
@@ -97,8 +99,8 @@ fn node_count(cluster: &mut TreeTable<'_>) -> Option<Diagnostic> {
     None
 }
 
-/// Treats a top-level `version` as that of `[cluster]`. If the file has both, the first stays and is reported as an
-/// unknown key.
+/// Moves a top-level `version` into `[cluster]`. If the file has both, the top-level key is left in
+/// place and later reported as an unknown key.
 fn move_version_to_cluster(root: &mut TreeTable<'_>, file_length: usize) {
     let Some(key) = root.keys().find(|key| key.get_ref() == "version").cloned() else { return };
     let start = |table: &TreeTable<'_>| table.get("version").map(|value| value.span().start);
@@ -116,7 +118,8 @@ fn move_version_to_cluster(root: &mut TreeTable<'_>, file_length: usize) {
     }
 }
 
-/// Reads `version = 8.10` from its digits: as a floating-point number it would equal 8.1.
+/// Converts `version = 8.10` to a string using its source digits, because as a float it would equal
+/// 8.1.
 fn version_to_string(table: &mut TreeTable<'_>) {
     let Some(value) = table.get_mut("version").map(Spanned::get_mut) else { return };
     let digits = match value {

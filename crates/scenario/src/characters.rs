@@ -1,55 +1,56 @@
-//! Characters that look like others, or like nothing, and come with text from web pages and word processors.
+//! Lookalike and invisible Unicode characters, which often appear in text pasted from web pages and
+//! word processors.
 
 use std::ops::RangeInclusive;
 
-/// Quotes that stand for `"`.
+/// Typographic equivalents of `"`.
 pub(super) const DOUBLE_QUOTES: [char; 6] = ['“', '”', '„', '‟', '«', '»'];
-/// Quotes that stand for `'`.
+/// Typographic equivalents of `'`.
 pub(super) const SINGLE_QUOTES: [char; 4] = ['‘', '’', '‚', '‛'];
 
-/// What characters are called, and what a reader takes them for.
+/// Character ranges, each with its name and its suggested ASCII replacement.
 const NAMES: [(RangeInclusive<char>, &str, &str); 25] = [
     ('\u{a0}'..='\u{a0}', "a no-break space", "a plain space"),
     ('\u{ad}'..='\u{ad}', "a soft hyphen", NOTHING),
-    ('\u{1680}'..='\u{1680}', "a space of another width", "a plain space"),
+    ('\u{1680}'..='\u{1680}', "a non-standard space", "a plain space"),
     ('\u{180e}'..='\u{180e}', "an invisible separator", NOTHING),
-    ('\u{2000}'..='\u{200a}', "a space of another width", "a plain space"),
+    ('\u{2000}'..='\u{200a}', "a non-standard space", "a plain space"),
     ('\u{200b}'..='\u{200b}', "a zero width space", NOTHING),
     ('\u{200c}'..='\u{200c}', "a zero width non-joiner", NOTHING),
     ('\u{200d}'..='\u{200d}', "a zero width joiner", NOTHING),
-    ('\u{200e}'..='\u{200f}', "an invisible mark of the direction of writing", NOTHING),
+    ('\u{200e}'..='\u{200f}', "an invisible text direction mark", NOTHING),
     ('\u{2010}'..='\u{2010}', "a typographic hyphen", "`-`"),
     ('\u{2011}'..='\u{2011}', "a no-break hyphen", "`-`"),
     ('\u{2012}'..='\u{2013}', "an en dash", "`-`"),
-    ('\u{2014}'..='\u{2015}', "an em dash", "`-`, or two of them"),
+    ('\u{2014}'..='\u{2015}', "an em dash", "`-` or `--`"),
     ('\u{2018}'..='\u{201b}', "a typographic quote", "`'`"),
     ('\u{201c}'..='\u{201f}', "a typographic quote", "`\"`"),
-    ('\u{2028}'..='\u{2029}', "a line separator", "a new line"),
-    ('\u{202a}'..='\u{202e}', "an invisible mark of the direction of writing", NOTHING),
+    ('\u{2028}'..='\u{2029}', "a line separator", "a newline"),
+    ('\u{202a}'..='\u{202e}', "an invisible text direction mark", NOTHING),
     ('\u{202f}'..='\u{202f}', "a narrow no-break space", "a plain space"),
-    ('\u{205f}'..='\u{205f}', "a space of another width", "a plain space"),
+    ('\u{205f}'..='\u{205f}', "a non-standard space", "a plain space"),
     ('\u{2060}'..='\u{2064}', "an invisible joiner", NOTHING),
-    ('\u{2066}'..='\u{206f}', "an invisible mark of the direction of writing", NOTHING),
+    ('\u{2066}'..='\u{206f}', "an invisible text direction mark", NOTHING),
     ('\u{2212}'..='\u{2212}', "a minus sign", "`-`"),
     ('\u{3000}'..='\u{3000}', "an ideographic space", "a plain space"),
     ('\u{feff}'..='\u{feff}', "a byte-order mark", NOTHING),
-    ('\u{ff01}'..='\u{ff5e}', "a wide character", "the plain one"),
+    ('\u{ff01}'..='\u{ff5e}', "a fullwidth character", "the ASCII equivalent"),
 ];
 
-/// What a character means that should not be there.
+/// The replacement for a character that should be deleted.
 pub(super) const NOTHING: &str = "nothing";
 
-/// Whether a character is seen as a dash and is none.
+/// Returns true if `c` looks like `-` but is a different character.
 pub(super) fn is_dash(c: char) -> bool {
     matches!(c, '\u{2010}'..='\u{2015}' | '\u{2212}' | '\u{ff0d}')
 }
 
-/// Whether a character cannot be seen, not even as a space.
+/// Returns true if `c` has no visible width.
 pub(super) fn is_invisible(c: char) -> bool {
     describe(c).is_some_and(|(_, meant)| meant == NOTHING)
 }
 
-/// What such a character is called, and what it is meant to be.
+/// Returns the name of a lookalike character and its suggested replacement.
 pub(super) fn describe(c: char) -> Option<(&'static str, &'static str)> {
     let (_, name, meant) = NAMES.iter().find(|(range, ..)| range.contains(&c))?;
     Some((name, meant))

@@ -1,7 +1,7 @@
-//! What a step can wait for or expect: `7000 sees 7002 fail`, `cluster ok`, `slot 5 owner 7001`.
+//! Conditions for `wait until` and `expect`, such as `7000 sees 7002 fail` or `cluster ok`.
 //!
-//! A condition is a question about what nodes themselves say or hold; none asks for a truth that no
-//! node knows. This is the canonical grammar; [`phrases`](crate::phrases) has the other wordings.
+//! Conditions only inspect what the nodes report or store, never the simulator's global state. This
+//! module has the canonical grammar; [`phrases`](crate::phrases) handles the alternative wordings.
 
 pub(super) mod fields;
 
@@ -14,45 +14,47 @@ use crate::words::{Cursor, Word, bad_unit, unknown};
 use sim_engine::network::NodeNo;
 use sim_store::slot::{SLOTS, Slot};
 
-/// A question with yes or no for an answer.
+/// A predicate on the state of the cluster.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Condition {
-    /// The opposite of another condition.
     Not(Box<Condition>),
-    /// Something is so for each of these nodes that runs.
+    /// The condition holds for each of these nodes. Nodes that are not running are skipped.
     Every(Vec<(NodeNo, Condition)>),
     /// A condition holds for each of these nodes, running or not.
     Each(Vec<(NodeNo, Condition)>),
-    /// Every running node says this of the cluster's state.
+    /// Every running node reports this `cluster_state`.
     Cluster(State),
     /// Every running node assigns every slot to the same node.
     NodesAgree,
-    /// In the table of every running node, no two masters have the same config epoch.
+    /// No running node sees two masters with the same config epoch.
     EpochsDiffer,
-    /// Every running node assigns this slot to that node, or to none.
+    /// Every running node sees this node as the slot owner. `None` means that the slot is
+    /// unassigned.
     SlotOwner(Slot, Option<NodeNo>),
-    /// A node's process is up and accepts clients, or not.
+    /// Whether the node's process is running and accepts clients.
     Running(NodeNo, bool),
-    /// A node says this of the cluster's state.
+    /// The node reports this `cluster_state`.
     State(NodeNo, State),
-    /// A node knows that many nodes, itself included.
+    /// The node knows this many nodes, including itself.
     Knows(NodeNo, u64),
-    /// How a node sees another.
+    /// The first node lists the second with this status in CLUSTER NODES.
     Sees(NodeNo, NodeNo, Sight),
-    /// A number of a node's CLUSTER INFO.
+    /// Compares a numeric field of the node's CLUSTER INFO.
     Field(NodeNo, Field, Comparison, Operand),
-    /// A node holds a key with this string value.
+    /// The node stores a key with this string value.
     Key(NodeNo, String, String),
-    /// The previous command printed this.
+    /// The output of the previous command contains this text.
     Output(String),
-    /// All of these conditions hold.
     All(Vec<Condition>),
-    /// Every running node assigns every slot from the first to the last to that node, or to none.
+    /// Like `SlotOwner`, for an inclusive range of slots.
     RangeOwner(Slot, Slot, Option<NodeNo>),
 }
 
 impl Condition {
-    /// What ends a wait for a suspicion, too: the node is marked as failed, and may never have been shown as `fail?`.
+    /// Returns this condition with PFAIL replaced by FAIL, or `None` if it does not mention PFAIL.
+    ///
+    /// A wait for PFAIL must also end on FAIL, because a node can be marked as failed without ever
+    /// being listed as `fail?`.
     pub fn past_suspicion(&self) -> Option<Condition> {
         match self {
             Condition::Sees(node, other, Sight::Pfail) => {
@@ -80,8 +82,11 @@ impl Condition {
         }
     }
 
-    /// `NODE joined`: the node runs and serves, and every running node has completed the handshake with it, in both
-    /// directions. `redis-cli --cluster` needs that much. Other new nodes, which know only themselves, do not count.
+    /// Builds the condition `NODE joined`, which `redis-cli --cluster` requires before it uses a
+    /// node.
+    ///
+    /// The node must report `cluster_state:ok` and have completed the handshake with every running
+    /// node, in both directions. Other new nodes that only know themselves are ignored.
     pub fn joined(node: NodeNo, roster: &Roster) -> Condition {
         let not = |condition| Condition::Not(Box::new(condition));
         let parts = roster.members().filter(|peer| *peer != node).flat_map(|peer| {
@@ -97,72 +102,57 @@ impl Condition {
     }
 }
 
-/// What a node says of the cluster's state.
+/// The value of `cluster_state` in CLUSTER INFO.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum State {
-    /// `cluster_state:ok`
     Ok,
-    /// `cluster_state:fail`
     Fail,
 }
 
-/// How a node sees another: what its CLUSTER NODES line says.
+/// The status of a node in another node's CLUSTER NODES output.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Sight {
-    /// The flag `fail`.
     Fail,
-    /// The flag `fail?`.
+    /// Listed with the `fail?` flag.
     Pfail,
-    /// Known, and none of the flags that mean trouble.
+    /// Listed without any failure or handshake flag.
     Ok,
-    /// The word `connected`.
     Connected,
-    /// The word `disconnected`.
     Disconnected,
-    /// The flag `handshake`.
     Handshake,
-    /// The flag `master`.
     Master,
-    /// The flag `slave`.
     Replica,
-    /// The flag `slave`, with this node as the master.
+    /// Listed as a replica of this master.
     ReplicaOf(NodeNo),
-    /// No line at all.
+    /// Not listed.
     Unknown,
 }
 
-/// The name of a number in CLUSTER INFO.
+/// The name of a numeric field in CLUSTER INFO.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Field(pub String);
 
-/// What a number is compared with.
+/// The right-hand side of a comparison.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Operand {
-    /// A number.
     Number(u64),
-    /// Another number of the same CLUSTER INFO.
+    /// Another field of the same CLUSTER INFO reply.
     Field(Field),
 }
 
-/// How two numbers are compared.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Comparison {
-    /// `=`
     Equal,
-    /// `<`
     Less,
-    /// `<=`
     AtMost,
-    /// `>`
     More,
-    /// `>=`
     AtLeast,
 }
 
-/// The words for what a node says of the cluster's state.
+/// The keywords for `cluster_state` values.
 pub(crate) const STATES: [(&str, State); 2] = [("ok", State::Ok), ("fail", State::Fail)];
 
-/// The words behind `sees NODE`.
+/// The keywords that can follow `sees NODE`.
 pub const SIGHTS: [(&str, Sight); 9] = [
     ("ok", Sight::Ok),
     ("fail", Sight::Fail),
@@ -175,7 +165,6 @@ pub const SIGHTS: [(&str, Sight); 9] = [
     ("unknown", Sight::Unknown),
 ];
 
-/// The signs of comparisons.
 pub(crate) const COMPARISONS: [(&str, Comparison); 5] = [
     ("=", Comparison::Equal),
     ("<", Comparison::Less),
@@ -184,13 +173,12 @@ pub(crate) const COMPARISONS: [(&str, Comparison); 5] = [
     (">=", Comparison::AtLeast),
 ];
 
-/// The words that a condition can begin with, besides a node.
+/// The keywords that can start a condition. A condition can also start with a node.
 pub const OPENINGS: [&str; 7] = ["not", "all", "cluster", "nodes", "epochs", "slot", "output"];
-/// The words that can follow a node.
+/// The keywords that can follow a node in a condition.
 pub const PREDICATES: [&str; 5] = ["sees", "state", "knows", "running", "stopped"];
 
 impl Comparison {
-    /// Whether the comparison holds.
     #[must_use]
     pub fn holds<T: Ord>(self, left: T, right: T) -> bool {
         match self {
@@ -203,10 +191,10 @@ impl Comparison {
     }
 }
 
-/// Reads a condition up to the end of the line, or up to `within`.
+/// Parses a condition, stopping at `within` or the end of the line.
 ///
 /// # Errors
-/// If there is none.
+/// Fails if the condition is missing or invalid.
 pub fn parse(cursor: &mut Cursor<'_>) -> Result<Condition, Diagnostic> {
     let mut subject = cursor.clone();
     let word = cursor.take("a condition")?;
@@ -220,7 +208,7 @@ pub fn parse(cursor: &mut Cursor<'_>) -> Result<Condition, Diagnostic> {
         "others" => others(cursor),
         "output" => {
             cursor.keyword("contains")?;
-            Ok(Condition::Output(cursor.take("a text, in quotes")?.text.clone()))
+            Ok(Condition::Output(cursor.take("a quoted string")?.text.clone()))
         }
         _ => {
             let condition = of_nodes(word, &mut subject)?;
@@ -230,17 +218,17 @@ pub fn parse(cursor: &mut Cursor<'_>) -> Result<Condition, Diagnostic> {
     }
 }
 
-/// What is behind `not`. A second one would say nothing, and any number of them would have no end.
+/// Parses the condition after `not`. Double negation is rejected, which also bounds the recursion.
 fn opposite(cursor: &mut Cursor<'_>) -> Result<Condition, Diagnostic> {
     if let Some(second) = cursor.take_if("not") {
         let mistake =
-            Diagnostic::new("only one `not` is allowed", second.span.clone(), "this is the second");
-        return Err(mistake.hint("leave both out"));
+            Diagnostic::new("only one `not` is allowed", second.span.clone(), "second `not`");
+        return Err(mistake.hint("remove both, since they cancel out"));
     }
     Ok(Condition::Not(Box::new(parse(cursor)?)))
 }
 
-/// Reads one predicate, and applies it to each of the nodes.
+/// Parses one predicate and applies it to each of `nodes`.
 fn for_each(
     nodes: impl Iterator<Item = NodeNo>,
     cursor: &mut Cursor<'_>,
@@ -255,7 +243,7 @@ fn for_each(
     }
     if each.is_empty() {
         let error =
-            Diagnostic::new("this condition is about no node", cursor.last_span(), "none is left");
+            Diagnostic::new("this condition applies to no nodes", cursor.last_span(), "no nodes are left to check");
         return Err(error.about(Topic::UnknownNode));
     }
     *cursor = end;
@@ -267,7 +255,8 @@ fn is_key(cursor: &Cursor<'_>) -> bool {
     cursor.ahead().get(1).is_some_and(|word| word.text == "=")
 }
 
-/// `others sees NODE… FLAG`: every running node but the ones that are seen, since a node never flags itself.
+/// Parses `others sees NODE… FLAG`. The observers are all running nodes except the listed ones,
+/// since a node never flags itself.
 fn others(cursor: &mut Cursor<'_>) -> Result<Condition, Diagnostic> {
     let mut ahead = cursor.clone();
     ahead.take_if("not");
@@ -279,7 +268,7 @@ fn others(cursor: &mut Cursor<'_>) -> Result<Condition, Diagnostic> {
 
 fn slot_owner(cursor: &mut Cursor<'_>) -> Result<Condition, Diagnostic> {
     let last = u64::from(SLOTS) - 1;
-    let (first, last) = cursor.value("a slot, or a range such as `0-999`", |text| {
+    let (first, last) = cursor.value("a slot or a range such as `0-999`", |text| {
         let (first, end) =
             text.split_once('-').filter(|(first, _)| !first.is_empty()).unwrap_or((text, text));
         let first = units::count(first, 0, last)?;
@@ -297,7 +286,7 @@ fn slot_owner(cursor: &mut Cursor<'_>) -> Result<Condition, Diagnostic> {
     }
 }
 
-/// A condition that begins with one or more nodes. `first` is the next word of the cursor.
+/// Parses a condition that starts with one or more nodes. `first` is the cursor's next word.
 fn of_nodes(first: &Word, cursor: &mut Cursor<'_>) -> Result<Condition, Diagnostic> {
     let looks_like_node = first.text.starts_with(|c: char| c.is_ascii_digit() || c == '[')
         || matches!(first.text.as_str(), "zone" | "host")
@@ -314,7 +303,7 @@ fn of_nodes(first: &Word, cursor: &mut Cursor<'_>) -> Result<Condition, Diagnost
     let mut each = for_each(nodes.into_iter(), cursor)?;
     let about_process = |part: &Condition| matches!(part, Condition::Not(it) if matches!(**it, Condition::Running(..)));
     if is_negated && !each.iter().any(|(_, part)| about_process(part)) {
-        // `7000 is not master` is a report of 7000, and a dead node reports nothing.
+        // `7000 is not master` describes 7000's own view, so it also requires 7000 to be running.
         let parts =
             each.into_iter().flat_map(|(node, part)| [Condition::Running(node, true), part]);
         return Ok(Condition::All(parts.collect()));
@@ -322,15 +311,15 @@ fn of_nodes(first: &Word, cursor: &mut Cursor<'_>) -> Result<Condition, Diagnost
     Ok(if each.len() == 1 { each.remove(0).1 } else { Condition::Each(each) })
 }
 
-const EXAMPLES: &str = "for example `cluster is ok`, `7003 is master` or `7000 sees 7002 fail`; \
-    `sim help conditions` lists them all";
+const EXAMPLES: &str = "try `cluster is ok`, `7003 is master` or `7000 sees 7002 fail`; see `sim help conditions` for the full list";
 
-/// Reads a predicate of a node. `sees` with several nodes yields a condition for each.
+/// Parses the predicate that follows a node. `sees` with several nodes yields one condition per
+/// node.
 fn predicate(node: NodeNo, cursor: &mut Cursor<'_>) -> Result<Vec<Condition>, Diagnostic> {
     let is_key = is_key(cursor);
-    let predicate = cursor.take("what is asked of the node")?;
+    let predicate = cursor.take("a node predicate")?;
     let condition = match predicate.text.as_str() {
-        // In quotes it is a key, whatever it is called.
+        // A quoted word is always a key, even if it matches a keyword.
         _ if predicate.quoted => key(node, predicate, cursor)?,
         "sees" => return sees(node, cursor),
         "state" => Condition::State(node, cursor.one_of("`ok` or `fail`", &STATES)?),
@@ -347,7 +336,7 @@ fn predicate(node: NodeNo, cursor: &mut Cursor<'_>) -> Result<Vec<Condition>, Di
     Ok(vec![condition])
 }
 
-/// `sees NODE… FLAG`, `sees myself FLAG`, `sees NODE… replica of NODE`
+/// Parses `sees NODE… FLAG`, `sees myself FLAG` or `sees NODE… replica of NODE`.
 fn sees(node: NodeNo, cursor: &mut Cursor<'_>) -> Result<Vec<Condition>, Diagnostic> {
     let seen = match cursor.take_if("myself") {
         Some(_) => vec![node],
@@ -360,7 +349,7 @@ fn sees(node: NodeNo, cursor: &mut Cursor<'_>) -> Result<Vec<Condition>, Diagnos
     Ok(seen.into_iter().map(|seen| Condition::Sees(node, seen, sight)).collect())
 }
 
-/// `knows COUNT`, `knows NODE…`
+/// Parses `knows COUNT` or `knows NODE…`.
 fn knows(node: NodeNo, cursor: &mut Cursor<'_>) -> Result<Vec<Condition>, Diagnostic> {
     let most = cursor.roster().len() as u64;
     let count = |text: &str| units::count(text, 1, most);
@@ -369,7 +358,7 @@ fn knows(node: NodeNo, cursor: &mut Cursor<'_>) -> Result<Vec<Condition>, Diagno
         let knows = |peer| Condition::Not(Box::new(Condition::Sees(node, peer, Sight::Unknown)));
         return Ok(cursor.node_list()?.into_iter().map(knows).collect());
     }
-    Ok(vec![Condition::Knows(node, cursor.value("how many nodes it knows", count)?)])
+    Ok(vec![Condition::Knows(node, cursor.value("the number of known nodes", count)?)])
 }
 
 fn field_or_key(
@@ -381,7 +370,8 @@ fn field_or_key(
         let name = &word.text;
         if cursor.peek_is("=") && fields::is_likely_key(name) {
             cursor.add_note(Some(format!(
-                "`{name}` is read as a key. Write `info {name}` for the field of INFO, or quote the key to silence this note"
+                "`{name}` is treated as a key; write `info {name}` for the INFO field, or \
+                    quote the key to silence this note"
             )));
             return key(node, word, cursor);
         }
@@ -407,13 +397,13 @@ fn field_or_key(
 
 fn key(node: NodeNo, word: &Word, cursor: &mut Cursor<'_>) -> Result<Condition, Diagnostic> {
     cursor.keyword("=")?;
-    let value = cursor.take("the key's value, in quotes")?;
+    let value = cursor.take("a quoted value")?;
     Ok(Condition::Key(node, word.text.clone(), value.text.clone()))
 }
 
-/// Takes the name of a number of CLUSTER INFO.
+/// Parses the name of a numeric CLUSTER INFO field.
 pub(super) fn field(cursor: &mut Cursor<'_>) -> Result<Field, Diagnostic> {
-    const WHAT: &str = "a number of CLUSTER INFO";
+    const WHAT: &str = "a CLUSTER INFO field";
     let word = cursor.take(WHAT)?;
     if fields::is_counter(&word.text) {
         return Ok(Field(word.text.clone()));
@@ -428,11 +418,11 @@ fn bad_predicate(word: &Word) -> Diagnostic {
     let hint = match suggest::nearest(&word.text, PREDICATES.into_iter().chain(counters)) {
         Some(near) => format!("did you mean `{near}`?"),
         None if word.text.starts_with("cluster_") => {
-            "the numbers of CLUSTER INFO, for example cluster_slots_ok, cluster_known_nodes"
+            "use a numeric CLUSTER INFO field, such as `cluster_slots_ok` or `cluster_known_nodes`"
                 .to_owned()
         }
         None => EXAMPLES.to_owned(),
     };
     let message = format!("unexpected `{}`", word.text);
-    Diagnostic::new(message, word.span.clone(), "expected what is asked of the node").hint(hint)
+    Diagnostic::new(message, word.span.clone(), "expected a node predicate").hint(hint)
 }

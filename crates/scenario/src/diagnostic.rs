@@ -1,6 +1,6 @@
-//! What is wrong with a scenario, and where: shown as a compiler shows it.
+//! Compiler-style error messages for scenario files.
 //!
-//! A [`Diagnostic`] is plain data about spans; only [`render`] knows how it looks.
+//! A [`Diagnostic`] is plain data. Only [`render`] decides how it is displayed.
 
 use std::error::Error;
 use std::fmt;
@@ -12,59 +12,60 @@ use crate::source::{Bytes, Source, char_start};
 use crate::units::several;
 use crate::visible::cited;
 
-/// More mistakes than this in one file are counted, not shown.
+/// The maximum number of errors to display per file. Further errors are only counted.
 const SHOWN_MAX: usize = 20;
 
-/// Begins the label of a failed condition.
+/// The prefix of the label of a failed condition.
 pub const FOUND: &str = "found: ";
 
-/// One mistake.
+/// An error with a location in the source text.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Diagnostic {
-    /// What is wrong, in one sentence without a full stop.
+    /// The headline: one lowercase sentence without a full stop.
     pub message: String,
-    /// The words to underline.
+    /// The byte range to underline.
     pub span: Bytes,
-    /// What stands under the underlined words: mostly what was expected.
+    /// The text shown under the span, usually "expected ...".
     pub label: String,
-    /// Other words that matter: "first used here".
+    /// Secondary spans and their labels, such as "first used here".
     pub context: Vec<(Bytes, String)>,
-    /// What would be accepted.
+    /// A suggestion for how to fix the error.
     pub hint: Option<String>,
-    /// What the mistake is about, where that decides whether it is worth showing.
+    /// The category of the error, used to suppress follow-on errors.
     pub topic: Topic,
 }
 
-/// What a mistake is about.
+/// The category of a diagnostic, used to suppress follow-on errors.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Topic {
-    /// Itself.
+    /// An error that is unrelated to any other.
     #[default]
     Own,
-    /// A node that is not there: nothing new if the list of nodes itself is wrong.
+    /// A reference to an unknown node. Suppressed if the node definitions themselves are invalid.
     UnknownNode,
-    /// The definition of the nodes or of the script. Checks that need all nodes and steps are skipped.
+    /// An error in the node definitions or the script's structure. Checks that need all nodes and
+    /// steps are skipped.
     Structure,
-    /// The syntax of TOML.
+    /// A TOML syntax error.
     Syntax,
     /// A step needs a node that no earlier step starts.
     NeverStarted,
-    /// A known ambiguous wording. Its hint is more specific than any general one.
+    /// A phrase that is known to be ambiguous. Its hint takes precedence over generic hints.
     Wording,
 }
 
-/// A scenario that cannot be run: its text and everything that is wrong with it.
+/// The error returned for an invalid scenario.
 ///
-/// As an error it shows the mistakes as the command line does, without colours.
+/// It displays its diagnostics as the command line does, but without colours.
 pub struct Rejected {
-    /// The text.
+    /// The source text of the scenario.
     pub source: Source,
-    /// The mistakes, in the order of the text.
+    /// The errors, in source order.
     pub diagnostics: Vec<Diagnostic>,
 }
 
 impl Diagnostic {
-    /// A mistake at `span`; `label` says there what was expected.
+    /// Creates an error that underlines `span` with `label`.
     pub fn new(message: impl Into<String>, span: Bytes, label: impl Into<String>) -> Diagnostic {
         Diagnostic {
             message: message.into(),
@@ -82,42 +83,41 @@ impl Diagnostic {
         self.label.strip_prefix(FOUND).unwrap_or(&self.label)
     }
 
-    /// Adds what would be accepted.
+    /// Sets the suggestion for how to fix the error.
     #[must_use]
     pub fn hint(mut self, hint: impl Into<String>) -> Diagnostic {
         self.hint = Some(hint.into());
         self
     }
 
-    /// Adds what would be accepted, if anything is known to be.
+    /// Sets the hint if `hint` is `Some`, and otherwise keeps the existing one.
     #[must_use]
     pub fn maybe_hint(mut self, hint: Option<String>) -> Diagnostic {
         self.hint = hint.or(self.hint);
         self
     }
 
-    /// Underlines other words, too.
+    /// Adds a secondary span with a label.
     #[must_use]
     pub fn see(mut self, span: Bytes, label: impl Into<String>) -> Diagnostic {
         self.context.push((span, label.into()));
         self
     }
 
-    /// Says what the mistake is about.
     #[must_use]
     pub fn about(mut self, topic: Topic) -> Diagnostic {
         self.topic = topic;
         self
     }
 
-    /// Names the first character in the word that looks like another one, or like nothing: without that a reader
-    /// would not see what the message is about.
+    /// Points out the first lookalike or invisible character in the span. Without this, the
+    /// underlined word would appear to be correct.
     #[must_use]
     pub fn name_odd_characters(self, source: &Source) -> Diagnostic {
         let piece = source.piece(self.span.start);
         let begin = self.span.start.saturating_sub(piece.start);
         let text = piece.text.get(begin..).unwrap_or_default();
-        // The parser stops before a character that it does not take.
+        // The TOML parser reports an empty span just before a character that it rejects.
         let length = self.span.len().max(text.chars().next().map_or(0, char::len_utf8));
         let word = text.get(..length).filter(|word| !word.contains([' ', '\n']));
         let odd = word.and_then(|word| {
@@ -130,7 +130,7 @@ impl Diagnostic {
         };
         let what = format!("this is {name} (U+{:04X})", u32::from(c));
         if self.span.len() <= c.len_utf8() {
-            // Where there is a hint, it is about this character already.
+            // An existing hint already refers to this character.
             let is_named = self.hint.is_some();
             return if is_named {
                 self
@@ -149,7 +149,7 @@ impl fmt::Display for Rejected {
     }
 }
 
-/// What `main` and `unwrap` print of an error.
+/// Delegates to `Display`, so that `main` and `unwrap` print readable diagnostics.
 impl fmt::Debug for Rejected {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         fmt::Display::fmt(self, f)
@@ -159,7 +159,7 @@ impl fmt::Debug for Rejected {
 impl Error for Rejected {}
 
 impl Rejected {
-    /// The mistakes as text, with colours as escape sequences.
+    /// Renders all diagnostics as text with ANSI colours.
     #[must_use]
     pub fn render(&self) -> String {
         let mut text = String::new();
@@ -169,7 +169,7 @@ impl Rejected {
         }
         let rest = self.diagnostics.len().saturating_sub(SHOWN_MAX);
         if rest > 0 {
-            let rest = several(rest, "more mistake");
+            let rest = several(rest, "more error");
             text.push_str(&format!("error: {rest} not shown\n\n"));
         }
         text.truncate(text.trim_end().len());
@@ -178,7 +178,7 @@ impl Rejected {
     }
 }
 
-/// One mistake as text, with colours as escape sequences.
+/// Renders one diagnostic as text with ANSI colours.
 #[must_use]
 pub fn render(source: &Source, diagnostic: &Diagnostic) -> String {
     let mut group = Group::with_title(Level::ERROR.primary_title(cited(&diagnostic.message)));
@@ -208,8 +208,10 @@ pub fn render(source: &Source, diagnostic: &Diagnostic) -> String {
     Renderer::styled().render(&[group])
 }
 
-/// A span as the bytes of one piece of text: in bounds, on character boundaries. Of a line that is marked as a
-/// whole and too long to read, the beginning is marked: only what is marked is always shown.
+/// Converts a span to a valid byte range within one source text.
+///
+/// The renderer always prints the whole underlined text, so a very long span is truncated to its
+/// beginning.
 fn within(span: &Bytes, start: usize, text: &str) -> Bytes {
     const MARKED_MAX: usize = 300;
     let from = char_start(text, span.start.saturating_sub(start));
@@ -240,6 +242,6 @@ mod tests {
         assert_eq!(at(13..16).label, "this is an en dash (U+2013)");
         assert_eq!(at(13..16).hint.as_deref(), Some("write `-`"));
         assert_eq!(at(18..20), Diagnostic::new("unknown", 18..20, "no"));
-        assert_eq!(at(0..20).context, [], "a whole line may well have such characters");
+        assert_eq!(at(0..20).context, [], "only single words are checked");
     }
 }

@@ -1,4 +1,4 @@
-//! A first scenario of a cluster that there is: its nodes, and a master that dies.
+//! Generates a starter scenario from an existing cluster, with a script that kills one master.
 
 use crate::diagnostic::Rejected;
 use crate::listing::{self, ListedCluster, ListedNode, Mistake};
@@ -9,20 +9,20 @@ use crate::units::several;
 use crate::{reject, text};
 use sim_store::rules::majority;
 
-/// Reads the listing of a cluster from a file.
+/// Parses the contents of a file as CLUSTER NODES output.
 ///
 /// # Errors
-/// If that is no listing, or not whole.
+/// Fails if the listing is invalid or incomplete.
 pub fn cluster(name: &str, bytes: &[u8]) -> Result<ListedCluster, Box<Rejected>> {
     let files = [(name.to_owned(), bytes.to_vec())];
     read_all(&files, |texts| listing::read(texts[0].1))
 }
 
-/// Reads files with names, and shows where in them a mistake is. `read` gets each text, and the place where its
-/// first byte counts from.
+/// Decodes `files`, passes them to `read`, and converts its errors to diagnostics. `read` receives
+/// each text with its offset in the combined source.
 ///
 /// # Errors
-/// If `read` finds mistakes.
+/// Returns the errors from `read`.
 pub fn read_all<T>(
     files: &[(String, Vec<u8>)],
     read: impl FnOnce(&[(usize, &str)]) -> Result<T, Vec<Mistake>>,
@@ -41,32 +41,32 @@ pub fn read_all<T>(
         placed.push((start, text.as_str()));
     }
     read(&placed).or_else(|mistakes| {
-        // Places count from the first byte of the first file.
+        // Offsets are relative to the start of the first file.
         let all = Located { span: 0..0, value: String::new() };
         let source = source.unwrap_or_else(|| Source::new("", ""));
         reject(source, listing_mistakes(&all, mistakes))
     })
 }
 
-/// The text of a scenario with the cluster that CLUSTER NODES has listed in a file.
+/// Generates a scenario from a file that contains CLUSTER NODES output.
 ///
 /// # Errors
-/// If that is no listing, or not whole.
+/// Fails if the listing is invalid or incomplete.
 pub fn of(name: &str, bytes: &[u8]) -> Result<String, Box<Rejected>> {
     cluster(name, bytes).map(|cluster| written(&cluster))
 }
 
-/// The text of a scenario with this cluster.
+/// Generates a scenario for `cluster`.
 #[must_use]
 pub fn written(cluster: &ListedCluster) -> String {
     written_as(cluster, None)
 }
 
-/// The same with nodes of this version.
+/// Generates a scenario for `cluster` whose nodes run `version`.
 #[must_use]
 pub fn written_as(cluster: &ListedCluster, version: Option<&str>) -> String {
     let version = version.map_or_else(String::new, |version| {
-        format!("version = \"{version}\" # which server: `sim versions` lists them\n")
+        format!("version = \"{version}\" # see `sim versions` for the choices\n")
     });
     let nodes = &cluster.nodes;
     let masters = nodes.iter().filter(|node| node.slots().is_some()).count();
@@ -76,30 +76,30 @@ pub fn written_as(cluster: &ListedCluster, version: Option<&str>) -> String {
     let who = format!("{}, {}", several(nodes.len(), "node"), several(hosts.len(), "host"));
     let (title, steps) = match victim(cluster) {
         Some((victim, witness)) => {
-            let title = format!("{} dies. Who takes over, and when?", victim.called());
+            let title = format!("Failover after {} is killed", victim.called());
             (title, failover(cluster, victim, witness))
         }
-        None => ("A cluster as it is".to_owned(), look(nodes)),
+        None => ("Current state of the cluster".to_owned(), look(nodes)),
     };
     let steps: String = steps.iter().map(|step| format!("  \"{step}\",\n")).collect();
     format!(
-        "# A cluster as its nodes have listed it: {masters} masters with slots, {who}.\n\
-         # `sim run FILE` runs this. Change something, and run it again.\n\
+        "# Generated from CLUSTER NODES: {masters} masters with slots, {who}.\n\
+         # Run this scenario with `sim run FILE`.\n\
          title = \"{title}\"\n\
-         seed  = 1 # another one is another run: `sim run FILE --seed 2`\n\n\
-         [config] # as in redis.conf, for all nodes: is this yours?\n\
+         seed  = 1 # try other seeds with `sim run FILE --seed 2`\n\n\
+         [config] # redis.conf directives for all nodes; adjust these to match your cluster\n\
          cluster-node-timeout = 15000\n\n\
-         [cluster] # each master, and its replicas behind it\n\
+         [cluster] # each master is followed by its replicas\n\
          {version}\
          nodes = '''\n{}'''\n\n\
-         [script] # commands as at a terminal, and what no terminal can do\n\
+         [script] # shell commands, faults and assertions\n\
          steps = [\n{steps}]\n",
         cluster
     )
 }
 
-/// A master that can die without taking the cluster with it, best with a replica on another host, and a node that
-/// sees it.
+/// Picks a master whose failure the cluster can survive, and another master to observe the failure.
+/// Prefers a master with a replica on another host.
 fn victim(cluster: &ListedCluster) -> Option<(&ListedNode, &ListedNode)> {
     let nodes = &cluster.nodes;
     let masters: Vec<&ListedNode> = nodes.iter().filter(|node| node.slots().is_some()).collect();

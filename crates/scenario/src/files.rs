@@ -1,27 +1,24 @@
-//! The files that a node has, and what they are called.
+//! The names of each node's configuration and log files.
 
 use sim_engine::network::NodeNo;
 use sim_node::config::Config;
 
-/// A file of a node that can be shown.
+/// A file in a node's directory that a step can print.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum DocumentFile {
-    /// redis.conf
     Config,
-    /// nodes.conf
     Nodes,
-    /// redis.log
     Log,
 }
 
-/// What they are called in the directory of every node.
+/// The default file names.
 pub const FILES: [(&str, DocumentFile); 3] = [
     ("redis.conf", DocumentFile::Config),
     ("nodes.conf", DocumentFile::Nodes),
     ("redis.log", DocumentFile::Log),
 ];
 
-/// The directives that give a file another name.
+/// The directives that override a default file name.
 const DIRECTIVES: [(&str, DocumentFile); 2] =
     [("cluster-config-file", DocumentFile::Nodes), ("logfile", DocumentFile::Log)];
 
@@ -31,15 +28,15 @@ impl DocumentFile {
     }
 }
 
-/// The names that nodes' settings give their files.
+/// The file names that the nodes' configurations specify.
 #[derive(Debug, Clone, Default)]
 pub struct FileNames {
-    /// Each with its whole path, if that is known.
+    /// Each name is an absolute path if the directory is known.
     names: Vec<(NodeNo, DocumentFile, String)>,
 }
 
 impl FileNames {
-    /// Reads the names in a node's configuration.
+    /// Records the file names in a node's configuration.
     pub fn add(&mut self, node: NodeNo, config: &Config) {
         let set = |directive| config.kept.get(directive).filter(|value| !value.is_empty());
         let directory = set("dir").filter(|directory| directory.starts_with('/'));
@@ -56,14 +53,14 @@ impl FileNames {
         }
     }
 
-    /// The file at a whole path.
+    /// Looks up a file by its absolute path.
     #[must_use]
     pub fn at(&self, path: &str) -> Option<(NodeNo, DocumentFile)> {
         let found = self.names.iter().find(|(.., name)| name.starts_with('/') && name == path);
         found.map(|(node, file, _)| (*node, *file))
     }
 
-    /// The file of this name that a node has in its directory.
+    /// Looks up one of a node's files by its base name.
     #[must_use]
     pub fn of(&self, node: NodeNo, name: &str) -> Option<DocumentFile> {
         let usual = FILES.iter().find(|(known, _)| *known == name).map(|(_, file)| *file);
@@ -74,7 +71,7 @@ impl FileNames {
         })
     }
 
-    /// Every name that a file of a node can be called by, for hints.
+    /// Returns all file names that are valid for `node`, for use in hints.
     #[must_use]
     pub fn names(&self, node: NodeNo) -> Vec<&str> {
         let its = self.names.iter().filter(|(of, ..)| *of == node);

@@ -1,7 +1,9 @@
-//! Files that a scenario names: a CLUSTER NODES listing, a redis.conf and its includes.
+//! Reads the files that a scenario refers to: a CLUSTER NODES listing, a redis.conf and its
+//! includes.
 //!
-//! Each file becomes part of the scenario's [`Source`], so that an error in it has a location. A scenario may come from a
-//! stranger, so the number and size of its files are limited, and no message quotes a file outside its directory.
+//! Each file is added to the scenario's [`Source`], so that errors in it have a location. Scenarios
+//! may be untrusted, so the number and size of the files are limited, and messages never quote a
+//! file outside the scenario's directory.
 
 use crate::diagnostic::{Diagnostic, Topic};
 use crate::file::ScenarioFile;
@@ -11,19 +13,19 @@ use crate::redis_conf;
 use crate::source::{Bytes, Source};
 use crate::text;
 
-/// The maximum number of files and directories that one scenario may read. A few lines of `include` can
-/// otherwise name exponentially many.
+/// The maximum number of files and directories that a scenario may read. Without a limit, a few
+/// nested `include` lines could expand exponentially.
 const READS_MAX: usize = 1_000;
-/// The maximum total size of those files.
+/// The maximum total size of the files that a scenario reads.
 const BYTES_MAX: usize = 64 << 20;
 
-/// Reads a file by the name that a scenario gives it, or returns the reason why it cannot be read.
+/// A function that reads a file by name, or returns an error message.
 ///
-/// A name that ends with `/` is a directory. The result then lists its entries, one per line, with a `/` after
-/// each subdirectory. A missing directory is empty.
+/// A name that ends with `/` is a directory. The result then lists its entries, one per line, with
+/// a `/` after each subdirectory. A missing directory is treated as empty.
 pub type Files<'a> = &'a dyn Fn(&str) -> Result<Vec<u8>, String>;
 
-/// Provides the files that a scenario names.
+/// Provides the files that a scenario refers to.
 pub trait FileSource {
     /// Reads a file or lists a directory, as described for [`Files`].
     ///
@@ -53,9 +55,9 @@ pub(super) struct Imports<'a> {
 
 /// A file outside the scenario's directory.
 struct OutsideFile {
-    /// The position of its text in the source.
+    /// The span of the file's text in the source.
     text: Bytes,
-    /// The name, inside the directory, through which it was reached.
+    /// The span of the reference, inside the scenario's directory, that led to this file.
     named_at: Bytes,
 }
 
@@ -122,16 +124,16 @@ impl<'a> Imports<'a> {
         self.import(&given.value, &source.inside_quotes(&given.span), source)
     }
 
-    /// Reads the file that is named at `place` and adds it to the source.
+    /// Reads the file `name`, which is referenced at `place`, and adds it to the source.
     pub(super) fn import(
         &mut self,
         name: &str,
         place: &Bytes,
         source: &mut Source,
     ) -> Result<Located<String>, Diagnostic> {
-        const HINT: &str = "a path is relative to the scenario's directory, or absolute";
+        const HINT: &str = "paths must be absolute or relative to the scenario's directory";
         if name.trim().is_empty() {
-            return Err(Diagnostic::new("missing file name", place.clone(), "empty").hint(HINT));
+            return Err(Diagnostic::new("missing file name", place.clone(), "expected a file name").hint(HINT));
         }
         let bytes = self.read(name).map_err(|why| {
             Diagnostic::new(format!("cannot read {name}"), place.clone(), why).hint(HINT)
@@ -141,7 +143,7 @@ impl<'a> Imports<'a> {
                 Err(Diagnostic::new(damage.message, place.clone(), damage.label)
                     .maybe_hint(damage.hint))
             }
-            // Bytes in a legacy code page can only be part of a comment.
+            // Tolerate invalid UTF-8, since text in a legacy encoding is expected only in comments.
             (text, _) => {
                 let start = source.add(name, text.clone());
                 let span = start..start + text.len();
@@ -181,8 +183,8 @@ impl<'a> Imports<'a> {
         self.outside.iter().find(|file| (file.text.start..=file.text.end).contains(&span.start))
     }
 
-    /// Removes the contents of outside files from the source and from the errors. The errors in each such file are
-    /// replaced by one that gives only the line of the first.
+    /// Redacts files outside the scenario's directory from the source and the errors. All errors in
+    /// such a file are replaced by a single error that only gives the first line number.
     pub(super) fn withhold(&self, source: &mut Source, mistakes: &mut Vec<Diagnostic>) {
         let mut replacements = Vec::new();
         for file in &self.outside {

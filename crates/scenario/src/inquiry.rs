@@ -1,9 +1,8 @@
-//! Commands that a step sends to nodes, and what their replies are held against:
-//! `on 7000 get key = "Hello"`, `100 times via 7000 get key:{n} = "value:{n}"`,
-//! `7000 info connected_slaves >= 1`.
+//! Client commands in steps, and assertions on their replies: `on 7000 get key = "Hello"`,
+//! `100 times via 7000 get key:{n} = "value:{n}"` or `7000 info connected_slaves >= 1`.
 //!
-//! Unlike a [`condition`](crate::condition), which looks at nodes from outside and takes no
-//! time, an inquiry is a client's: it has to reach a node, and the node has to answer.
+//! A [`condition`](crate::condition) inspects node state directly and takes no virtual time. These
+//! commands are sent by a simulated client, so the node must be reachable and has to reply.
 
 use crate::condition::{COMPARISONS, Comparison};
 use crate::diagnostic::Diagnostic;
@@ -16,45 +15,42 @@ use sim_node::clients::command;
 use sim_store::resp::args;
 use sim_store::time::Span;
 
-/// More repetitions than this are a slip.
+/// The maximum repeat count. A larger one is probably a typo.
 const TIMES_MAX: u64 = 1_000_000;
 
-const WHOM: &str = "`on` or `via`, and a node";
+const WHOM: &str = "`on NODE` or `via NODE`";
 const WAYS: [(&str, ()); 2] = [("on", ()), ("via", ())];
 
-/// A command and what is made of its reply.
+/// A client command and an assertion on its reply.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Inquiry {
-    /// Whether the opposite is meant.
     pub negated: bool,
-    /// How often it is asked.
+    /// The number of times to send the command.
     pub times: u64,
-    /// Whether that is said. `{n}` in the command and in the test counts from 0 then.
+    /// Whether the step has an explicit `N times`. If so, `{n}` in the command and in the assertion
+    /// counts from 0.
     pub counts: bool,
-    /// The nodes that are asked.
     pub asked: Asked,
-    /// The command.
     pub command: Vec<Counted>,
-    /// The line of INFO that is meant, if it is one.
+    /// The INFO field to check, for the form `NODE info FIELD`.
     pub field: Option<String>,
-    /// What the reply has to be.
     pub test: Test,
 }
 
 impl Inquiry {
-    /// Returns a command that is sent once, and may get any reply but an error.
+    /// Creates a query that is sent once and accepts any reply except an error.
     #[must_use]
     pub fn new(asked: Asked, command: Vec<String>) -> Inquiry {
         let (command, test) = (command.into_iter().map(Counted::plain).collect(), Test::Answered);
         Inquiry { negated: false, times: 1, counts: false, asked, command, field: None, test }
     }
 
-    /// The command when it was sent `n` times before.
+    /// Returns the command's arguments for repetition `n`, counted from 0.
     pub fn command_at(&self, n: u64) -> impl Iterator<Item = String> + '_ {
         self.command.iter().map(move |word| word.at(n))
     }
 
-    /// Whether it leaves everything as it is.
+    /// Returns true if the command has no side effects.
     #[must_use]
     pub fn only_asks(&self) -> bool {
         command::only_asks(&args(self.command_at(0)))
@@ -65,39 +61,36 @@ impl Inquiry {
     }
 }
 
-/// The nodes that are asked.
+/// The nodes that a command is sent to.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Asked {
-    /// Each of these nodes.
     Nodes(Vec<NodeNo>),
-    /// Each node that runs.
+    /// All running nodes.
     Running,
-    /// This node first, and then the one to which the cluster points.
+    /// Starts at this node and follows redirections, like `redis-cli -c`.
     Cluster(NodeNo),
 }
 
-/// What a reply has to be.
+/// An assertion on a reply.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Test {
-    /// No error.
+    /// Any reply except an error.
     Answered,
-    /// This text.
     Equal(Counted),
-    /// A number that compares so with this one.
+    /// The reply is an integer that satisfies this comparison.
     Number(Comparison, i64),
-    /// A text that has this in it.
     Contains(Counted),
-    /// A text that has this in it so often.
+    /// The number of occurrences of the text in the reply satisfies this comparison.
     ContainsTimes(Counted, Comparison, u64),
-    /// A text that this glob pattern matches.
+    /// The reply matches this glob pattern.
     Matches(Counted),
-    /// The same from all nodes that are asked.
+    /// All nodes return the same reply.
     Same,
-    /// Another from each node that is asked.
+    /// Every node returns a different reply.
     Different,
 }
 
-/// Whether an inquiry begins here, maybe behind `not`.
+/// Returns true if the cursor is at the start of a query, optionally preceded by `not`.
 #[must_use]
 pub fn begins(cursor: &Cursor<'_>) -> bool {
     let words = cursor.ahead();
@@ -116,10 +109,10 @@ pub fn begins(cursor: &Cursor<'_>) -> bool {
         || (behind_nodes > 0 && is(behind_nodes, "info"))
 }
 
-/// Reads an inquiry up to the end of the line.
+/// Parses a query that extends to the end of the line.
 ///
 /// # Errors
-/// If there is none.
+/// Fails if the query is missing or invalid.
 pub fn parse(cursor: &mut Cursor<'_>) -> Result<Inquiry, Diagnostic> {
     let negated = cursor.take_if("not").is_some();
     let inquiry = opening(cursor)?;
@@ -128,10 +121,10 @@ pub fn parse(cursor: &mut Cursor<'_>) -> Result<Inquiry, Diagnostic> {
     finish(cursor, Inquiry { negated, test, ..inquiry }, command)
 }
 
-/// Reads an inquiry and `within 5s` behind it, if that is there.
+/// Parses a query with an optional timeout, such as `within 5s`.
 ///
 /// # Errors
-/// If there is none.
+/// Fails if the query or the timeout is invalid.
 pub fn parse_with_limit(cursor: &mut Cursor<'_>) -> Result<(Inquiry, Option<Span>), Diagnostic> {
     let negated = cursor.take_if("not").is_some();
     let inquiry = opening(cursor)?;
@@ -148,10 +141,10 @@ pub fn parse_with_limit(cursor: &mut Cursor<'_>) -> Result<(Inquiry, Option<Span
     Ok((finish(cursor, Inquiry { negated, test, ..inquiry }, command)?, limit))
 }
 
-/// Reads a command without a test, up to the end of the line.
+/// Parses a command without an assertion, up to the end of the line.
 ///
 /// # Errors
-/// If there is none.
+/// Fails if the command is missing or invalid.
 pub fn parse_untested(cursor: &mut Cursor<'_>) -> Result<Inquiry, Diagnostic> {
     let words = cursor.ahead();
     let repeated = words.get(1).is_some_and(|word| word.text == "times");
@@ -166,20 +159,20 @@ pub fn parse_untested(cursor: &mut Cursor<'_>) -> Result<Inquiry, Diagnostic> {
     finish(cursor, inquiry, command)
 }
 
-/// The commands that make a client listen.
+/// The commands that `listen` accepts.
 const SUBSCRIBING: [&str; 2] = ["subscribe", "psubscribe"];
 
-/// Reads a command that makes its senders listen, up to the end of the line.
+/// Parses a SUBSCRIBE or PSUBSCRIBE command, up to the end of the line.
 ///
 /// # Errors
-/// If it is another one, or none.
+/// Fails if the command is missing or is not a subscription.
 pub fn parse_listening(cursor: &mut Cursor<'_>) -> Result<Inquiry, Diagnostic> {
     let inquiry = opening(cursor)?;
     let words = cursor.rest_words();
     match words.first().filter(|word| !subscribes(word)) {
         None => finish(cursor, inquiry, words),
         Some(word) => {
-            let message = format!("`{}` does not make a client listen", word.text);
+            let message = format!("`{}` is not a subscription command", word.text);
             let label = "expected `subscribe` or `psubscribe`";
             Err(Diagnostic::new(message, word.span.clone(), label))
         }
@@ -190,21 +183,21 @@ fn subscribes(word: &Word) -> bool {
     SUBSCRIBING.iter().any(|name| word.text.eq_ignore_ascii_case(name))
 }
 
-/// Complains of a command after which its sender would have to stay.
+/// Rejects SUBSCRIBE, PSUBSCRIBE and MONITOR, which need a connection that stays open.
 fn refuse_listening(words: &[Word]) -> Result<(), Diagnostic> {
     let listens = |word: &&Word| subscribes(word) || word.text.eq_ignore_ascii_case("monitor");
     let Some(word) = words.first().filter(listens) else { return Ok(()) };
-    let message = format!("after `{}` a client has to keep listening", word.text);
-    let mistake = Diagnostic::new(message, word.span.clone(), "this client disconnects at once");
-    Err(mistake.hint("for example `listen on 7000 subscribe news`"))
+    let message = format!("`{}` needs a connection that stays open", word.text);
+    let mistake = Diagnostic::new(message, word.span.clone(), "this step disconnects after the first reply");
+    Err(mistake.hint("use a `listen` step, such as `listen on 7000 subscribe news`"))
 }
 
-/// `[N times] on NODE…`, `[N times] via NODE`, `NODE… info FIELD`
+/// Parses the start of a query: `[N times] on NODE…`, `[N times] via NODE` or `NODE… info FIELD`.
 fn opening(cursor: &mut Cursor<'_>) -> Result<Inquiry, Diagnostic> {
     let mut times = 1;
     let counts = cursor.ahead().get(1).is_some_and(|word| word.text == "times");
     if counts {
-        times = cursor.value("how often", |text| units::count(text, 1, TIMES_MAX))?;
+        times = cursor.value("a repeat count", |text| units::count(text, 1, TIMES_MAX))?;
         cursor.keyword("times")?;
     }
     let begin = |asked| Inquiry { times, counts, ..Inquiry::new(asked, Vec::new()) };
@@ -219,11 +212,11 @@ fn opening(cursor: &mut Cursor<'_>) -> Result<Inquiry, Diagnostic> {
     }
     let asked = nodes(cursor)?;
     cursor.keyword("info")?;
-    let field = cursor.take("a line of INFO, such as `role`")?.text.clone();
+    let field = cursor.take("an INFO field, such as `role`")?.text.clone();
     Ok(Inquiry { field: Some(field), ..begin(asked) })
 }
 
-/// `all`, or nodes up to a word that names none.
+/// Parses `all` or a list of nodes.
 fn nodes(cursor: &mut Cursor<'_>) -> Result<Asked, Diagnostic> {
     if cursor.take_if("all").is_some() {
         return Ok(Asked::Running);
@@ -231,7 +224,7 @@ fn nodes(cursor: &mut Cursor<'_>) -> Result<Asked, Diagnostic> {
     cursor.node_list().map(Asked::Nodes)
 }
 
-/// The words of the command, and the test behind them.
+/// Splits `words` into the command and the assertion that follows it.
 fn with_test<'a>(
     cursor: &Cursor<'_>,
     words: &'a [Word],
@@ -249,8 +242,8 @@ fn with_test<'a>(
             if alone {
                 let message = "there is only one reply to compare";
                 let mistake =
-                    Diagnostic::new(message, last.span.clone(), "expected two nodes or more");
-                return Err(mistake.hint("for example `on 7000 7005 debug digest same`"));
+                    Diagnostic::new(message, last.span.clone(), "expected at least two nodes");
+                return Err(mistake.hint("list several nodes, as in `on 7000 7005 debug digest same`"));
             }
             let same = last.text == "same";
             Ok((command, if same { Test::Same } else { Test::Different }))
@@ -270,13 +263,13 @@ fn with_test<'a>(
     }
 }
 
-/// `contains TEXT >= 2 times`, from the comparison on.
+/// Parses the comparison and the count in `contains TEXT >= 2 times`.
 fn so_often(part: Counted, comparison: &Word, number: &Word) -> Result<Test, Diagnostic> {
     let Some((_, how)) = COMPARISONS.iter().find(|(sign, _)| *sign == comparison.text) else {
         return Err(unknown(comparison, "a comparison", &COMPARISONS));
     };
     let number = units::count(&number.text, 0, u64::MAX)
-        .map_err(|error| bad_unit("how often", number.span.clone(), error))?;
+        .map_err(|error| bad_unit("a number of occurrences", number.span.clone(), error))?;
     Ok(Test::ContainsTimes(part, *how, number))
 }
 
@@ -294,7 +287,7 @@ fn test(operator: &Word, value: &Word, inquiry: &Inquiry) -> Result<Option<Test>
         other => match COMPARISONS.iter().find(|(name, _)| *name == other) {
             Some((_, comparison)) => {
                 let number = value.text.parse().map_err(|_| {
-                    Diagnostic::new("expected a number", value.span.clone(), "not a whole number")
+                    Diagnostic::new("expected a number", value.span.clone(), "not an integer")
                 })?;
                 Some(Test::Number(*comparison, number))
             }
@@ -305,11 +298,12 @@ fn test(operator: &Word, value: &Word, inquiry: &Inquiry) -> Result<Option<Test>
 
 fn untested(cursor: &Cursor<'_>) -> Diagnostic {
     cursor
-        .missing("what the reply has to be")
-        .hint("one of: = VALUE, < <= > >= NUMBER, contains TEXT, contains TEXT >= NUMBER times, matches PATTERN, same, different")
+        .missing("an assertion on the reply")
+        .hint("add one of `= VALUE`, `< NUMBER` (or `<=`, `>`, `>=`), `contains TEXT`, `contains \
+            TEXT >= NUMBER times`, `matches PATTERN`, `same` or `different`")
 }
 
-/// Puts the command in, if it is one.
+/// Validates the command in `words` and stores it in the query.
 fn finish(cursor: &Cursor<'_>, inquiry: Inquiry, words: &[Word]) -> Result<Inquiry, Diagnostic> {
     if inquiry.field.is_some() {
         return match words.first() {
@@ -319,7 +313,7 @@ fn finish(cursor: &Cursor<'_>, inquiry: Inquiry, words: &[Word]) -> Result<Inqui
             }
             Some(word) => {
                 let message = format!("unexpected `{}`", word.text);
-                Err(Diagnostic::new(message, word.span.clone(), "expected what the line has to be"))
+                Err(Diagnostic::new(message, word.span.clone(), "expected an assertion on the field"))
             }
         };
     }
@@ -329,11 +323,11 @@ fn finish(cursor: &Cursor<'_>, inquiry: Inquiry, words: &[Word]) -> Result<Inqui
     let is_known = command::names().any(|name| name.eq_ignore_ascii_case(&first.text));
     if !is_known && !is_later {
         let near = suggest::nearest(&first.text, command::names());
-        let message = format!("Redis has no command `{}`", first.text);
-        return Err(Diagnostic::new(message, first.span.clone(), "not in Redis 6.2")
+        let message = format!("unknown command `{}`", first.text);
+        return Err(Diagnostic::new(message, first.span.clone(), "not a Redis 6.2 command")
             .maybe_hint(near.map(|near| format!("did you mean `{near}`?"))));
     }
-    // Whether a later command is known is up to the version of the node.
+    // Commands added after 6.2 are checked at run time, against the node's version.
     if !command::is_modelled(&first.text) && !is_later {
         return Err(not_modelled(&first.text, first.span.clone()));
     }

@@ -1,13 +1,13 @@
-//! Scenarios: files that read like the terminal sessions they replay.
+//! The scenario format: parsing, validation and diagnostics.
 //!
-//! The loader ([`load`]) turns text into a [`Plan`]:
-//! checked, resolved, plain data made before anything runs. Every mistake it finds is a
-//! [`Diagnostic`] that points at words. `sim_runner` carries out the steps of a plan.
+//! A scenario is a TOML file that describes a cluster and a script of steps. [`load`] turns it into
+//! a validated [`Plan`], which `sim_runner` executes. Every error is reported as a [`Diagnostic`]
+//! with a span in the source text.
 //!
-//! *Architecture invariant:* a step only says what is to be done. Nothing here runs, and nothing knows of terminals,
-//! colours or output formats.
+//! *Architecture invariant:* a step is plain data. This crate does not execute steps and does not
+//! depend on terminals or output formats.
 //!
-//! The language is described in `docs/scenario.md`.
+//! The format is documented in `docs/scenario.md`. See [`step`] for how to add a step.
 
 mod aliases;
 mod characters;
@@ -53,19 +53,21 @@ use crate::plan::Plan;
 use crate::source::Source;
 use crate::tree::TreeTable;
 
-/// Reads a scenario. `name` is what messages call it; `overrides` are `key=value` pairs that go over
-/// the file's own values.
+/// Parses and validates a scenario.
+///
+/// `name` is the file name shown in diagnostics. `overrides` are `key=value` pairs that take
+/// precedence over the values in the file.
 ///
 /// # Errors
-/// If anything is wrong with it: everything that is, as far as one mistake does not hide another.
+/// Returns all errors in the scenario, except those hidden by an earlier error.
 pub fn load(name: &str, bytes: &[u8], overrides: &[String]) -> Result<Plan, Box<Rejected>> {
-    load_with(name, bytes, overrides, &|_| Err("no files can be read here".to_owned()))
+    load_with(name, bytes, overrides, &|_| Err("external files are not available in this context".to_owned()))
 }
 
-/// The same for one that may name files, which `files` reads.
+/// Like [`load`], but uses `files` to read the files that the scenario refers to.
 ///
 /// # Errors
-/// If anything is wrong with it or with them.
+/// Returns all errors in the scenario and its files.
 pub fn load_with(
     name: &str,
     bytes: &[u8],
@@ -94,7 +96,7 @@ pub fn load_from(
 /// # Errors
 /// Returns the errors in the tables. They have no location, because there is no text.
 pub fn load_settings(mut file: ScenarioFile) -> Result<Plan, Box<Rejected>> {
-    let no_files: Files<'_> = &|_| Err("no files can be read here".to_owned());
+    let no_files: Files<'_> = &|_| Err("external files are not available in this context".to_owned());
     file.script = Located::new(ScriptTable { steps: Vec::new(), ..file.script.value });
     finish(file, Source::new("", String::new()), Vec::new(), &no_files)
 }
@@ -140,11 +142,11 @@ fn finish(
     }
 }
 
-/// Reads the tables of a scenario and leaves open what their values mean, so that they can be changed and
-/// [written back](ScenarioFile::to_toml). Comments are lost.
+/// Parses a scenario without validating its values, so that it can be edited and [serialised
+/// again](ScenarioFile::to_toml). Comments are not preserved.
 ///
 /// # Errors
-/// If it is no TOML, or has keys or types that no scenario has.
+/// Fails on invalid TOML, unknown keys and values of the wrong type.
 pub fn parse(
     name: &str,
     bytes: &[u8],
@@ -164,7 +166,8 @@ pub fn reject<T>(source: Source, diagnostics: Vec<Diagnostic>) -> Result<T, Box<
     let named = diagnostics.into_iter().map(|mistake| mistake.name_odd_characters(&source));
     let mut diagnostics: Vec<Diagnostic> = named.collect();
     diagnostics.sort_by_key(|diagnostic| diagnostic.span.start);
-    // What is wrong with a value that many nodes share is found at each of them.
+    // An invalid value that several nodes share is reported once per node, so remove the
+    // duplicates.
     diagnostics.dedup();
     // The parser guesses the value after a syntax error, so other errors about that value are noise.
     let line =
@@ -177,7 +180,7 @@ pub fn reject<T>(source: Source, diagnostics: Vec<Diagnostic>) -> Result<T, Box<
     Err(Box::new(Rejected { source, diagnostics }))
 }
 
-/// The tables of a scenario without what does not fit, and the mistakes in that.
+/// Parses the tables of a scenario. Invalid entries are dropped and returned as diagnostics.
 fn read(
     name: &str,
     bytes: &[u8],
@@ -187,17 +190,17 @@ fn read(
     normalised_tables(name, bytes, overrides, &form, aliases::normalise)
 }
 
-/// A kind of file in TOML.
+/// Describes a TOML file format, such as scenarios or challenges.
 pub struct FileKind<'a> {
-    /// Which tables and keys there are.
+    /// The JSON Schema that the file is checked against.
     pub schema: &'a Value,
-    /// What messages call it.
+    /// The name of the format in diagnostics, such as "the scenario".
     pub called: &'static str,
-    /// What is said if there is nothing in it, unless that is as good as anything.
+    /// Builds the error for an empty file. `None` if an empty file is valid.
     pub if_empty: Option<fn() -> Diagnostic>,
 }
 
-/// The tables of a file without what does not fit, and the mistakes in that.
+/// Parses a TOML file against its schema. Invalid entries are dropped and returned as diagnostics.
 pub fn tables<T: DeserializeOwned>(
     name: &str,
     bytes: &[u8],
@@ -253,17 +256,17 @@ fn normalised_tables<T: DeserializeOwned>(
     }
 }
 
-/// What the shape's check has let through fits the types; should it not, the complaint is shown all
-/// the same.
+/// Deserialises a table that has passed the schema check. This should not fail, but any error is
+/// still reported as a diagnostic.
 fn deserialize<T: DeserializeOwned>(table: TreeTable<'_>) -> Result<T, Diagnostic> {
     let root = toml::de::Deserializer::from(Spanned::new(0..0, table));
     T::deserialize(root).map_err(|error| {
-        Diagnostic::new(error.message(), error.span().unwrap_or(0..0), "this does not fit")
+        Diagnostic::new(error.message(), error.span().unwrap_or(0..0), "invalid value")
     })
 }
 
 fn empty() -> Diagnostic {
-    Diagnostic::new("this scenario is empty", 0..0, "expected `[script]`, at least")
+    Diagnostic::new("the scenario is empty", 0..0, "expected at least a `[script]` table")
         .hint("a scenario needs nodes (`[cluster]` or `[[node]]`) and a `[script]` of steps")
 }
 
@@ -272,10 +275,10 @@ mod tests {
     use super::*;
     use proptest::prelude::*;
 
-    /// A scenario with something of everything.
+    /// A scenario that uses most features of the format.
     const RICH: &str = include_str!("../tests/data/rich.toml");
 
-    /// Pieces that a mutation puts in.
+    /// Tokens that the mutation test inserts.
     const TOKENS: [&str; 28] = [
         "\"",
         "'",
@@ -307,7 +310,7 @@ mod tests {
         "#",
     ];
 
-    /// Loads the text, and shows what is wrong with it.
+    /// Loads `bytes` as a scenario and renders any errors.
     fn exercise(bytes: &[u8]) {
         if let Err(rejected) = load("a.toml", bytes, &[]) {
             assert!(!rejected.diagnostics.is_empty());

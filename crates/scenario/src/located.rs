@@ -1,4 +1,4 @@
-//! A value of a scenario file together with where it stands.
+//! Values with source locations.
 
 use std::borrow::Cow;
 
@@ -7,25 +7,23 @@ use serde::{Deserialize, Serialize, Serializer};
 
 use crate::source::Bytes;
 
-/// A value and its place. In the file and in the schema it is just the value.
+/// A value and its span in the source. It serialises as the plain value.
 #[derive(Debug, Clone, Default, Deserialize)]
 #[serde(from = "toml::Spanned<T>", bound = "T: Deserialize<'de>")]
 pub struct Located<T> {
-    /// The value.
     pub value: T,
-    /// The bytes it was read from.
     pub span: Bytes,
 }
 
 impl<T> Located<T> {
-    /// A value that was read from nowhere.
+    /// Wraps a value that has no source location.
     #[must_use]
     pub const fn new(value: T) -> Located<T> {
         Located { value, span: 0..0 }
     }
 }
 
-/// Two are equal if their values are, wherever they stand.
+/// Compares only the values, ignoring the spans.
 impl<T: PartialEq> PartialEq for Located<T> {
     fn eq(&self, other: &Located<T>) -> bool {
         self.value == other.value

@@ -1,9 +1,10 @@
-//! Translates the wordings that Redis users try first into the canonical grammar of steps and conditions.
+//! Rewrites alternative phrasings of steps and conditions into the canonical grammar.
 //!
-//! The parsers know one spelling of each step. All others are rows of two tables, `steps` and `conditions`: a
-//! pattern with its canonical replacement, or with a hint if the wording has no single meaning.
+//! The parsers accept one spelling of each step. All others are rows in the `steps` and
+//! `conditions` tables: a pattern with its canonical replacement, or with a hint if the phrase is
+//! ambiguous.
 //!
-//! A pattern matches the beginning of a line, in any letter case. A quoted word is not a keyword.
+//! A pattern matches the start of a line, ignoring case. A quoted word never matches a keyword.
 //!
 //! | token | matches |
 //! |---|---|
@@ -31,12 +32,13 @@ use crate::step;
 use crate::units;
 use crate::words::{Cursor, Line, Word};
 
-/// Bounds the rewriting of a line such as `is a a a …`. Real phrases need fewer than ten passes.
+/// The maximum number of rewrites per line, which bounds input such as `is a a a …`. Real phrases
+/// need fewer than ten.
 const PASSES_MAX: usize = 24;
 
 /// A pattern and its replacement.
 type Synonym = (&'static str, &'static str);
-/// A pattern, the problem with that wording, and what to write instead.
+/// A pattern for an ambiguous phrase, with the label and the hint of its error.
 type Advice = (&'static str, &'static str, &'static str);
 
 /// Rewrites a step to its canonical wording. No pattern matches a canonical step.
@@ -44,16 +46,16 @@ pub(super) fn normalise_step(line: Line) -> Line {
     rewrite(&line, steps::SYNONYMS).unwrap_or(line)
 }
 
-/// Replaces the error for a step by a specific one if the wording is a known mistake.
+/// Replaces a generic parse error with a specific one if the line matches a known ambiguous phrase.
 pub(super) fn explain_step(line: &Line, error: Diagnostic) -> Diagnostic {
     advise(line, steps::ADVICE).unwrap_or(error)
 }
 
-/// Parses the rest of a line as a condition, first as written and then with its synonyms replaced. This order keeps
-/// the meaning of a key that is spelled like a synonym: `7000 leader = a`.
+/// Parses the rest of the line as a condition, first as written and then with synonyms replaced.
+/// This order preserves keys that are spelled like a synonym, as in `7000 leader = a`.
 ///
 /// # Errors
-/// If neither reading is a condition.
+/// Fails if neither form is a valid condition.
 pub fn parse_condition<T>(
     cursor: &mut Cursor<'_>,
     parse: impl Fn(&mut Cursor<'_>) -> Result<T, Diagnostic>,
@@ -82,7 +84,7 @@ pub fn parse_condition<T>(
 fn separate_operators(mut line: Line) -> Line {
     const SIGNS: [char; 5] = [':', '=', '<', '>', '!'];
     let Ok(words) = line.words() else { return line };
-    // The text that a reply is compared with stays intact.
+    // Do not split the value that a reply is compared with.
     let is_test = |word: &Word| ["=", "==", "contains", "matches"].contains(&word.text.as_str());
     let before_test = words.iter().take_while(|word| !is_test(word)).take(6);
     let found = before_test.filter(|word| !word.quoted).find_map(|word| {
@@ -98,7 +100,8 @@ fn separate_operators(mut line: Line) -> Line {
     line
 }
 
-/// Applies the first synonym that changes the line, until none does. Returns `None` if none ever did.
+/// Repeatedly applies the first synonym that changes the line. Returns `None` if the line is
+/// unchanged.
 fn rewrite(line: &Line, synonyms: &[Synonym]) -> Option<Line> {
     let mut rewritten: Option<Line> = None;
     for _ in 0..PASSES_MAX {
@@ -130,7 +133,8 @@ fn advise(line: &Line, advice: &[Advice]) -> Option<Diagnostic> {
     })
 }
 
-/// The indices at which a phrase can begin: the first word, and the words after `at TIME` and `after DURATION`.
+/// Returns the word indices at which a phrase can start: the first word, and the words after
+/// `at TIME` and `after DURATION`.
 fn starts(words: &[Word]) -> impl Iterator<Item = usize> {
     let is_time = |pair: &&[Word]| matches!(pair[0].text.as_str(), "at" | "after");
     (0..=words.chunks_exact(2).take(2).take_while(is_time).count()).map(|pairs| 2 * pairs)
@@ -156,7 +160,7 @@ impl<'a> PhraseMatch<'a> {
         found.extend(pattern, start).then_some(found)
     }
 
-    /// Matches the tokens of `pattern` against the words from index `at` on.
+    /// Matches the tokens of `pattern` against the words starting at index `at`.
     fn extend(&mut self, pattern: &'static str, at: usize) -> bool {
         if pattern.is_empty() {
             self.end = at;
@@ -186,7 +190,7 @@ impl<'a> PhraseMatch<'a> {
         false
     }
 
-    /// Returns a run of words as it is written, or `None` if the run is empty.
+    /// Returns the original text of a range of words, or `None` if the range is empty.
     fn part(&self, words: Range<usize>) -> Option<Line> {
         let begin = self.words[words.clone()].first()?.at;
         let next = self.words.get(words.end).map_or(self.line.text.len(), |word| word.at);
@@ -270,14 +274,14 @@ fn is_in_class(class: &str, word: &str) -> bool {
         "UNIT" => units::is_unit_of_time(word),
         "DURATION" => units::span_range(word).is_ok(),
         "VERB" => step::verbs().any(|verb| verb != word && verb.eq_ignore_ascii_case(word)),
-        // Any Redis command, and one that is not also a step.
+        // `COMMAND` is any Redis command. `REDIS` excludes those that are also step keywords.
         "COMMAND" => step::is_redis_command(word),
         "REDIS" => step::is_redis_command(word) && !step::verbs().any(|it| it == lowercase()),
-        // A number of CLUSTER INFO, the same without its prefix, and a field of INFO.
+        // A numeric CLUSTER INFO field, the same without its `cluster_` prefix, and an INFO field.
         "FIELD" => fields::is_counter(&lowercase()),
         "SHORT" => fields::is_short_counter(&lowercase()),
         "INFO" => fields::is_info_field(&lowercase()) && lowercase() != "role",
-        _ => unreachable!("a pattern has the unknown token {class}"),
+        _ => unreachable!("unknown token {class} in a phrase pattern"),
     }
 }
 

@@ -1,8 +1,8 @@
-//! A redis.conf as it is, with comments, quotes, repeated directives and includes.
+//! Imports a real redis.conf, including comments, quoting, repeated directives and includes.
 //!
-//! It is that of one node, and becomes that of all: what concerns its own address and files is left out. What
-//! virtual nodes do not have, or only other versions have, is left out, too, and named once. What is nearly a
-//! known directive is a mistake.
+//! The file belongs to one node but is applied to all, so node-specific directives (addresses and
+//! file names) are dropped. Directives that are not modelled or belong to other versions are
+//! dropped and listed in a note. A likely misspelling of a known directive is an error.
 
 mod include;
 mod others;
@@ -18,18 +18,18 @@ use crate::source::{Bytes, Source};
 use sim_engine::codec::split_args;
 use sim_node::config::{self, Config, ConfigError};
 
-/// Files that include each other for ever are told by this.
+/// The maximum `include` depth, used to detect cycles.
 const DEPTH_MAX: usize = 16;
 
-/// What a redis.conf sets.
+/// The directives read from a redis.conf.
 #[derive(Debug, Default)]
 pub(super) struct ConfSettings {
     pub(super) directives: Vec<Directive>,
-    /// What has no effect.
+    /// Notes about the directives that were ignored.
     pub(super) notes: Vec<String>,
 }
 
-/// Reads the text of a redis.conf and of all that it includes.
+/// Parses a redis.conf and all files that it includes.
 pub(super) fn read(
     text: &Located<String>,
     source: &mut Source,
@@ -61,11 +61,11 @@ struct ConfReader<'a, 'f> {
     imports: &'a mut Imports<'f>,
     mistakes: &'a mut Vec<Diagnostic>,
     directives: Vec<Directive>,
-    /// Where all `save` lines are, as one directive.
+    /// The index of the directive that combines all `save` lines.
     save: Option<usize>,
-    /// What has no effect, in the order of the file.
+    /// The ignored directives, in file order.
     not_modelled: Vec<String>,
-    /// The same, to look it up.
+    /// The entries of `not_modelled`, for deduplication.
     known: BTreeSet<String>,
     notes: Vec<String>,
     depth: usize,
@@ -73,7 +73,6 @@ struct ConfReader<'a, 'f> {
 }
 
 impl ConfReader<'_, '_> {
-    /// Reads a file.
     fn read(&mut self, text: &Located<String>) {
         let is_in_place = text.span.len() == text.value.len();
         let (mut at, mut has_saved) = (0, false);
@@ -89,11 +88,11 @@ impl ConfReader<'_, '_> {
         }
     }
 
-    /// Reads a line. `has_saved` says whether one before it in the same file was a `save`.
+    /// Parses one line. `has_saved` tracks whether the current file has already had a `save` line.
     fn line(&mut self, line: &str, span: Bytes, has_saved: &mut bool) {
         let Some(words) = split_args(line.as_bytes()) else {
             let mistake =
-                Diagnostic::new("the quotes of this directive do not match", span, "redis.conf");
+                Diagnostic::new("unbalanced quotes in redis.conf", span, "in this directive");
             return self.mistakes.push(mistake);
         };
         let mut words = words.iter().map(|word| String::from_utf8_lossy(word).into_owned());
@@ -123,8 +122,8 @@ impl ConfReader<'_, '_> {
         }
     }
 
-    /// Each line adds points at which data are saved. An empty one takes all away that stood before it, and so
-    /// does the first one of each file.
+    /// Merges a `save` line into the combined directive. Save points accumulate, but an empty value
+    /// or the first `save` line of a file resets them.
     fn save(&mut self, line: Directive, is_first: bool) {
         let Some(place) = self.save else {
             self.save = Some(self.directives.len());
@@ -140,13 +139,13 @@ impl ConfReader<'_, '_> {
         points.push_str(&line.value.value);
     }
 
-    /// A line that Redis 6.2 would not take.
+    /// Handles a directive that Redis 6.2 would reject.
     fn refused(&mut self, directive: Directive, error: &ConfigError) {
         let (name, value) = (&directive.name, &directive.value.value);
         match error {
             ConfigError::Unknown(_) if !others::is_name(&name.value) => {
                 let mistake = Diagnostic::new(
-                    "this is no line of a redis.conf",
+                    "invalid line in redis.conf",
                     name.span.clone(),
                     "expected the name of a directive",
                 );
@@ -154,8 +153,8 @@ impl ConfReader<'_, '_> {
             }
             ConfigError::Unknown(_) => match others::slip_of(&name.value) {
                 Some(near) => {
-                    let message = format!("redis.conf has no directive `{}`", name.value);
-                    let mistake = Diagnostic::new(message, name.span.clone(), "not known");
+                    let message = format!("unknown directive `{}`", name.value);
+                    let mistake = Diagnostic::new(message, name.span.clone(), "not a redis.conf directive");
                     self.mistakes.push(mistake.hint(format!("did you mean `{near}`?")));
                 }
                 None => self.pass_over(&directive.name.value, &directive.name.span),
@@ -170,16 +169,17 @@ impl ConfReader<'_, '_> {
                 let known = config::find(&name.value);
                 match known.is_some_and(|known| others::is_of_later_version(known, value)) {
                     true => self.pass_over(&format!("{} {value}", name.value), &name.span),
-                    // It is shown in its place when the nodes are made.
+                    // Keep the directive, so that the error is reported when the nodes are built.
                     false => self.directives.push(directive),
                 }
             }
         }
     }
 
-    /// Records a directive that has no effect, once.
+    /// Records an ignored directive, skipping duplicates.
     fn pass_over(&mut self, directive: &str, span: &Bytes) {
-        // Any word passes for the directive of some module, so naming it would quote an arbitrary file.
+        // Any word could be a module's directive, so naming it could leak the contents of an
+        // arbitrary file.
         let entry = match self.imports.is_outside(span) {
             true => format!("some lines of {}", self.source.piece(span.start).name),
             false => directive.to_owned(),
@@ -206,11 +206,11 @@ impl ConfReader<'_, '_> {
                 self.pass_over(file, place);
             }
             Ok(found) if found.is_empty() => {
-                self.notes.push(format!("redis.conf: there is no file {file}"));
+                self.notes.push(format!("redis.conf: no files match {file}"));
             }
             Ok(found) => found.iter().for_each(|file| self.include_one(file, place)),
             Err(why) => {
-                let message = format!("cannot look for {file}");
+                let message = format!("cannot expand the pattern {file}");
                 self.mistakes.push(Diagnostic::new(message, place.clone(), why));
             }
         }
@@ -222,8 +222,8 @@ impl ConfReader<'_, '_> {
         }
         if self.depth == DEPTH_MAX {
             self.has_cycle = true;
-            let label = format!("{DEPTH_MAX} files include one another");
-            let mistake = Diagnostic::new("this never ends", place.clone(), label);
+            let label = format!("nested {DEPTH_MAX} levels deep");
+            let mistake = Diagnostic::new("recursive `include`", place.clone(), label);
             return self.mistakes.push(mistake);
         }
         match self.imports.import(file, place, self.source) {

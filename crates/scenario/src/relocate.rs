@@ -1,5 +1,5 @@
-//! Moves diagnostics from [generated TOML](crate::file::ScenarioFile::to_toml) to the text that the user
-//! wrote. A value has the same key path in both.
+//! Maps diagnostics from [generated TOML](crate::file::ScenarioFile::to_toml) back to the text that
+//! the user wrote, by matching key paths.
 
 use toml::de::DeValue;
 
@@ -8,10 +8,10 @@ use crate::source::{Bytes, Source};
 use crate::text;
 use crate::tree::{self, TreeTable, TreeValue};
 
-/// A value that a command-line option has put into the scenario.
+/// A scenario value that came from a command-line option.
 #[derive(Debug, Clone)]
 pub struct OptionOrigin {
-    /// Its key path, with list indices as numbers: `node.3`.
+    /// The key path, with list indices as numbers, such as `node.3`.
     pub key: String,
     /// The option as the user typed it.
     pub option: String,
@@ -25,7 +25,8 @@ struct TomlItem {
     span: Bytes,
 }
 
-/// Returns the diagnostics with their locations in the original file, its overrides and imports, or an option.
+/// Remaps the diagnostics to the original file, its overrides and imports, or a command-line
+/// option.
 pub fn relocate(
     generated: &Rejected,
     name: &str,
@@ -34,7 +35,7 @@ pub fn relocate(
     options: &[OptionOrigin],
 ) -> Rejected {
     let mut source = Source::new(name, text::decode(bytes).0);
-    // The generated text was made from these, so they parse.
+    // These overrides have already been parsed to generate the text, so errors cannot occur.
     let pairs: Vec<_> =
         overrides.iter().flat_map(|pair| tree::read_pair(&mut source, pair)).collect();
     let toml = source.file().toml.clone();
@@ -61,7 +62,8 @@ pub fn relocate(
             let start = source.add("the command line", &value.option);
             return start..start + value.option.len();
         }
-        // A value that only the generated text has belongs to the closest table that the original has.
+        // A value that exists only in the generated text maps to its closest enclosing table in the
+        // original.
         let is_origin = |item: &&TomlItem| copy.path.starts_with(&item.path);
         let rank = |item: &&TomlItem| (item.path.len(), item.is_key == copy.is_key);
         let Some(original) = originals.iter().filter(is_origin).max_by_key(rank) else {

@@ -1,4 +1,4 @@
-//! The nodes of a scenario by the names that steps call them.
+//! Maps the node names used in steps to node numbers and addresses.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
@@ -7,45 +7,44 @@ use crate::files::FileNames;
 use sim_engine::network::NodeNo;
 use sim_node::config::{Config, Mode};
 
-/// The address that nodes have unless they say otherwise.
+/// The default IP address of a node.
 pub const HOME: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
 
-/// All nodes' addresses and how to find them.
+/// The addresses, names, zones and hosts of all nodes.
 ///
-/// A node is called by its port (`7000`), or by address and port (`10.0.0.1:6379`) where several
-/// share a port.
+/// A node is named by its port (`7000`), or by address and port (`10.0.0.1:6379`) if several nodes
+/// share the port.
 #[derive(Debug, Clone, Default)]
 pub struct Roster {
     addresses: Vec<SocketAddr>,
     by_address: BTreeMap<SocketAddr, NodeNo>,
     by_port: BTreeMap<u16, Vec<NodeNo>>,
-    /// Other names of nodes: `cache-1:6379`.
+    /// Hostname aliases, such as `cache-1:6379`.
     by_name: BTreeMap<String, NodeNo>,
-    /// Nodes that are called by such a name, as their address was made up.
+    /// The display names of nodes whose IP address is synthetic.
     called: BTreeMap<NodeNo, String>,
     groups: BTreeMap<(GroupKind, String), Vec<NodeNo>>,
-    /// Where nodes will be moved to.
+    /// The addresses that the script moves nodes to.
     later: Vec<SocketAddr>,
-    /// Those that are not in cluster mode.
+    /// The nodes that are not in cluster mode.
     plain: BTreeSet<NodeNo>,
     files: FileNames,
 }
 
-/// What nodes can have in common, so that the same faults hit all of them.
+/// A kind of failure domain, which lets a step target several nodes at once.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum GroupKind {
-    /// A part of the network: a data centre, a rack.
+    /// A part of the network, such as a data centre or a rack.
     Zone,
-    /// A machine.
     Host,
 }
 
 impl GroupKind {
-    /// Every kind and the word for it.
+    /// All kinds with their keywords.
     pub const ALL: [(&'static str, GroupKind); 2] =
         [("zone", GroupKind::Zone), ("host", GroupKind::Host)];
 
-    /// The word for it.
+    /// Returns the keyword used in steps.
     #[must_use]
     pub const fn word(self) -> &'static str {
         match self {
@@ -55,22 +54,22 @@ impl GroupKind {
     }
 }
 
-/// Why a word names no node.
+/// The error for a name that does not identify exactly one node.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum NoNode {
-    /// There is none of this name.
     Unknown,
     /// Several nodes have this port.
     Ambiguous,
 }
 
 impl Roster {
-    /// Adds a node. Returns the node that has the same address already, if there is one.
+    /// Adds a node. If the address is taken, returns the existing node as the error.
     ///
     /// # Panics
-    /// With more than four billion nodes; there are fewer ports and addresses in a file.
+    /// Panics if there are more than `u32::MAX` nodes.
     pub fn add(&mut self, address: SocketAddr) -> Result<NodeNo, NodeNo> {
-        // A scenario's file is limited in size, and so is the number of nodes that one line makes.
+        // The file size and the number of nodes per table are both limited, so this cannot
+        // overflow.
         let fresh = NodeNo(u32::try_from(self.addresses.len()).expect("fewer than 2^32 nodes"));
         if let Some(&taken) = self.by_address.get(&address) {
             return Err(taken);
@@ -81,7 +80,8 @@ impl Roster {
         Ok(fresh)
     }
 
-    /// Gives a node another name, `cache-1:6379`. It replaces the address in all output if that was made up.
+    /// Adds an alias such as `cache-1:6379`. If `replaces_address` is true, output shows the alias
+    /// instead of the address.
     pub fn also_call(&mut self, node: NodeNo, name: &str, replaces_address: bool) {
         self.by_name.insert(name.to_owned(), node);
         if replaces_address {
@@ -89,41 +89,37 @@ impl Roster {
         }
     }
 
-    /// How many nodes there are.
     #[must_use]
     pub fn len(&self) -> usize {
         self.addresses.len()
     }
 
-    /// Whether there are none.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.addresses.is_empty()
     }
 
-    /// Every node.
     pub fn all(&self) -> impl Iterator<Item = NodeNo> + use<> {
         (0..self.addresses.len() as u32).map(NodeNo)
     }
 
-    /// Every node that is in cluster mode: the nodes that have to agree, and that `all` stands for in commands.
+    /// Returns the nodes that are in cluster mode. `all` in a command refers to these nodes.
     pub fn members(&self) -> impl Iterator<Item = NodeNo> {
         self.all().filter(|&node| self.is_member(node))
     }
 
-    /// Whether a node is in cluster mode, and no plain server.
+    /// Returns true if the node is in cluster mode.
     #[must_use]
     pub fn is_member(&self, node: NodeNo) -> bool {
         !self.plain.contains(&node)
     }
 
-    /// What the nodes' files are called.
     #[must_use]
     pub fn files(&self) -> &FileNames {
         &self.files
     }
 
-    /// Reads what a node is and has from its configuration.
+    /// Records a node's file names and cluster mode from its configuration.
     pub fn configure(&mut self, node: NodeNo, config: &Config) {
         self.files.add(node, config);
         if config.mode == Mode::Standalone {
@@ -131,28 +127,26 @@ impl Roster {
         }
     }
 
-    /// A node is not in cluster mode.
     pub fn set_plain(&mut self, node: NodeNo) {
         self.plain.insert(node);
     }
 
-    /// A node's address.
     #[must_use]
     pub fn address(&self, node: NodeNo) -> SocketAddr {
         self.addresses[node.index()]
     }
 
-    /// A node will be moved to an address.
+    /// Records an address that the script will move a node to.
     pub fn add_later(&mut self, address: SocketAddr) {
         self.later.push(address);
     }
 
-    /// Every address at which a node ever is.
+    /// Returns all initial addresses and all addresses that nodes are moved to.
     pub fn addresses(&self) -> impl Iterator<Item = SocketAddr> {
         self.addresses.iter().chain(&self.later).copied()
     }
 
-    /// The shortest unambiguous name of a node.
+    /// Returns the shortest unambiguous name of a node.
     #[must_use]
     pub fn name(&self, node: NodeNo) -> String {
         let address = self.address(node);
@@ -162,16 +156,15 @@ impl Roster {
         }
     }
 
-    /// The node at an address.
     #[must_use]
     pub fn at(&self, address: SocketAddr) -> Option<NodeNo> {
         self.by_address.get(&address).copied()
     }
 
-    /// The node that a word names.
+    /// Looks up a node by port, address or alias.
     ///
     /// # Errors
-    /// If there is none, or more than one.
+    /// Fails if no node or more than one node matches.
     pub fn find(&self, word: &str) -> Result<NodeNo, NoNode> {
         if let Ok(address) = word.parse::<SocketAddr>() {
             return self.at(address).ok_or(NoNode::Unknown);
@@ -187,23 +180,22 @@ impl Roster {
         }
     }
 
-    /// Puts a node into a zone or on a host.
     pub fn join(&mut self, kind: GroupKind, name: &str, node: NodeNo) {
         self.groups.entry((kind, name.to_owned())).or_default().push(node);
     }
 
-    /// The nodes of a zone or on a host; none if nothing is called this.
+    /// Returns the nodes in a zone or on a host. The slice is empty if the name is unknown.
     #[must_use]
     pub fn group(&self, kind: GroupKind, name: &str) -> &[NodeNo] {
         self.groups.get(&(kind, name.to_owned())).map_or(&[], Vec::as_slice)
     }
 
-    /// The names of all zones or hosts, for hints.
+    /// Returns the names of all zones or hosts, for use in hints.
     pub fn group_names(&self, kind: GroupKind) -> impl Iterator<Item = &str> + Clone {
         self.groups.keys().filter(move |(of, _)| *of == kind).map(|(_, name)| name.as_str())
     }
 
-    /// Every node's name, for hints.
+    /// Returns the names of all nodes, for use in hints.
     #[must_use]
     pub fn names(&self) -> Vec<String> {
         self.all().map(|node| self.name(node)).collect()

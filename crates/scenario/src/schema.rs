@@ -1,4 +1,4 @@
-//! The JSON Schema of the format, for editors and for the loader's own checks.
+//! The JSON Schema of scenario files, used by editors and by the loader.
 
 use std::sync::LazyLock;
 
@@ -6,11 +6,11 @@ use serde_json::Value;
 
 use crate::file::ScenarioFile;
 
-/// Made once: a search loads thousands of scenarios in a second.
+/// Cached because fuzzing loads thousands of scenarios per second.
 pub(super) static SCHEMA: LazyLock<Value> =
     LazyLock::new(|| schemars::schema_for!(ScenarioFile).into());
 
-/// The schema of a scenario file.
+/// Returns the JSON Schema of a scenario file.
 #[must_use]
 pub fn schema() -> Value {
     SCHEMA.clone()

@@ -1,8 +1,8 @@
-//! Checks keys and types of a scenario against the schema of the format, all of them at once, and
-//! takes out what does not fit, so that the rest can be looked at, too.
+//! Checks the keys and types of a file against its JSON Schema. Invalid entries are reported and
+//! removed, so that the rest of the file can still be validated.
 //!
-//! The schema is the same one that editors get (`sim schema`), so the two cannot disagree. Only the
-//! keywords that the format's types produce are understood.
+//! Editors use the same schema (`sim schema`), so the two cannot disagree. Only the schema keywords
+//! that our types generate are supported.
 
 use serde_json::Value as Json;
 use toml::de::{DeArray, DeValue};
@@ -17,8 +17,8 @@ use sim_node::config;
 /// The keys that define the nodes and the script.
 const STRUCTURE: [&str; 3] = ["cluster", "node", "script"];
 
-/// The mistakes in the shape of a whole file; `end` is where a missing key is complained of, and `called` what
-/// the file is called.
+/// Checks a whole file and returns its errors. Missing top-level keys are reported at `end`, and
+/// `called` names the file in messages.
 pub(super) fn check(
     table: &mut TreeTable<'_>,
     schema: &Json,
@@ -36,13 +36,13 @@ struct Shape<'a> {
 }
 
 impl<'a> Shape<'a> {
-    /// Follows a reference into the definitions.
+    /// Resolves a `$ref` to its definition.
     fn resolve(&self, schema: &'a Json) -> &'a Json {
         let Some(path) = schema["$ref"].as_str() else { return schema };
         self.root.pointer(path.trim_start_matches('#')).unwrap_or(&Json::Null)
     }
 
-    /// The schemas of which a value has to fit one.
+    /// Flattens `anyOf` into the list of schemas that a value may match.
     fn alternatives(&self, schema: &'a Json) -> Vec<&'a Json> {
         let schema = self.resolve(schema);
         match schema["anyOf"].as_array() {
@@ -51,7 +51,7 @@ impl<'a> Shape<'a> {
         }
     }
 
-    /// Checks a value; false if it has to go.
+    /// Checks a value, and returns false if it must be removed.
     fn value(&mut self, value: &mut TreeValue<'_>, schema: &'a Json, key: &str) -> bool {
         let alternatives = self.alternatives(schema);
         let kind = json_type(value.get_ref(), schema);
@@ -84,7 +84,7 @@ impl<'a> Shape<'a> {
         let expected: Vec<&str> = kinds.iter().map(|kind| article(toml_type(kind))).collect();
         let expected = expected.join(" or ");
         let found = article(value.get_ref().type_str());
-        let message = format!("`{key}` cannot be {found}");
+        let message = format!("invalid type for `{key}`");
         let label = format!("expected {expected}, found {found}");
         let mistake =
             Diagnostic::new(message, value.span(), label).maybe_hint(meaning(key, schema));
@@ -92,11 +92,11 @@ impl<'a> Shape<'a> {
             let is_number = text.parse::<i64>().is_ok() && kinds.contains(&"integer");
             is_number || matches!(*text, "true" | "false") && kinds.contains(&"boolean")
         });
-        let unquoted = quoted.map(|text| format!("leave out the quotes: `{text}`"));
+        let unquoted = quoted.map(|text| format!("remove the quotes: `{text}`"));
         self.mistakes.push(mistake.maybe_hint(unquoted));
     }
 
-    /// Checks a table; false if it lacks what it must have.
+    /// Checks a table, and returns false if a required key is missing.
     fn table(
         &mut self,
         table: &mut TreeTable<'_>,
@@ -119,7 +119,7 @@ impl<'a> Shape<'a> {
                 self.value(value, &schema["additionalProperties"], word)
             } else {
                 let message = format!("unknown key `{word}`");
-                let label = format!("{name} has no such key");
+                let label = format!("not a key of {name}");
                 let hint = self
                     .misplaced(word)
                     .or_else(|| suggest::hint(word, names().collect::<Vec<_>>()));
@@ -140,18 +140,19 @@ impl<'a> Shape<'a> {
             complete &= table.get(key).is_some();
             if !present.iter().any(|present| present == key) {
                 let meaning = meaning(key, &schema["properties"][key]);
-                // A table in a list is known by the key of the list, which may be the same one.
+                // An array item is named after the array's key, which could produce "`steps` is
+                // missing `steps`".
                 let is_item = name == format!("`{key}`");
                 let message =
-                    format!("{} needs `{key}`", if is_item { "this table" } else { name });
-                let mistake = Diagnostic::new(message, span.clone(), "missing here");
+                    format!("{} is missing the key `{key}`", if is_item { "this table" } else { name });
+                let mistake = Diagnostic::new(message, span.clone(), format!("expected `{key}`"));
                 self.mistakes.push(mistake.maybe_hint(meaning));
             }
         }
         complete
     }
 
-    /// Names the table in which an unknown key would be valid.
+    /// Returns a hint that names the table in which an unknown key would be valid.
     fn misplaced(&self, key: &str) -> Option<String> {
         let tables = self.root["properties"].as_object()?;
         if tables
@@ -169,7 +170,7 @@ impl<'a> Shape<'a> {
         });
         table.map(|table| format!("`{key}` belongs in `{table}`")).or_else(|| {
             let directive = config_directive(key).filter(|_| tables.contains_key("config"))?;
-            Some(format!("`{directive}` is a directive of redis.conf and belongs in `[config]`"))
+            Some(format!("`{directive}` is a redis.conf directive and belongs in `[config]`"))
         })
     }
 
@@ -184,21 +185,21 @@ impl<'a> Shape<'a> {
         });
         let fits = number.is_some_and(|number| (least..=most).contains(&number));
         if !fits {
-            let label = format!("not between {least} and {most}");
+            let label = format!("expected {least} to {most}");
             self.mistakes.push(Diagnostic::new(format!("`{key}` is out of range"), span, label));
         }
         fits
     }
 }
 
-/// Finds a directive by its name, also with underscores or without `cluster-`.
+/// Finds a directive by name, accepting underscores and a missing `cluster-` prefix.
 pub(super) fn config_directive(key: &str) -> Option<&'static str> {
     let key = key.replace('_', "-");
     let mut names = config::directives().flat_map(|directive| directive.names());
     names.find(|name| *name == key || name.strip_prefix("cluster-") == Some(&key))
 }
 
-/// The types that a schema names.
+/// Returns the types that a schema allows.
 fn types(schema: &Json) -> Vec<&str> {
     match &schema["type"] {
         Json::String(name) => vec![name],
@@ -207,12 +208,12 @@ fn types(schema: &Json) -> Vec<&str> {
     }
 }
 
-/// What a key is for.
+/// Returns the schema's description of a key, for use as a hint.
 fn meaning(key: &str, schema: &Json) -> Option<String> {
     schema["description"].as_str().map(|meaning| format!("`{key}`: {meaning}"))
 }
 
-/// What JSON calls the type of a value. A date is a string where the schema asks for one.
+/// Returns the JSON type of a TOML value. A date counts as a string if the schema expects a date.
 fn json_type(value: &DeValue<'_>, schema: &Json) -> &'static str {
     match value {
         DeValue::String(_) => "string",
@@ -226,7 +227,7 @@ fn json_type(value: &DeValue<'_>, schema: &Json) -> &'static str {
     }
 }
 
-/// What TOML calls a type of JSON.
+/// Returns the TOML name of a JSON type.
 fn toml_type(name: &str) -> &str {
     match name {
         "number" => "float",

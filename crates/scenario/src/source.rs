@@ -1,55 +1,52 @@
-//! The text that a scenario was read from, and where in it a byte lies.
+//! The source text of a scenario, and the mapping from byte offsets to locations.
 //!
-//! The overrides of a command line (`--set network.latency=5ms`) are text like the file's own. They
-//! lie behind it in one space of byte offsets, so that a span alone says what to underline, wherever
-//! the text came from.
+//! The file, its imports and command-line overrides (`--set network.latency=5ms`) share one space
+//! of byte offsets. A span alone therefore identifies what to underline, wherever the text came
+//! from.
 
 use std::ops::Range;
 
 use crate::spelling::as_toml;
 
-/// A range of bytes in the text of a [`Source`].
+/// A byte range in a [`Source`].
 pub type Bytes = Range<usize>;
 
-/// A scenario's text: the file and what the command line put over it.
+/// The text of a scenario file, followed by its overrides and imports.
 #[derive(Debug, Clone)]
 pub struct Source {
     pieces: Vec<Piece>,
 }
 
-/// One piece of text with a name of its own.
+/// A named part of a [`Source`], such as a file or an override.
 #[derive(Debug, Clone)]
 pub struct Piece {
-    /// What it is called in messages: a path, or the words of an option.
+    /// The name shown in diagnostics: a path or a command-line option.
     pub name: String,
-    /// The text.
     pub text: String,
-    /// The same as TOML, each byte in its place: what spaces and quotes of other kinds stand for.
+    /// The text with typographic spaces and quotes normalised for the TOML parser. Byte offsets are
+    /// unchanged.
     pub toml: String,
-    /// The offset of its first byte.
+    /// The offset of the first byte within the whole source.
     pub start: usize,
 }
 
-/// A place for a person: line and column count from 1, columns in characters.
+/// A human-readable location. Lines and columns start at 1, and columns count characters.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Place<'a> {
-    /// The name of the piece of text.
     pub name: &'a str,
-    /// The line.
     pub line: usize,
-    /// The column.
     pub column: usize,
 }
 
 impl Source {
-    /// The text of a file.
+    /// Creates a source from the text of the main file.
     pub fn new(name: impl Into<String>, text: impl Into<String>) -> Source {
         let text = text.into();
         let toml = as_toml(&text);
         Source { pieces: vec![Piece { name: name.into(), text, toml, start: 0 }] }
     }
 
-    /// Adds a piece of text; returns the offset of its first byte.
+    /// Appends a named text and returns its starting offset.
     pub fn add(&mut self, name: impl Into<String>, text: impl Into<String>) -> usize {
         let start = self.end();
         let text = text.into();
@@ -67,33 +64,33 @@ impl Source {
         piece.toml.clone_from(&piece.text);
     }
 
-    /// The file itself.
+    /// Returns the main file.
     #[must_use]
     pub fn file(&self) -> &Piece {
         &self.pieces[0]
     }
 
-    /// Adds a piece of another source, and returns the offset of its first byte here.
+    /// Appends a piece of another source and returns its new starting offset.
     pub fn adopt(&mut self, piece: &Piece) -> usize {
         let start = self.end();
         self.pieces.push(Piece { start, ..piece.clone() });
         start
     }
 
-    /// One behind the last byte, with a gap so that no two pieces touch.
+    /// Returns the offset for the next piece, leaving a one-byte gap so that pieces never touch.
     #[must_use]
     pub fn end(&self) -> usize {
         self.pieces.last().map_or(0, |last| last.start + last.text.len() + 1)
     }
 
-    /// The piece that holds an offset.
+    /// Returns the piece that contains `offset`.
     #[must_use]
     pub fn piece(&self, offset: usize) -> &Piece {
         let after = self.pieces.partition_point(|piece| piece.start <= offset);
         &self.pieces[after.saturating_sub(1)]
     }
 
-    /// The TOML of a range; empty if the range does not lie in one piece.
+    /// Returns the normalised text of `range`, or an empty string if it spans several pieces.
     #[must_use]
     pub fn text(&self, range: &Bytes) -> &str {
         let piece = self.piece(range.start);
@@ -103,14 +100,14 @@ impl Source {
             .unwrap_or("")
     }
 
-    /// The place of what a TOML string says, without its quotes.
+    /// Returns the span of a TOML string without its quotes.
     #[must_use]
     pub fn inside_quotes(&self, range: &Bytes) -> Bytes {
         let quoted = self.text(range).starts_with(['"', '\'']);
         if quoted && range.len() > 2 { range.start + 1..range.end - 1 } else { range.clone() }
     }
 
-    /// The place of an offset.
+    /// Returns the file name, line and column of `offset`.
     #[must_use]
     pub fn place(&self, offset: usize) -> Place<'_> {
         let piece = self.piece(offset);
@@ -125,7 +122,7 @@ impl Source {
     }
 }
 
-/// The start of the character that a byte belongs to, or the end of the text.
+/// Rounds `offset` down to a character boundary, clamping it to the length of `text`.
 pub(super) fn char_start(text: &str, offset: usize) -> usize {
     let near = offset.min(text.len());
     (0..=near).rev().find(|&at| text.is_char_boundary(at)).unwrap_or(0)

@@ -1,15 +1,15 @@
-//! What a text is as TOML if it comes from a web page or a word processor.
+//! Normalises TOML that was pasted from a web page or a word processor.
 //!
-//! Such text has other spaces and quotes than TOML knows. Outside of strings and comments they can only
-//! mean the plain ones, so [`as_toml`] puts those there, and leaves every other byte where it was: a place in
-//! the one text is a place in the other.
+//! Such text has typographic quotes and non-ASCII spaces. Outside strings and comments, [`as_toml`]
+//! replaces them with their ASCII equivalents. Byte offsets are preserved, so spans are valid in
+//! both texts.
 
 use crate::characters::{DOUBLE_QUOTES, SINGLE_QUOTES, is_invisible};
 
-/// Stands before and behind a block of code in Markdown.
+/// The delimiter of a Markdown code block.
 const FENCE: &str = "```";
 
-/// The text with plain spaces and quotes. What is TOML already stays as it is.
+/// Replaces typographic spaces and quotes with ASCII ones. Valid TOML is returned unchanged.
 pub(super) fn as_toml(text: &str) -> String {
     let mut typed = String::with_capacity(text.len());
     let is_fenced = text.trim_start().starts_with(FENCE);
@@ -37,7 +37,7 @@ pub(super) fn as_toml(text: &str) -> String {
                 typed.extend(std::iter::repeat_n(' ', c.len_utf8() - 1));
                 0
             }
-            // Amid a word it stays: what the word was meant to be is not known.
+            // An invisible character inside a word is kept, because the intended word is unknown.
             _ if c.is_whitespace() || is_invisible(c) && !is_amid_a_word(before, behind) => {
                 typed.extend(std::iter::repeat_n(' ', c.len_utf8()));
                 0
@@ -55,7 +55,8 @@ fn is_amid_a_word(before: Option<char>, behind: &str) -> bool {
     before.is_some_and(is_in_word) && behind.starts_with(is_in_word)
 }
 
-/// The length of a string of TOML, its quotes included; of the rest of the line if it has no end.
+/// Returns the length of a TOML string including its quotes. An unterminated string extends to the
+/// end of the line.
 fn string(text: &str, quote: char) -> usize {
     let triple: String = [quote; 3].into_iter().collect();
     let (opening, ends_with_line) = match text.starts_with(&triple) {
@@ -65,7 +66,7 @@ fn string(text: &str, quote: char) -> usize {
     let mut at = opening.len();
     while let Some(c) = text[at..].chars().next() {
         if text[at..].starts_with(opening) {
-            // Up to two more quotes before the closing ones belong to the text.
+            // Up to two extra quotes before the closing delimiter are part of the string.
             let quotes = text[at..].chars().take_while(|&c| c == quote).count();
             return at + if ends_with_line { 1 } else { quotes.min(5) };
         }
@@ -80,8 +81,8 @@ fn string(text: &str, quote: char) -> usize {
     at
 }
 
-/// Writes a text in typographic quotes as a string of TOML, as far as it can be told where it ends.
-/// Returns how much of the text is then to be taken as it is.
+/// Rewrites a string in typographic quotes as a TOML string. Returns the number of bytes to copy
+/// unchanged, which is 0 on success.
 fn quoted(text: &str, quotes: &[char], typed: &mut String) -> usize {
     let opening = text.chars().next().map_or(0, char::len_utf8);
     let line = text.lines().next().unwrap_or_default();
@@ -92,7 +93,7 @@ fn quoted(text: &str, quotes: &[char], typed: &mut String) -> usize {
     let Some((end, closing)) = line.char_indices().skip(1).find(closes) else { return opening };
     let inner = &line[opening..end];
     let Some(quote) = plain_quote(quotes, inner) else { return opening };
-    // The quotes stand next to the text, where the typographic ones were longer.
+    // Typographic quotes are several bytes long, so pad outside the ASCII quotes.
     typed.extend(std::iter::repeat_n(' ', opening - 1));
     typed.extend([quote]);
     typed.push_str(inner);
@@ -101,8 +102,8 @@ fn quoted(text: &str, quotes: &[char], typed: &mut String) -> usize {
     0
 }
 
-/// The plain quote that can stand around a text in the place of such quotes: the one that they look like, or
-/// else the other one, if there is no backslash, which means something in one of them only.
+/// Chooses an ASCII quote that can enclose `inner`, preferring the one that `quotes` resemble. The
+/// other kind is only usable if `inner` has no backslash, since only double quotes support escapes.
 pub(super) fn plain_quote(quotes: &[char], inner: &str) -> Option<char> {
     let (like, other) = if quotes == SINGLE_QUOTES { ('\'', '"') } else { ('"', '\'') };
     let fits = |quote: &char| !inner.contains(*quote) && (*quote == like || !inner.contains('\\'));
@@ -117,7 +118,7 @@ mod tests {
     fn spaces_outside_of_strings_are_plain_ones() {
         assert_eq!(as_toml("a\u{a0}=\u{3000}1\u{200b}\n"), "a  =   1   \n");
         assert_eq!(as_toml("a = 1\u{2028}b = 2"), "a = 1\n  b = 2");
-        assert_eq!(as_toml("se\u{ad}ed = 1"), "se\u{ad}ed = 1", "it is not known what is meant");
+        assert_eq!(as_toml("se\u{ad}ed = 1"), "se\u{ad}ed = 1", "the intended word is unknown");
         let same = "# a\u{a0}b “c”\na = \"\\\"\u{a0}\"\nb = '\u{a0}\\'\nc = '''\n\u{a0}'''\n";
         assert_eq!(as_toml(same), same);
         let same = "a = \"\"\"\u{a0}\"\"\"\"\"\nb = 1 # \u{a0}";
@@ -129,7 +130,7 @@ mod tests {
         assert_eq!(as_toml("a = “b c”, 1"), "a =   \"b c\"  , 1");
         assert_eq!(as_toml("[„a“, ‘b’]"), "[  \"a\"  ,   'b'  ]");
         assert_eq!(as_toml("a = “say \"b\"”"), "a =   'say \"b\"'  ");
-        assert_eq!(as_toml("a = “b"), "a = “b", "it has no end");
+        assert_eq!(as_toml("a = “b"), "a = “b", "the string is unterminated");
     }
 
     #[test]

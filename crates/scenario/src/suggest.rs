@@ -1,4 +1,4 @@
-//! "Did you mean …?"
+//! "Did you mean" suggestions for misspelt words.
 
 /// Prefixes that change the meaning of a word: `unpause`, `disagree`, `restart`, `pfail`.
 const PREFIXES: [&str; 7] = ["un", "dis", "non", "no", "re", "de", "p"];
@@ -6,12 +6,12 @@ const PREFIXES: [&str; 7] = ["un", "dis", "non", "no", "re", "de", "p"];
 /// Returns the candidate that a word is a typo of. A similar word with a meaning of its own is not a typo.
 pub fn nearest<'a>(word: &str, candidates: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
     let word = word.to_lowercase();
-    // One slip for each three letters: more of them make it another word.
+    // Allow one edit per three letters. Beyond that, it is probably a different word.
     let letters = word.chars().count();
     let slips_max = (letters / 3).clamp(1, 3);
     let mut near: Vec<(usize, &str)> = candidates
         .into_iter()
-        // A slip adds or drops one letter at most. To compare the letters takes long for a long word.
+        // The length difference is a lower bound on the edit distance, and much cheaper to compute.
         .filter(|candidate| candidate.chars().count().abs_diff(letters) <= slips_max)
         .filter(|candidate| !differ_in_meaning(&word, &candidate.to_lowercase()))
         .map(|candidate| (strsim::osa_distance(&word, &candidate.to_lowercase()), candidate))
@@ -20,14 +20,15 @@ pub fn nearest<'a>(word: &str, candidates: impl IntoIterator<Item = &'a str>) ->
     near.sort_by_key(|&(slips, _)| slips);
     let is_numeric = word.starts_with(|c: char| c.is_ascii_digit());
     match near[..] {
-        // 7003 is as near to 7000 as to 7001: it is another port, not a typo.
+        // A tie between numbers, such as 7003 with 7000 and 7001, suggests a different port rather
+        // than a typo.
         [(best, _), (next, _), ..] if is_numeric && best == next => None,
         _ => near.first().map(|&(_, candidate)| candidate),
     }
 }
 
 fn differ_in_meaning(one: &str, other: &str) -> bool {
-    /// Words of Redis Cluster that are within typo distance of each other.
+    /// Redis terms that are never treated as typos, although they are close to other words.
     const TERMS: [&str; 12] = [
         "fail", "fail?", "pfail", "ping", "pong", "sent", "send", "set", "get", "slave", "save",
         "reset",
@@ -39,7 +40,7 @@ fn differ_in_meaning(one: &str, other: &str) -> bool {
     is_term || has_prefix(one, other) || has_prefix(other, one)
 }
 
-/// Returns the hint for a name that no node has.
+/// Returns the hint for an unknown node name.
 pub(crate) fn node_hint(word: &str, names: &[String]) -> String {
     const LISTED_MAX: usize = 12;
     let known = match names {
@@ -49,25 +50,26 @@ pub(crate) fn node_hint(word: &str, names: &[String]) -> String {
     };
     match word.parse::<u16>() {
         Ok(port) if names.iter().any(|name| name.ends_with(&format!(":{port}"))) => known,
-        Ok(port) => format!("{known}; `[[node]]` with `port = {port}` declares another one"),
+        Ok(port) => format!("{known}; add a `[[node]]` with `port = {port}` to define another"),
         Err(_) => nearest(word, names.iter().map(String::as_str))
             .map_or(known, |near| format!("did you mean `{near}`?")),
     }
 }
 
-/// A hint that names the nearest candidate, or else all of them if they are few.
+/// Returns a hint that suggests the closest candidate, or lists all candidates if there are few
+/// enough.
 pub fn hint<'a>(
     word: &str,
     candidates: impl IntoIterator<Item = &'a str> + Clone,
 ) -> Option<String> {
-    /// More than these are no help to read.
+    /// Longer lists are too long to be useful.
     const LISTED_MAX: usize = 48;
     if let Some(near) = nearest(word, candidates.clone()) {
         return Some(format!("did you mean `{near}`?"));
     }
     let all: Vec<&str> = candidates.into_iter().collect();
     let listed = 1..=LISTED_MAX;
-    listed.contains(&all.len()).then(|| format!("one of: {}", all.join(", ")))
+    listed.contains(&all.len()).then(|| format!("use one of: {}", all.join(", ")))
 }
 
 #[cfg(test)]
@@ -103,7 +105,7 @@ mod tests {
 
     #[test]
     fn a_short_list_is_shown_where_nothing_is_near() {
-        assert_eq!(hint("x9", ["ok", "fail"]).as_deref(), Some("one of: ok, fail"));
+        assert_eq!(hint("x9", ["ok", "fail"]).as_deref(), Some("use one of: ok, fail"));
         assert_eq!(hint("fial", ["ok", "fail"]).as_deref(), Some("did you mean `fail`?"));
         assert_eq!(hint("x", []), None);
     }

@@ -1,43 +1,39 @@
-//! Names in braces that stand for something which is known only when the step is done:
-//! `{7000.id}`, `{victim}`, `{victim.id}`, `{epoch}`, `{round}`.
+//! Placeholders that are resolved when a step executes: `{7000.id}`, `{victim}`, `{victim.id}`,
+//! `{epoch}` and `{round}`.
 //!
-//! What stands in other braces is left alone in commands: keys have hash tags, and `{n}` counts
-//! repetitions of a command. A doubled pair, `{{tag}}`, stands for a plain one in any case.
+//! Other braces in a command are left unchanged, because keys can have hash tags and `{n}` is the
+//! repeat counter. Doubled braces, as in `{{tag}}`, are always literal.
 
 use crate::roster::Roster;
 use sim_engine::network::NodeNo;
 use sim_store::id::NodeId;
 
-/// What a name of `let` can be given to.
+/// The value of a name defined by `let`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Named {
-    /// A node.
     Node(NodeNo),
-    /// A number.
     Number(u64),
-    /// A node ID, which outlives the node's nodes.conf.
+    /// A saved node ID, which stays the same even if the node loses its nodes.conf.
     Id(NodeId),
 }
 
-/// What a pair of braces can stand for.
+/// The value that a placeholder refers to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Meaning {
-    /// What a node is called.
+    /// The name of a node, as used in steps.
     Name(NodeNo),
-    /// A node's id.
     Id(NodeNo),
-    /// A node's port.
     Port(NodeNo),
-    /// A number that was given a name.
+    /// A number bound by `let`.
     Number(u64),
-    /// Which round of a repetition it is.
+    /// The iteration of the enclosing `repeat` block.
     Round,
-    /// A node ID that was given a name.
+    /// A node ID bound by `let`.
     SavedId(NodeId),
 }
 
-/// What the text in a pair of braces stands for, if anything. `named` knows the names that steps
-/// have given.
+/// Resolves the text inside a pair of braces, or returns `None` if it is not a placeholder. `named`
+/// looks up the names defined by `let`.
 pub fn meaning(
     text: &str,
     roster: &Roster,
@@ -67,18 +63,18 @@ pub fn meaning(
     }
 }
 
-/// A piece of a text.
+/// A token of a template string.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum TemplatePiece<'t> {
-    /// It stands for itself.
+    /// Literal text.
     Plain(&'t str),
-    /// A pair of braces that begins at this byte, and what is in it. It could stand for something.
+    /// A possible placeholder, with the offset of its `{` and its contents.
     Pair(usize, &'t str),
-    /// What is in a doubled pair, which stands for a plain one.
+    /// The contents of doubled braces, which expand to a literal pair.
     Doubled(&'t str),
 }
 
-/// Cuts a text into its pieces.
+/// Splits `text` into literal text and pairs of braces.
 pub fn pieces(text: &str) -> Vec<TemplatePiece<'_>> {
     let mut pieces = Vec::new();
     let mut at = 0;
@@ -106,24 +102,24 @@ pub fn pieces(text: &str) -> Vec<TemplatePiece<'_>> {
     pieces
 }
 
-/// What stands at the beginning of a text between an opening and a closing, if no brace is in it.
+/// Returns the text between `opening` at the start of `text` and `closing`, provided that it
+/// contains no braces.
 fn inside<'t>(text: &'t str, opening: &str, closing: &str) -> Option<&'t str> {
     let inner = text.strip_prefix(opening)?;
     let end = inner.find(['{', '}'])?;
     inner[end..].starts_with(closing).then_some(&inner[..end])
 }
 
-/// A text in which braces were replaced by what they stand for.
+/// A string whose placeholders have been expanded.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Expanded {
-    /// The text.
     pub text: String,
-    /// Where braces open in it that stand for themselves, because they were doubled.
+    /// The offsets of opening braces that are literal because they were doubled.
     pub meant: Vec<usize>,
 }
 
-/// Replaces every pair of braces for which `value` knows something, and each doubled pair by a plain
-/// one.
+/// Replaces each placeholder for which `value` returns `Some`, and each doubled pair of braces with
+/// a single pair.
 pub fn expand(text: &str, mut value: impl FnMut(&str) -> Option<String>) -> Expanded {
     let mut expanded = String::with_capacity(text.len());
     let mut meant = Vec::new();

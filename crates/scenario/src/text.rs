@@ -1,18 +1,21 @@
-//! From the bytes of a file to its text: in UTF-8 or UTF-16, with a mark or without, with any line ends.
+//! Decodes files in UTF-8 or UTF-16, with or without a byte-order mark, and normalises their line
+//! endings.
 
 use crate::diagnostic::Diagnostic;
 
-/// What the bytes 0x80 to 0x9f are in Windows-1252. The others are as in Unicode.
+/// The characters for bytes 0x80 to 0x9f in Windows-1252. All other bytes equal their Unicode code
+/// points.
 const WINDOWS_1252: &str = "€\u{81}‚ƒ„…†‡ˆ‰Š‹Œ\u{8d}Ž\u{8f}\u{90}‘’“”•–—˜™š›œ\u{9d}žŸ";
 
-/// The text of a file, and what is wrong if it is none. Each line ends with a newline, maybe with a
-/// carriage return before.
+/// Decodes a file, and also returns an error if its encoding is invalid. Lines in the result end
+/// with LF or CRLF.
 pub(super) fn decode(bytes: &[u8]) -> (String, Option<Diagnostic>) {
     let (text, mistake) = match bytes {
         [0xff, 0xfe, 0, 0, ..] | [0, 0, 0xfe, 0xff, ..] => (String::new(), Some(utf_32())),
         [0xff, 0xfe, rest @ ..] => utf_16(rest, u16::from_le_bytes),
         [0xfe, 0xff, rest @ ..] => utf_16(rest, u16::from_be_bytes),
-        // TOML begins with a character of ASCII, so that a zero byte tells the order.
+        // TOML starts with an ASCII character, so the position of the zero byte gives the byte
+        // order.
         [first, 0, ..] if *first != 0 => utf_16(bytes, u16::from_le_bytes),
         [0, second, ..] if *second != 0 => utf_16(bytes, u16::from_be_bytes),
         [0xef, 0xbb, 0xbf, rest @ ..] => utf_8(rest),
@@ -37,18 +40,19 @@ fn utf_16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> (String, Option<Diagnostic>
     }
     let mistake = broken.map(|at| {
         let span = at..at + char::REPLACEMENT_CHARACTER.len_utf8();
-        Diagnostic::new("this file is in UTF-16, and damaged", span, "this is no character")
-            .hint("save it once more, best in UTF-8")
+        Diagnostic::new("the file is not valid UTF-16", span, "invalid character")
+            .hint("save the file as UTF-8")
     });
     (text, mistake)
 }
 
 fn utf_32() -> Diagnostic {
-    Diagnostic::new("this file is in UTF-32", 0..0, "its first bytes say so")
-        .hint("save it in UTF-8")
+    Diagnostic::new("UTF-32 is not supported", 0..0, "the file starts with a UTF-32 byte-order mark")
+        .hint("save the file as UTF-8")
 }
 
-/// What is not in UTF-8 is shown as most Western editors would.
+/// Decodes UTF-8. Invalid bytes are decoded as Windows-1252, so that the error shows what the
+/// author probably saw.
 fn utf_8(bytes: &[u8]) -> (String, Option<Diagnostic>) {
     let mut text = String::with_capacity(bytes.len());
     let mut mistake = None;
@@ -65,13 +69,13 @@ fn utf_8(bytes: &[u8]) -> (String, Option<Diagnostic>) {
 }
 
 fn not_utf_8(byte: u8, c: char, at: usize) -> Diagnostic {
-    let label = format!("byte {byte:#04x} does not belong here");
+    let label = format!("invalid byte {byte:#04x}");
     let code_page = match c.is_control() {
-        true => "it is in an older code page, or no text at all".to_owned(),
-        false => format!("it may be in a code page: in Windows-1252 this byte is `{c}`"),
+        true => "the file may be binary or use a legacy encoding".to_owned(),
+        false => format!("the file may use a legacy encoding (in Windows-1252 this byte is `{c}`)"),
     };
-    Diagnostic::new("a scenario is text in UTF-8", at..at + c.len_utf8(), label)
-        .hint(format!("{code_page}; save it in UTF-8"))
+    Diagnostic::new("the file is not valid UTF-8", at..at + c.len_utf8(), label)
+        .hint(format!("{code_page}; save it as UTF-8"))
 }
 
 fn windows_1252(byte: u8) -> char {
@@ -79,7 +83,8 @@ fn windows_1252(byte: u8) -> char {
     special.unwrap_or(char::from(byte))
 }
 
-/// Carriage returns alone were the line ends of old Macs. TOML has no other use for them.
+/// Converts lone carriage returns, the line ending of classic Mac OS, to newlines. They are
+/// otherwise invalid in TOML.
 fn with_newlines(text: String) -> String {
     if !text.contains('\r') {
         return text;
@@ -119,7 +124,7 @@ mod tests {
         let mistake = mistake.unwrap();
         assert_eq!(
             (mistake.span, mistake.label.as_str()),
-            (4..6, "byte 0xf6 does not belong here")
+            (4..6, "invalid byte 0xf6")
         );
         assert!(mistake.hint.unwrap().contains("Windows-1252 this byte is `ö`"));
         let mut damaged = utf_16(u16::to_le_bytes, "\u{feff}a = 1\n");

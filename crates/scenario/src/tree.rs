@@ -1,5 +1,4 @@
-//! From text to a tree of TOML values that know their places, with a command line's overrides put
-//! over the file's own values.
+//! Parses TOML into a tree of spanned values, and applies command-line overrides to it.
 
 use toml::Spanned;
 use toml::de::{DeArray, DeString, DeTable, DeValue};
@@ -7,19 +6,19 @@ use toml::de::{DeArray, DeString, DeTable, DeValue};
 use crate::diagnostic::{Diagnostic, Topic};
 use crate::source::Source;
 
-/// A value with its place.
+/// A TOML value with its span.
 pub(super) type TreeValue<'t> = Spanned<DeValue<'t>>;
-/// A table whose keys and values know their places.
+/// A TOML table whose keys and values have spans.
 pub(super) type TreeTable<'t> = DeTable<'t>;
 type TreeKey<'t> = Spanned<DeString<'t>>;
 
-/// Reads the text of a scenario. As much as can be made out is returned next to the mistakes.
+/// Parses TOML with error recovery, and returns the partial table along with the syntax errors.
 pub(super) fn parse(text: &str) -> (TreeTable<'_>, Vec<Diagnostic>) {
     let (table, errors) = DeTable::parse_recoverable(text);
     let mut mistakes: Vec<Diagnostic> = Vec::new();
     for error in errors {
         let span = error.span().unwrap_or(0..0);
-        // One slip makes the parser stumble more than once in the same line.
+        // A single typo often causes several errors on the same line, so keep only the first.
         let same_line = |known: &Diagnostic| {
             text.get(known.span.start..span.start).is_some_and(|between| !between.contains('\n'))
         };
@@ -31,7 +30,7 @@ pub(super) fn parse(text: &str) -> (TreeTable<'_>, Vec<Diagnostic>) {
             None => (error.message(), String::new()),
         };
         mistakes
-            .push(Diagnostic::new(format!("not TOML: {title}"), span, label).about(Topic::Syntax));
+            .push(Diagnostic::new(format!("invalid TOML: {title}"), span, label).about(Topic::Syntax));
     }
     (table.into_inner(), mistakes)
 }
@@ -58,26 +57,26 @@ pub(super) fn ensure_script(table: &mut TreeTable<'_>) {
     }
 }
 
-/// One `key=value` of a command line, as TOML.
+/// A `key=value` override from the command line, formatted as TOML.
 #[derive(Debug)]
 pub(super) struct Pair {
     text: String,
-    /// Where it begins in the source.
+    /// The offset of the override in the source.
     start: usize,
 }
 
-/// Reads one `key=value` of a command line and adds it to the source, as TOML: a value that is none
-/// is taken as a string.
+/// Parses a `key=value` override and adds it to the source. A value that is not valid TOML is
+/// treated as a string.
 ///
 /// # Errors
-/// If it is no such pair.
+/// Fails if the `=` is missing or the key is invalid.
 pub(super) fn read_pair(source: &mut Source, pair: &str) -> Result<Pair, Diagnostic> {
     let name = format!("--set {pair}");
     let Some((key, value)) = pair.split_once('=') else {
         let start = source.add(name, pair);
         let span = start..start + pair.len();
-        return Err(Diagnostic::new("`--set` needs a key and a value", span, "no `=` in it")
-            .hint("for example `--set network.latency=5ms`"));
+        return Err(Diagnostic::new("`--set` needs a key and a value", span, "expected `KEY=VALUE`")
+            .hint("write it as in `--set network.latency=5ms`"));
     };
     let quoted = toml::Value::String(value.to_owned()).to_string();
     for value in [value, quoted.as_str()] {
@@ -88,19 +87,19 @@ pub(super) fn read_pair(source: &mut Source, pair: &str) -> Result<Pair, Diagnos
         }
     }
     let start = source.add(name, pair);
-    Err(Diagnostic::new("`--set` needs the name of a key", start..start + key.len(), "not a key"))
+    Err(Diagnostic::new("invalid key in `--set`", start..start + key.len(), "expected a key such as `network.latency`"))
 }
 
-/// Puts a pair that was read over the table.
+/// Applies an override to the table.
 ///
 /// # Errors
-/// If its key leads through something that is no table.
+/// Fails if the key's path passes through a value that is not a table.
 pub(super) fn put_over<'t>(table: &mut TreeTable<'t>, pair: &'t Pair) -> Result<(), Diagnostic> {
     let (over, _) = DeTable::parse_recoverable(&pair.text);
     merge(table, moved(over.into_inner(), pair.start))
 }
 
-/// The table with all its places moved by so many bytes.
+/// Shifts all spans in the table by `by` bytes.
 fn moved(table: TreeTable<'_>, by: usize) -> TreeTable<'_> {
     let entries = table.into_iter().map(|(key, value)| {
         let place = key.span();
@@ -147,7 +146,8 @@ fn is_table(value: &TreeValue<'_>) -> bool {
     value.get_ref().is_table()
 }
 
-/// `workload.shop.rate=500`, `node.7000.clock-offset=5ms`: tables of a list are called by their names or ports.
+/// Applies overrides to an array of tables, whose entries are selected by name or port, as in
+/// `workload.shop.rate=500` or `node.7000.clock-offset=5ms`.
 fn merge_into_list<'t>(
     list_key: &TreeKey<'t>,
     list: &mut DeArray<'t>,
@@ -158,14 +158,14 @@ fn merge_into_list<'t>(
         let names: Vec<String> = called.collect();
         let list_name = list_key.get_ref();
         let Some(at) = names.iter().position(|known| known == name.get_ref()) else {
-            let message = format!("no `{list_name}` is called `{}`", name.get_ref());
-            let mistake = Diagnostic::new(message, name.span(), "no such name");
-            let hint = format!("there is {}", names.join(", "));
+            let message = format!("unknown {list_name} `{}`", name.get_ref());
+            let mistake = Diagnostic::new(message, name.span(), "not defined in this scenario");
+            let hint = format!("use one of: {}", names.join(", "));
             return Err(mistake.hint(hint));
         };
         let DeValue::Table(more) = value.into_inner() else {
             let message = format!("`{list_name}.{}` is a table", name.get_ref());
-            return Err(Diagnostic::new(message, name.span(), "which of its keys?"));
+            return Err(Diagnostic::new(message, name.span(), "expected one of its keys after this"));
         };
         if let Some(DeValue::Table(inside)) = list.get_mut(at).map(Spanned::get_mut) {
             merge(inside, more)?;
@@ -174,7 +174,7 @@ fn merge_into_list<'t>(
     Ok(())
 }
 
-/// The name or the port of a table in a list.
+/// Returns the `name` or `port` that identifies a table in an array.
 fn called(value: &DeValue<'_>) -> Option<String> {
     let table = value.as_table()?;
     match (table.get("name"), table.get("port")) {
@@ -185,24 +185,24 @@ fn called(value: &DeValue<'_>) -> Option<String> {
 }
 
 fn inside_of(key: &TreeKey<'_>, kind: &str) -> Diagnostic {
-    let message = format!("`--set` cannot reach into `{}`", key.get_ref());
+    let message = format!("`--set` cannot set a key inside `{}`", key.get_ref());
     Diagnostic::new(message, key.span(), format!("this is {}, not a table", article(kind)))
 }
 
-/// What a TOML type is called in messages.
+/// Returns the name of a TOML type, with its article, for error messages.
 pub(super) fn article(kind: &str) -> &'static str {
     match kind {
         "string" => "a string",
-        "integer" => "a whole number",
-        "float" => "a number with a fraction",
-        "boolean" => "true or false",
+        "integer" => "an integer",
+        "float" => "a float",
+        "boolean" => "a boolean",
         "datetime" => "a date",
-        "array" => "a list",
+        "array" => "an array",
         _ => "a table",
     }
 }
 
-/// Dates become strings: what a date means is read in one place only.
+/// Converts TOML dates to strings, so that quoted and unquoted dates share one parser.
 pub(super) fn dates_to_strings(table: &mut TreeTable<'_>) {
     let keys: Vec<_> = table.keys().cloned().collect();
     for key in keys {
@@ -219,7 +219,7 @@ pub(super) fn dates_to_strings(table: &mut TreeTable<'_>) {
 mod tests {
     use super::*;
 
-    /// What `look` finds in a table after overrides.
+    /// Parses `text`, applies the overrides, and passes the table to `look`.
     fn with<T>(
         text: &str,
         pairs: &[&str],
@@ -262,7 +262,7 @@ mod tests {
         let rates = with(text, &["workload.b.rate=5"], |table| [rate(table, 0), rate(table, 1)]);
         assert_eq!(rates.unwrap(), ["1", "5"]);
         let mistake = with(text, &["workload.c.rate=5"], |_| ()).unwrap_err();
-        assert_eq!(mistake.message, "no `workload` is called `c`");
+        assert_eq!(mistake.message, "unknown workload `c`");
         assert!(with(text, &["workload.a=5"], |_| ()).is_err());
     }
 

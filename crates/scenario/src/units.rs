@@ -1,6 +1,7 @@
-//! Numbers with units, as people write them: `200us..1ms`, `2.5%`, `+90s`, `05:17:41.276`.
+//! Parses values with units, such as `200us..1ms`, `2.5%`, `+90s` and `05:17:41.276`.
 //!
-//! All of it ends up in integers; what does not fit exactly is an error, never rounded.
+//! All values are converted to integers. A value that cannot be represented exactly is an error and
+//! is never rounded.
 
 use std::net::{IpAddr, Ipv4Addr};
 
@@ -14,7 +15,7 @@ use sim_store::time::{Span, Time, Wall};
 
 /// The spellings of each unit of time, and its length in microseconds.
 const UNITS: [(&[&str], u64); 5] = [
-    // The micro sign, and the Greek letter.
+    // Both the micro sign and the Greek letter mu are accepted.
     (&["us", "\u{b5}s", "\u{3bc}s"], 1),
     (&["ms", "millisecond", "milliseconds"], 1_000),
     (&["s", "sec", "secs", "second", "seconds"], 1_000_000),
@@ -28,21 +29,19 @@ pub(super) fn is_unit_of_time(word: &str) -> bool {
 
 const DAY: u64 = 86_400_000_000;
 
-/// Why a word is not what it should be.
+/// The error for an invalid value.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct BadUnit {
-    /// What is wrong with it, to stand under the word.
+    /// The problem, shown as the label under the value.
     pub problem: String,
-    /// What would do.
+    /// A suggestion for how to fix the value.
     pub hint: Option<String>,
 }
 
-/// A shortest and a longest span, both included.
+/// An inclusive range of durations.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct SpanRange {
-    /// The shortest.
     pub low: Span,
-    /// The longest.
     pub high: Span,
 }
 
@@ -54,47 +53,47 @@ fn bad_hint<T>(problem: impl Into<String>, hint: impl Into<String>) -> Result<T,
     Err(BadUnit { problem: problem.into(), hint: Some(hint.into()) })
 }
 
-/// A length of time: a number and its unit.
+/// Parses a duration, which is a number followed by a unit.
 ///
 /// # Errors
-/// If it is none, is finer than a microsecond, or is too long to count.
+/// Fails if the duration is malformed, finer than a microsecond, or too large.
 pub fn duration(text: &str) -> Result<Span, BadUnit> {
     if let Some((low, _)) = text.split_once("..") {
         return bad_hint(
             "a range is not allowed here",
-            format!("one duration, for example `{low}`"),
+            format!("use a single duration, such as `{low}`"),
         );
     }
     let (number, unit) = split_unit(text);
     if number.is_empty() {
-        return bad_hint("not a duration", "a number and its unit, for example `250ms`");
+        return bad_hint("not a duration", "write a number and a unit, such as `250ms`");
     }
     if unit.is_empty() {
-        // Only what would do is a hint.
+        // Only suggest a unit if the result would be valid.
         let hint = scaled(number, 1_000_000).map(|_| format!("did you mean `{number}s`?"));
-        return Err(BadUnit { problem: "a duration needs a unit".to_owned(), hint: hint.ok() });
+        return Err(BadUnit { problem: "missing unit".to_owned(), hint: hint.ok() });
     }
     let Some(&(_, scale)) = UNITS.iter().find(|(names, _)| names.contains(&unit)) else {
-        return bad_hint(format!("`{unit}` is not a unit of time"), "one of: us, ms, s, m, h");
+        return bad_hint(format!("unknown time unit `{unit}`"), "use one of: us, ms, s, m, h");
     };
     scaled(number, scale).map(Span)
 }
 
-/// A duration that is not over at once.
+/// Parses a nonzero duration.
 ///
 /// # Errors
-/// If it is none, or no time at all.
+/// Fails if the duration is invalid or zero.
 pub fn positive(text: &str) -> Result<Span, BadUnit> {
     match duration(text)? {
-        Span::ZERO => Err(BadUnit { problem: "no time at all".to_owned(), hint: None }),
+        Span::ZERO => Err(BadUnit { problem: "must be greater than zero".to_owned(), hint: None }),
         span => Ok(span),
     }
 }
 
-/// How long a disk takes: `5ms` each time, or `about 5ms`.
+/// Parses a disk latency, which is either fixed (`5ms`) or random (`about 5ms`).
 ///
 /// # Errors
-/// If it is neither.
+/// Fails if the duration is invalid.
 pub fn takes(text: &str) -> Result<Takes, BadUnit> {
     match text.strip_prefix("about ") {
         Some(span) => duration(span.trim_start()).map(Takes::About),
@@ -102,25 +101,25 @@ pub fn takes(text: &str) -> Result<Takes, BadUnit> {
     }
 }
 
-/// A version of Linux as `uname -r` prints it: `6.5`, `5.15.0-91-generic`.
+/// Parses a Linux version as `uname -r` prints it, such as `6.5` or `5.15.0-91-generic`.
 ///
 /// # Errors
-/// If it is none, or none whose behaviour is known.
+/// Fails if the version is malformed or too old to be modelled.
 pub fn kernel(text: &str) -> Result<Kernel, BadUnit> {
     let mut numbers = text.split(|character: char| !character.is_ascii_digit()).map(str::parse);
     let (Some(Ok(major)), Some(Ok(minor))) = (numbers.next(), numbers.next()) else {
-        return bad_hint("not a version of Linux", "its first two numbers, for example `6.5`");
+        return bad_hint("not a Linux version", "write the major and minor version, such as `6.5`");
     };
     match Kernel::of_version(major, minor) {
         Some(kernel) => Ok(kernel),
-        None => bad_hint("no kernel that is modelled", "`3.10` is the oldest"),
+        None => bad_hint("this kernel is not modelled", "use `3.10` or later"),
     }
 }
 
-/// A span of spans: `200us..1ms`, or one duration for a fixed one.
+/// Parses a range such as `200us..1ms`, or a single duration.
 ///
 /// # Errors
-/// If it is none, or the first is longer than the second.
+/// Fails if a duration is invalid or the minimum exceeds the maximum.
 pub fn span_range(text: &str) -> Result<SpanRange, BadUnit> {
     let (low, high) = match text.split_once("..") {
         Some((low, high)) => (duration(low)?, duration(high)?),
@@ -128,29 +127,29 @@ pub fn span_range(text: &str) -> Result<SpanRange, BadUnit> {
     };
     if low > high {
         return bad_hint(
-            format!("the shortest, {low}, is longer than the longest, {high}"),
+            format!("the minimum ({low}) is greater than the maximum ({high})"),
             format!("did you mean `{high}..{low}`?"),
         );
     }
     Ok(SpanRange { low, high })
 }
 
-/// A span of spans that is not over at once in any case.
+/// Parses a range of durations whose maximum is greater than zero.
 ///
 /// # Errors
-/// If it is none, or if even the longest is no time at all.
+/// Fails if the range is invalid or its maximum is zero.
 pub fn some_span_range(text: &str) -> Result<SpanRange, BadUnit> {
     let range = span_range(text)?;
     match range.high {
-        Span::ZERO => bad_hint("no time at all", "`1us` is the shortest"),
+        Span::ZERO => bad_hint("must be greater than zero", "use at least `1us`"),
         _ => Ok(range),
     }
 }
 
-/// A duration with an optional sign, in microseconds: how far a clock is off.
+/// Parses a duration with an optional sign, and returns it in microseconds.
 ///
 /// # Errors
-/// If it is none.
+/// Fails if the duration is invalid or too large.
 pub fn signed_duration(text: &str) -> Result<i64, BadUnit> {
     let (sign, rest) = match text.strip_prefix(|c| c == '-' || is_dash(c)) {
         Some(rest) => (-1, rest),
@@ -158,60 +157,60 @@ pub fn signed_duration(text: &str) -> Result<i64, BadUnit> {
     };
     match i64::try_from(duration(rest)?.as_micros()) {
         Ok(us) => Ok(sign * us),
-        Err(_) => bad("too long to count"),
+        Err(_) => bad("too large"),
     }
 }
 
-/// How much a clock gains, in millionths: `50ppm`, `-200ppm`.
+/// Parses a clock drift in parts per million, such as `50ppm` or `-200ppm`.
 ///
 /// # Errors
-/// If it is none, or more than a clock could be off and still be called one.
+/// Fails if the drift is malformed or exceeds 10%.
 pub fn drift(text: &str) -> Result<i32, BadUnit> {
     const MOST: i32 = 100_000;
     let Some(number) = text.strip_suffix("ppm") else {
-        return bad_hint("a drift needs its unit", "for example `50ppm` or `-200ppm`");
+        return bad_hint("missing unit `ppm`", "write the drift as in `50ppm` or `-200ppm`");
     };
     match number.parse::<i32>() {
         Ok(drift) if (-MOST..=MOST).contains(&drift) => Ok(drift),
-        Ok(_) => bad(format!("not between -{MOST}ppm and {MOST}ppm")),
-        Err(_) => bad("not a whole number"),
+        Ok(_) => bad(format!("must be between -{MOST}ppm and {MOST}ppm")),
+        Err(_) => bad("not an integer"),
     }
 }
 
-/// A share of a hundred with at most one decimal, as per mille: `10%` is 100.
+/// Parses a percentage with at most one decimal place into per mille, so that `10%` is 100.
 ///
 /// # Errors
-/// If it is none or more than all.
+/// Fails if the percentage is malformed or exceeds 100%.
 pub fn per_mille(text: &str) -> Result<u16, BadUnit> {
     let Some(number) = text.strip_suffix('%') else {
-        return bad_hint("a share needs its `%`", "for example `10%` or `0.5%`");
+        return bad_hint("missing `%`", "write a percentage, such as `10%` or `0.5%`");
     };
     match scaled(number, 10) {
         Ok(share @ 0..=1_000) => Ok(share as u16),
-        Ok(_) => bad("more than 100%"),
-        Err(_) if is_decimal(number) => bad("finer than a tenth of a percent"),
+        Ok(_) => bad("must be at most 100%"),
+        Err(_) if is_decimal(number) => bad("must be a multiple of 0.1%"),
         Err(error) => Err(error),
     }
 }
 
-/// A whole number that fits.
+/// Parses an integer in the range `least..=most`.
 ///
 /// # Errors
-/// If it is none or does not.
+/// Fails if the text is not an integer or is out of range.
 pub fn count(text: &str, least: u64, most: u64) -> Result<u64, BadUnit> {
     let digits = !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
     match text.parse::<u64>() {
         Ok(number) if (least..=most).contains(&number) => Ok(number),
-        _ if digits => bad(format!("not between {least} and {most}")),
-        _ => bad("not a whole number"),
+        _ if digits => bad(format!("must be between {least} and {most}")),
+        _ => bad("not an integer"),
     }
 }
 
-/// A point in time: an offset from the start (`+90s`), a time of day (the next such time from the
-/// start on), or a date. All of it in UTC.
+/// Parses a point in time: an offset from the start (`+90s`), a date, or a time of day, which means
+/// its next occurrence. Times are in UTC.
 ///
 /// # Errors
-/// If it is none, or lies before the start.
+/// Fails if the time is invalid or is before `start`.
 pub fn instant(text: &str, start: Wall) -> Result<Time, BadUnit> {
     if let Some(offset) = text.strip_prefix('+') {
         return duration(offset).map(|span| Time::ZERO + span);
@@ -220,26 +219,26 @@ pub fn instant(text: &str, start: Wall) -> Result<Time, BadUnit> {
         let wall = date(text)?;
         return match wall.0.checked_sub(start.0) {
             Some(us) => Ok(Time(us)),
-            None => bad("before the scenario's start"),
+            None => bad("before the start of the scenario"),
         };
     }
     if !text.contains(':') {
         if duration(text).is_ok() {
-            let hint = format!("did you mean `+{text}`, counted from the start?");
-            return bad_hint("a duration, not a point in time", hint);
+            let hint = format!("write `+{text}` for an offset from the start");
+            return bad_hint("this is a duration", hint);
         }
-        return bad_hint("not a time", "`+90s`, `05:17:41`, or `2021-05-27T05:17:41Z`");
+        return bad_hint("invalid time", "write `+90s`, `05:17:41` or `2021-05-27T05:17:41Z`");
     }
-    let Ok(time) = text.parse::<civil::Time>() else { return bad("there is no such time of day") };
+    let Ok(time) = text.parse::<civil::Time>() else { return bad("invalid time of day") };
     let of_day = (time.duration_since(civil::Time::midnight()).as_micros()) as u64;
     let start_of_day = start.0 % DAY;
     Ok(Time((of_day + DAY - start_of_day) % DAY))
 }
 
-/// A date, in UTC unless it says otherwise.
+/// Parses a date, which is in UTC unless it has an offset.
 ///
 /// # Errors
-/// If it is none, or a node of Redis could not live then.
+/// Fails if the date is invalid or outside the supported range.
 pub fn date(text: &str) -> Result<Wall, BadUnit> {
     let stamp = if let Ok(stamp) = text.parse::<jiff::Timestamp>() {
         Some(stamp)
@@ -247,12 +246,12 @@ pub fn date(text: &str) -> Result<Wall, BadUnit> {
         let civil = text.parse::<civil::DateTime>().ok();
         civil.and_then(|civil| TimeZone::UTC.to_timestamp(civil).ok())
     };
-    let out_of_range = || bad("not between 1970-01-02 and 2099-12-31");
+    let out_of_range = || bad("must be between 1970-01-02 and 2099-12-31");
     let Some(stamp) = stamp else {
-        // The last hours of the year 9999 are a date, too, but one that no time zone could change.
+        // The last hours of the year 9999 are a valid civil date, but overflow `jiff::Timestamp`.
         return match text.trim_end_matches('Z').parse::<civil::DateTime>() {
             Ok(_) => out_of_range(),
-            Err(_) => bad_hint("not a date", "for example `2021-05-27T04:44:38.997Z`"),
+            Err(_) => bad_hint("invalid date", "write a date such as `2021-05-27T04:44:38.997Z`"),
         };
     };
     match u64::try_from(stamp.as_microsecond()).map(Wall) {
@@ -261,22 +260,22 @@ pub fn date(text: &str) -> Result<Wall, BadUnit> {
     }
 }
 
-/// An address that one node can have and others can send to.
+/// Parses a unicast IP address.
 ///
 /// # Errors
-/// If it is none, or stands for no node or for many.
+/// Fails if the address is malformed, unspecified, multicast or broadcast.
 pub fn address(text: &str) -> Result<IpAddr, BadUnit> {
-    const EXAMPLES: &str = "for example 127.0.0.1 or 10.0.0.7";
-    let Ok(ip) = text.parse::<IpAddr>() else { return bad_hint("not an address", EXAMPLES) };
+    const EXAMPLES: &str = "use an address such as 127.0.0.1 or 10.0.0.7";
+    let Ok(ip) = text.parse::<IpAddr>() else { return bad_hint("invalid IP address", EXAMPLES) };
     let is_broadcast = ip == IpAddr::V4(Ipv4Addr::BROADCAST);
     match ip.is_unspecified() || ip.is_multicast() || is_broadcast {
-        true => bad_hint("no single machine can have this address", EXAMPLES),
+        true => bad_hint("not a unicast address", EXAMPLES),
         false => Ok(ip),
     }
 }
 
-/// Whether a node of Redis could live at this date: 0 is "never" to the protocol, and gossip carries
-/// seconds in 32 bits (§0.3.3).
+/// Returns true if the bus protocol can represent this date. A timestamp of 0 means "never", and
+/// gossip stores seconds in 32 bits (§0.3.3).
 #[must_use]
 pub fn can_be_lived_in(wall: Wall) -> bool {
     const FIRST: i64 = 86_400;
@@ -284,7 +283,7 @@ pub fn can_be_lived_in(wall: Wall) -> bool {
     (FIRST..LAST).contains(&wall.secs())
 }
 
-/// A span for people: in the unit that suits it, and no finer than a person reads.
+/// Formats a duration for display, choosing a suitable unit and dropping excess precision.
 #[must_use]
 pub fn human(span: Span) -> String {
     const MINUTE: u64 = 60_000_000;
@@ -301,13 +300,13 @@ pub fn human(span: Span) -> String {
     }
 }
 
-/// `1 step`, `2 steps`
+/// Formats a count with a singular or plural noun, such as `1 step` or `2 steps`.
 #[must_use]
 pub fn several(count: usize, what: &str) -> String {
     format!("{count} {what}{}", if count == 1 { "" } else { "s" })
 }
 
-/// The number in front and what follows it.
+/// Splits `text` into its leading number and its unit.
 fn split_unit(text: &str) -> (&str, &str) {
     let end = text.find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(text.len());
     text.split_at(end)
@@ -320,7 +319,7 @@ fn is_decimal(number: &str) -> bool {
         .all(|part| !part.is_empty() && part.bytes().all(|byte| byte.is_ascii_digit()))
 }
 
-/// A decimal number times `scale`, if that is whole.
+/// Multiplies a decimal number by `scale`, and fails if the result is not an integer.
 fn scaled(number: &str, scale: u64) -> Result<u64, BadUnit> {
     if !is_decimal(number) {
         return bad(format!("`{number}` is not a number"));
@@ -332,7 +331,7 @@ fn scaled(number: &str, scale: u64) -> Result<u64, BadUnit> {
         ("", _) => 0,
         (_, None) => return bad("finer than a microsecond"),
         (_, Some(parts)) => {
-            // Below 10^19 each, so the product of two fits into 128 bits.
+            // Both factors are below 10^19, so the product fits in 128 bits.
             let part = u128::from(fraction.parse::<u64>().unwrap_or(0)) * u128::from(scale);
             if part % u128::from(parts) != 0 {
                 return bad("finer than a microsecond");
@@ -343,7 +342,7 @@ fn scaled(number: &str, scale: u64) -> Result<u64, BadUnit> {
     let whole = whole.parse::<u64>().ok().and_then(|whole| whole.checked_mul(scale));
     match whole.and_then(|whole| whole.checked_add(part)) {
         Some(total) => Ok(total),
-        None => bad("too long to count"),
+        None => bad("too large"),
     }
 }
 
@@ -367,11 +366,11 @@ mod tests {
     fn what_is_no_duration_says_why() {
         let problem = |text| duration(text).unwrap_err().problem;
         assert_eq!(problem("1ms..2ms"), "a range is not allowed here");
-        assert_eq!(problem("5"), "a duration needs a unit");
-        assert_eq!(problem("5x"), "`x` is not a unit of time");
+        assert_eq!(problem("5"), "missing unit");
+        assert_eq!(problem("5x"), "unknown time unit `x`");
         assert_eq!(problem("0.1us"), "finer than a microsecond");
-        assert_eq!(problem("99999999999999999999h"), "too long to count");
-        assert_eq!(problem("9999999999999999h"), "too long to count");
+        assert_eq!(problem("99999999999999999999h"), "too large");
+        assert_eq!(problem("9999999999999999h"), "too large");
         assert_eq!(problem("1.2.3s"), "`1.2.3` is not a number");
         assert_eq!(problem(".s"), "`.` is not a number");
         assert_eq!(problem("soon"), "not a duration");
@@ -404,7 +403,7 @@ mod tests {
         assert_eq!(instant("04:44:39.001", START), Ok(Time(4_000)));
         assert_eq!(instant("2021-05-27T04:47:24.165Z", START), Ok(Time(165_168_000)));
         assert_eq!(instant("04:44:38.997", START), Ok(Time::ZERO));
-        // Before the start's time of day: that is tomorrow.
+        // A time of day before the start refers to the next day.
         assert_eq!(instant("04:44:38.996", START), Ok(Time(DAY - 1_000)));
         assert!(instant("2021-05-27T04:44:38.996Z", START).is_err());
         let hint = instant("1s", START).unwrap_err().hint.unwrap();
@@ -424,7 +423,7 @@ mod tests {
         assert!(date("1621-05-27").is_err());
         for late in ["9999-12-31T23:59:59Z", "9999-12-31", "1970-01-01T00:00:00Z"] {
             let problem = date(late).unwrap_err().problem;
-            assert_eq!(problem, "not between 1970-01-02 and 2099-12-31", "{late}");
+            assert_eq!(problem, "must be between 1970-01-02 and 2099-12-31", "{late}");
         }
         assert!(date("2021-02-30").is_err());
     }

@@ -1,11 +1,12 @@
-//! Text that others wrote, as it can be printed: what a terminal would obey is shown instead.
+//! Escapes terminal control characters in untrusted text.
 //!
-//! A title, a key or a reply may hold escape sequences. Whatever prints them shows them in redis-cli's notation,
-//! `\x1b`, on a terminal as in a pipe, so that no text moves a cursor or changes a colour.
+//! A title, a key or a reply may contain escape sequences. They are printed in redis-cli's notation
+//! (`\x1b`), both on a terminal and in a pipe, so that untrusted text cannot move the cursor or
+//! change colours.
 
 use std::fmt;
 
-/// A text without anything that a terminal would obey, but ends of lines and tabs.
+/// Displays a string with its control characters escaped, except for line endings and tabs.
 #[derive(Debug, Clone, Copy)]
 pub struct Visible<'t>(pub &'t str);
 
@@ -24,10 +25,11 @@ impl fmt::Display for Visible<'_> {
     }
 }
 
-/// A text as messages cite it: visible, and of a word that is too long to read only the beginning.
+/// Prepares text for an error message by escaping control characters and truncating very long
+/// words.
 #[must_use]
 pub fn cited(text: &str) -> String {
-    /// No name, path or step that people write has so many characters without a space.
+    /// No realistic name, path or step has this many characters without a space.
     const WORD_MAX: usize = 300;
     const SHOWN: usize = 60;
     let words = text.split_inclusive(char::is_whitespace).map(|word| {
@@ -40,19 +42,19 @@ pub fn cited(text: &str) -> String {
     Visible(&words.collect::<String>()).to_string()
 }
 
-/// The first character in a text that a terminal would obey, and where it stands.
+/// Returns the first control character in `text` and its offset.
 #[must_use]
 pub fn first_obeyed(text: &str) -> Option<(usize, char)> {
     text.char_indices().find(|&(at, c)| is_obeyed(c, &text[at + c.len_utf8()..]))
 }
 
-/// Whether a terminal does something else than to show a character. A carriage return is harmless at the
-/// end of a line; servers end theirs with it.
+/// Returns true if a terminal would interpret `c` instead of displaying it. A carriage return is
+/// allowed at the end of a line, since Redis replies use CRLF.
 fn is_obeyed(c: char, rest: &str) -> bool {
     match c {
         '\n' | '\t' => false,
         '\r' => !(rest.is_empty() || rest.starts_with('\n')),
-        // They turn the direction of writing around.
+        // Bidirectional overrides can reorder the displayed text.
         '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}' => true,
         _ => c.is_control(),
     }
@@ -80,7 +82,7 @@ mod tests {
         let shown = cited(&format!("cannot read {long}: no such file\u{7}"));
         assert_eq!(shown, format!("cannot read {}… no such file\\x07", "ü".repeat(60)));
         let names = "7000, ".repeat(1_000);
-        assert_eq!(cited(&names), names, "a long list is made of short words");
+        assert_eq!(cited(&names), names, "a long list of short words is not truncated");
     }
 
     #[test]

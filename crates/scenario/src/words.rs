@@ -1,4 +1,4 @@
-//! A step's line, cut into words as a shell would, and a cursor to read them one after another.
+//! Splits a step into words with shell quoting rules, and provides a cursor for parsing them.
 
 mod counted;
 mod groups;
@@ -16,19 +16,18 @@ use crate::suggest;
 use crate::units::BadUnit;
 use sim_engine::network::NodeNo;
 
-/// Reads the words of a line one after another. Every complaint points at a place.
+/// A cursor over the words of a line. All of its errors have a source span.
 #[derive(Debug, Clone)]
 pub struct Cursor<'a> {
     line: &'a Line,
     words: &'a [Word],
     next: usize,
     roster: &'a Roster,
-    /// Tells the user how the words were interpreted.
+    /// A note for the user about how the words were interpreted.
     note: Option<String>,
 }
 
 impl<'a> Cursor<'a> {
-    /// A cursor in front of the first word.
     #[must_use]
     pub fn new(line: &'a Line, words: &'a [Word], roster: &'a Roster) -> Cursor<'a> {
         Cursor { line, words, next: 0, roster, note: None }
@@ -39,52 +38,50 @@ impl<'a> Cursor<'a> {
         self.note = note.or(self.note.take());
     }
 
-    /// Returns the recorded note.
     pub(crate) fn into_note(self) -> Option<String> {
         self.note
     }
 
-    /// The nodes that words can name.
     #[must_use]
     pub fn roster(&self) -> &'a Roster {
         self.roster
     }
 
-    /// Whether the nodes that the words name are only examples of those that will be meant.
+    /// Returns true if placeholders in the line were replaced with sample values.
     #[must_use]
     pub fn is_example(&self) -> bool {
         self.line.is_example
     }
 
-    /// The next word, without taking it.
+    /// Returns the next word without consuming it.
     #[must_use]
     pub fn peek(&self) -> Option<&'a Word> {
         self.words.get(self.next)
     }
 
-    /// The words that were not taken yet, without taking them.
+    /// Returns the remaining words without consuming them.
     #[must_use]
     pub fn ahead(&self) -> &'a [Word] {
         &self.words[self.next..]
     }
 
-    /// Whether the next word is this one.
+    /// Returns true if the next word is `text` and is not quoted.
     #[must_use]
     pub fn peek_is(&self, text: &str) -> bool {
         self.peek().is_some_and(|word| word.text == text && !word.quoted)
     }
 
-    /// Takes the next word if it is this one.
+    /// Consumes the next word if it is `text` and is not quoted.
     pub fn take_if(&mut self, text: &str) -> Option<&'a Word> {
         let word = self.peek().filter(|word| word.text == text && !word.quoted);
         self.next += usize::from(word.is_some());
         word
     }
 
-    /// Takes the next word.
+    /// Consumes the next word.
     ///
     /// # Errors
-    /// If there is none: `expected` says what should stand there.
+    /// Fails at the end of the line. `expected` describes the missing word.
     pub fn take(&mut self, expected: &str) -> Result<&'a Word, Diagnostic> {
         match self.peek() {
             Some(word) => {
@@ -95,21 +92,21 @@ impl<'a> Cursor<'a> {
         }
     }
 
-    /// The complaint that the line ends too early.
+    /// Returns the error for a line that ends before `expected`.
     #[must_use]
     pub fn missing(&self, expected: &str) -> Diagnostic {
         let span = self.line.whole();
         Diagnostic::new(
-            "this step is not complete",
+            "incomplete step",
             span.end..span.end,
             format!("expected {expected}"),
         )
     }
 
-    /// Takes the next word, which must be this one.
+    /// Consumes the keyword `text`.
     ///
     /// # Errors
-    /// If it is another, or none.
+    /// Fails if the next word is different or missing.
     pub fn keyword(&mut self, text: &str) -> Result<&'a Word, Diagnostic> {
         let word = self.take(&format!("`{text}`"))?;
         if word.text == text {
@@ -119,45 +116,45 @@ impl<'a> Cursor<'a> {
         Err(Diagnostic::new(format!("unexpected `{}`", word.text), word.span.clone(), label))
     }
 
-    /// Takes the next word, which must be one of these; `what` says what they are.
+    /// Consumes one of `choices` and returns its value. `what` describes the choices in errors.
     ///
     /// # Errors
-    /// If it is another, or none.
+    /// Fails if the next word is not a choice or is missing.
     pub fn one_of<T: Copy>(&mut self, what: &str, choices: &[(&str, T)]) -> Result<T, Diagnostic> {
         let word = self.take(what)?;
         let found = choices.iter().find(|(name, _)| *name == word.text);
         found.map(|(_, value)| *value).ok_or_else(|| unknown(word, what, choices))
     }
 
-    /// Takes the next word, which must name a node.
+    /// Consumes the name of a node.
     ///
     /// # Errors
-    /// If it names none.
+    /// Fails if the node is unknown, ambiguous or missing.
     pub fn node(&mut self) -> Result<NodeNo, Diagnostic> {
-        let word = self.take("a node, called by its port")?;
+        let word = self.take("a node, such as `7000`")?;
         node(word, self.roster)
     }
 
-    /// Takes the next word, which must be a value that `read` understands.
+    /// Consumes the next word and parses it with `read`.
     ///
     /// # Errors
-    /// If it is none.
+    /// Fails if the value is invalid or missing.
     pub fn value<T>(
         &mut self,
         what: &str,
         read: impl FnOnce(&str) -> Result<T, BadUnit>,
     ) -> Result<T, Diagnostic> {
         let word = self.take(what)?;
-        read(&word.text).map_err(|error| bad_unit(what, word.span.clone(), error))
+        read(&word.text).map_err(|error| bad_value(what, &word.text, word.span.clone(), error))
     }
 
-    /// The text from a word of the line to the end of the line, as it stands there.
+    /// Returns the raw text from `word` to the end of the line.
     #[must_use]
     pub fn text_from(&self, word: &Word) -> &'a str {
         self.line.text[word.at..].trim_end()
     }
 
-    /// The text from the next word to the end of the line, as it stands there.
+    /// Consumes the remaining words and returns their raw text.
     #[must_use]
     pub fn rest(&mut self) -> &'a str {
         let text = self.peek().map_or("", |word| &self.line.text[word.at..]);
@@ -165,41 +162,41 @@ impl<'a> Cursor<'a> {
         text.trim_end()
     }
 
-    /// Returns the words that were not taken yet as a line, or `None` at the end of the line.
+    /// Returns the remaining words as a line, or `None` at the end of the line.
     pub(crate) fn rest_of_line(&self) -> Option<Line> {
         Some(self.line.part(self.peek()?.at..self.line.text.trim_end().len()))
     }
 
-    /// Takes the words that were not taken yet.
+    /// Consumes and returns the remaining words.
     pub fn rest_words(&mut self) -> &'a [Word] {
         let rest = &self.words[self.next..];
         self.next = self.words.len();
         rest
     }
 
-    /// The place of the word that was taken last.
+    /// Returns the span of the most recently consumed word.
     #[must_use]
     pub fn last_span(&self) -> Bytes {
         let word = self.next.checked_sub(1).and_then(|last| self.words.get(last));
         word.map_or_else(|| self.line.whole(), |word| word.span.clone())
     }
 
-    /// Makes sure that nothing is left.
+    /// Checks that all words have been consumed.
     ///
     /// # Errors
-    /// If a word is.
+    /// Fails at the first remaining word.
     pub fn finish(&self) -> Result<(), Diagnostic> {
         match self.peek() {
             None => Ok(()),
             Some(word) => {
                 let message = format!("unexpected `{}`", word.text);
-                Err(Diagnostic::new(message, word.span.clone(), "the step should end here"))
+                Err(Diagnostic::new(message, word.span.clone(), "expected the end of the step"))
             }
         }
     }
 }
 
-/// The complaint about a word that is none of some choices.
+/// Returns the error for a word that is not one of `choices`.
 pub fn unknown<T>(word: &Word, what: &str, choices: &[(&str, T)]) -> Diagnostic {
     let names: Vec<&str> = choices.iter().map(|(name, _)| *name).collect();
     Diagnostic::new(
@@ -210,32 +207,37 @@ pub fn unknown<T>(word: &Word, what: &str, choices: &[(&str, T)]) -> Diagnostic 
     .maybe_hint(suggest::hint(&word.text, names))
 }
 
-/// The complaint about a value with a unit.
+/// Converts a value error to a diagnostic. `what` describes the expected value.
 pub fn bad_unit(what: &str, span: Bytes, error: BadUnit) -> Diagnostic {
     Diagnostic::new(format!("expected {what}"), span, error.problem).maybe_hint(error.hint)
 }
 
-/// The node that a word names.
+/// Like [`bad_unit`], but also quotes the invalid text in the message.
+pub(crate) fn bad_value(what: &str, text: &str, span: Bytes, error: BadUnit) -> Diagnostic {
+    Diagnostic { message: format!("expected {what}, found `{text}`"), ..bad_unit(what, span, error) }
+}
+
+/// Resolves a word to a node.
 ///
 /// # Errors
-/// If it names none.
+/// Fails if the node is unknown or ambiguous.
 pub fn node(word: &Word, roster: &Roster) -> Result<NodeNo, Diagnostic> {
     roster.find(&word.text).map_err(|why| {
         let names = roster.names();
         let hint = match word.text.starts_with('{') {
             true if word.text.contains("..") => {
-                Some("ranges are for commands; here nodes are named one by one".into())
+                Some("ranges only work in commands; list the nodes individually".into())
             }
-            true => Some("names come from steps before, such as `let victim = any master`".into()),
+            true => Some("define the name in an earlier step, such as `let victim = any master`".into()),
             false if word.text.trim_matches(',').contains(',') => {
-                Some("only one node can stand here".into())
+                Some("only a single node is allowed here".into())
             }
             false => Some(suggest::node_hint(&word.text, &names)),
         };
         let (message, label) = match why {
-            NoNode::Unknown => (format!("unknown node `{}`", word.text), "no node is called this"),
+            NoNode::Unknown => (format!("unknown node `{}`", word.text), "not defined in this scenario"),
             NoNode::Ambiguous => {
-                (format!("more than one node has port {}", word.text), "say ADDRESS:PORT")
+                (format!("more than one node has port {}", word.text), "expected `ADDRESS:PORT`")
             }
         };
         Diagnostic::new(message, word.span.clone(), label)

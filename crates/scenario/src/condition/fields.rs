@@ -5,7 +5,7 @@ use std::sync::LazyLock;
 use sim_node::wire::packet::COUNTERS;
 use sim_store::slot::SLOTS;
 
-/// The fields of INFO in all modelled versions. A test compares the list with the output of nodes.
+/// The INFO fields of all modelled versions. A test checks this list against the nodes' output.
 const INFO_FIELDS: &str = include_str!("info_fields.txt");
 
 /// Terms of CLUSTER NODES and of the cluster specification that are not fields of either command.
@@ -22,7 +22,7 @@ const TERMS: [&str; 10] = [
     "cluster_state",
 ];
 
-/// The numbers of CLUSTER INFO, each with its maximum value.
+/// The numeric fields of CLUSTER INFO, each with its maximum value.
 pub(super) static CLUSTER_INFO: LazyLock<Vec<(String, u64)>> = LazyLock::new(|| {
     let slots = ["assigned", "ok", "pfail", "fail"]
         .map(|kind| (format!("cluster_slots_{kind}"), u64::from(SLOTS)));
@@ -36,17 +36,18 @@ pub(super) static CLUSTER_INFO: LazyLock<Vec<(String, u64)>> = LazyLock::new(|| 
     slots.into_iter().chain(others).chain(messages).collect()
 });
 
-/// Returns true for the name of a number in CLUSTER INFO.
+/// Returns true if `name` is a numeric CLUSTER INFO field.
 pub(crate) fn is_counter(name: &str) -> bool {
     CLUSTER_INFO.iter().any(|(known, _)| known == name)
 }
 
-/// Returns true for such a name without `cluster_`. `size` is excluded, because it is a plausible key.
+/// Returns true if `name` is a CLUSTER INFO field without its `cluster_` prefix. `size` is excluded
+/// because it is a plausible key.
 pub(crate) fn is_short_counter(name: &str) -> bool {
     name.contains('_') && is_counter(&format!("cluster_{name}"))
 }
 
-/// Returns true for the name of a field in INFO.
+/// Returns true if `name` is an INFO field.
 pub(crate) fn is_info_field(name: &str) -> bool {
     // A master has a line for each replica: `slave0`, `slave1`.
     let is_replica = name.strip_prefix("slave").is_some_and(|number| number.parse::<u8>().is_ok());

@@ -1,4 +1,4 @@
-//! Directives of redis.conf in a scenario file.
+//! The `[config]` table, which holds redis.conf directives.
 
 use std::fmt;
 
@@ -8,12 +8,11 @@ use serde::ser::{Error as _, Serialize, SerializeMap as _, Serializer};
 
 use crate::located::Located;
 
-/// Directives in the order of the file.
+/// A list of redis.conf directives, in source order.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Directives(pub Vec<Directive>);
 
 impl Directives {
-    /// Whether there are none.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
@@ -23,20 +22,17 @@ impl Directives {
 /// A line of redis.conf.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Directive {
-    /// The first word.
     pub name: Located<String>,
-    /// The rest of the line.
     pub value: Located<String>,
 }
 
 impl Directive {
-    /// A directive and its value.
     #[must_use]
     pub fn new(name: impl Into<String>, value: impl Into<String>) -> Directive {
         Directive { name: Located::new(name.into()), value: Located::new(value.into()) }
     }
 
-    /// Whether it goes by this name.
+    /// Returns true if the directive has this name, ignoring case.
     #[must_use]
     pub fn is(&self, name: &str) -> bool {
         self.name.value.eq_ignore_ascii_case(name)
@@ -50,7 +46,7 @@ impl JsonSchema for Directives {
 
     fn json_schema(_: &mut SchemaGenerator) -> Schema {
         json_schema!({
-            "description": "Directives of redis.conf: names and values.",
+            "description": "redis.conf directives and their values.",
             "type": "object",
             "additionalProperties": { "type": ["string", "integer", "boolean"] },
         })
@@ -88,7 +84,7 @@ impl Serialize for Directives {
         let mut map = serializer.serialize_map(Some(self.0.len()))?;
         for (number, Directive { name, value }) in self.0.iter().enumerate() {
             if self.0[..number].iter().any(|before| before.name == *name) {
-                return Err(S::Error::custom(format!("`{}` is given twice", name.value)));
+                return Err(S::Error::custom(format!("duplicate directive `{}`", name.value)));
             }
             map.serialize_key(&name.value)?;
             let number = value.value.parse::<i64>();
@@ -105,7 +101,7 @@ impl Serialize for Directives {
     }
 }
 
-/// A value as redis.conf spells it.
+/// A TOML scalar converted to its redis.conf form, where booleans are `yes` and `no`.
 struct Scalar(String);
 
 impl<'de> Deserialize<'de> for Scalar {
@@ -120,7 +116,7 @@ impl Visitor<'_> for ScalarVisitor {
     type Value = Scalar;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("a word, a number, or true or false")
+        f.write_str("a string, an integer or a boolean")
     }
 
     fn visit_bool<E: de::Error>(self, value: bool) -> Result<Scalar, E> {

@@ -1,73 +1,75 @@
-//! What a scenario file teaches: a question, its answer, and something to try.
+//! The `[lesson]` table.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::located::Located;
 
-/// A lesson: what the scenario shows is asked first.
+/// A lesson, which asks the learner to predict the outcome of the scenario.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case")]
 pub struct LessonTable {
-    /// What there is to see before anything happens.
+    /// The introduction, shown before the script runs.
     pub begin: Located<String>,
-    /// What the learner is to do behind the question.
+    /// The task for the learner after the question.
     #[serde(rename = "do")]
     pub task: Option<Located<String>>,
-    /// What to look at meanwhile.
+    /// A hint about what to watch while the scenario runs.
     pub see: Option<Located<String>>,
-    /// What happens, and why.
+    /// The explanation of what happens and why.
     pub answer: Located<String>,
-    /// What else is worth trying.
+    /// Suggestions for further experiments.
     #[serde(rename = "try")]
     pub more: Option<Located<String>>,
-    /// What is asked at the step `ask`, while time stands still.
+    /// The question to ask at the `ask` step, while the simulation is paused.
     pub predict: QuestionTable,
-    /// How the learner finds out whether it was understood: a question, or something to bring about.
+    /// A final question or goal that checks the learner's understanding.
     pub check: Option<CheckTable>,
-    /// What is measured over many seeds.
+    /// Statistics that are measured over many seeds.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub figure: Vec<FigureTable>,
 }
 
-/// A question with one right answer.
+/// A question with one correct answer.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case")]
 pub struct QuestionTable {
-    /// The question.
+    /// The text of the question.
     pub question: Located<String>,
-    /// What can be chosen; without it, the answer is typed.
+    /// The answers to choose from. If omitted, the learner types the answer.
     pub choices: Option<Vec<Located<String>>>,
-    /// The right answer.
+    /// The correct answer.
     pub answer: Located<String>,
 }
 
-/// A last question, or a goal.
+/// A final question or goal.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case")]
 pub struct CheckTable {
-    /// The question, or what is to be brought about.
+    /// The text of the question, or a description of the goal.
     pub question: Located<String>,
-    /// What can be chosen; without it, the answer is typed.
+    /// The answers to choose from. If omitted, the learner types the answer.
     pub choices: Option<Vec<Located<String>>>,
-    /// The right answer, if it is a question.
+    /// The correct answer. Omit it for a goal.
     pub answer: Option<Located<String>>,
-    /// Steps that go well behind a script that has reached the goal, mostly `expect …`.
+    /// Steps that verify the goal, usually `expect …`. They run after the learner's script.
     pub steps: Option<Vec<Located<String>>>,
-    /// What the learner must not do for it: the words that such steps begin with, for example `kill`.
+    /// Steps that the learner may not use, identified by their first words, for example `kill`.
     pub without: Option<Vec<Located<String>>>,
 }
 
-/// Something that is measured over many seeds.
+/// A statistic that is measured over many seeds.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case")]
 pub struct FigureTable {
-    /// The sentence in which it stands: `{time}`, `{number}` or `{often}` is what has come out.
+    /// The sentence that reports the result, with `{time}`, `{number}` or `{often}` as a
+    /// placeholder.
     pub says: Located<String>,
-    /// What is measured, as `sim sweep --measure` takes it. Without it, runs are counted in which all went as expected.
+    /// The measure, in the syntax of `sim sweep --measure`. If omitted, the statistic is the number
+    /// of runs that pass.
     pub measure: Option<Located<String>>,
-    /// What is different about the scenario, as `--set` takes it.
+    /// Overrides for the scenario, in the syntax of `--set`.
     pub set: Option<Vec<Located<String>>>,
-    /// What is done in the place of the script.
+    /// Steps to run instead of the script.
     pub steps: Option<Vec<Located<String>>>,
 }

@@ -1,8 +1,8 @@
-//! The keys of a scenario file.
+//! The tables and keys of a scenario file.
 //!
-//! These types are the format: the loader reads them, the JSON Schema that editors use is derived
-//! from them, and the checker of keys and types (`shape`) walks that schema. What the values mean
-//! (durations, dates, steps) is read from them in [`plan`](crate::plan).
+//! These types define the format. The JSON Schema is derived from them, so their doc comments are
+//! shown to users, and `shape` checks each file against that schema. Values such as durations,
+//! dates and steps are parsed later, in [`plan`](crate::plan).
 
 mod directives;
 mod lesson;
@@ -22,64 +22,65 @@ pub use test::TestTable;
 
 use crate::located::Located;
 
-/// How a date begins, in the JSON Schema. Its format `date-time` would ask for a time and an offset, too.
+/// The JSON Schema pattern for a date. The standard `date-time` format would also require a time
+/// and an offset.
 pub(super) const DATE: &str = r"^\d{4}-\d{2}-\d{2}";
 
-/// A scenario: a cluster of virtual Redis nodes and a terminal session with it.
+/// A simulated Redis Cluster and a script to run against it.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case")]
-#[schemars(title = "Scenario of a simulated Redis Cluster")]
+#[schemars(title = "Redis Cluster simulation scenario")]
 pub struct ScenarioFile {
-    /// What the scenario shows, in one line.
+    /// A one-line description of the scenario.
     pub title: Option<Located<String>>,
-    /// The seed of everything random; 1 if not given.
+    /// The seed for all random choices. Default: 1.
     pub seed: Option<Located<u64>>,
-    /// The date at which the run starts, in UTC; 2021-05-27T00:00:00Z if not given.
+    /// The date and time at which the run starts, in UTC. Default: 2021-05-27T00:00:00Z.
     #[serde(serialize_with = "date")]
     #[schemars(extend("pattern" = DATE))]
     pub start: Option<Located<String>>,
-    /// The virtual time after which the run is stopped, for example `2h`; `1h` if not given.
+    /// The virtual time limit of the run, for example `2h`. Default: `1h`.
     pub limit: Option<Located<String>>,
-    /// The memory that the data of all nodes may take, for example `4gb`; `1536mb` if not given.
+    /// The memory limit for the data of all nodes combined, for example `4gb`. Default: `1536mb`.
     pub memory_budget: Option<Located<String>>,
-    /// The redis.conf of the nodes: the name of the file, or its text. `config` goes over it.
+    /// A redis.conf for all nodes, as a file name or inline text. `config` takes precedence.
     pub redis_conf: Option<Located<String>>,
-    /// What real clients did in a session of `sim serve`, a line for each command.
+    /// The commands that real clients sent during a `sim serve` session, one per line.
     pub recording: Option<Located<String>>,
-    /// Directives of redis.conf for every node.
+    /// redis.conf directives for all nodes.
     #[serde(default, skip_serializing_if = "Directives::is_empty")]
     pub config: Directives,
-    /// How the network behaves.
+    /// Network settings.
     pub network: Option<NetworkTable>,
-    /// How the nodes' disks behave.
+    /// Disk settings.
     pub disk: Option<DiskTable>,
-    /// The machine that the nodes run on.
+    /// Settings of the machine that the nodes run on.
     pub host: Option<HostTable>,
-    /// The person at the terminal.
+    /// Timing of the simulated terminal session.
     pub session: Option<SessionTable>,
-    /// Many nodes at once, in front of those that are listed one by one.
+    /// Defines a group of nodes. They come before any `[[node]]` entries.
     pub cluster: Option<Located<ClusterTable>>,
-    /// The nodes, one by one.
+    /// Defines individual nodes.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub node: Vec<Located<NodeTable>>,
-    /// Virtual clients that check which of their acknowledged writes survive.
+    /// Simulated clients that check whether their acknowledged writes survive.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub workload: Vec<Located<WorkloadTable>>,
-    /// What the scenario teaches, if it is a lesson.
+    /// Turns the scenario into a lesson.
     pub lesson: Option<Located<LessonTable>>,
     /// Settings for `sim test`.
     pub test: Option<TestTable>,
-    /// What is done.
+    /// The steps to run.
     pub script: Located<ScriptTable>,
 }
 
 impl ScenarioFile {
-    /// The text of the file: nothing that is not given, and each step in a line of its own.
+    /// Serialises the scenario as TOML, omitting unset keys and writing one step per line.
     ///
     /// # Errors
-    /// If a directive is given twice, which TOML cannot say.
+    /// Fails if a directive appears twice, which TOML cannot represent.
     pub fn to_toml(&self) -> Result<String, toml::ser::Error> {
-        /// How a script without steps ends, and the file with it.
+        /// The end of the serialised file when the script has no steps.
         const NO_STEPS: &str = "[]\n";
         let strict = self.script.value.strict.clone();
         let script = Located::new(ScriptTable { strict, steps: Vec::new() });
@@ -92,7 +93,7 @@ impl ScenarioFile {
     }
 }
 
-/// A date stands without quotes, as TOML has dates.
+/// Serialises a date as a native TOML date, without quotes.
 fn date<S: Serializer>(date: &Option<Located<String>>, to: S) -> Result<S::Ok, S::Error> {
     let Some(Located { value: text, .. }) = date else { return to.serialize_none() };
     match text.parse::<Datetime>() {
@@ -101,213 +102,218 @@ fn date<S: Serializer>(date: &Option<Located<String>>, to: S) -> Result<S::Ok, S
     }
 }
 
-/// How the network behaves.
+/// Network settings.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case")]
 pub struct NetworkTable {
-    /// How long a message is under way, one way: a duration or a range such as `200us..1ms`.
+    /// The one-way latency of a message: a duration, or a range such as `200us..1ms`.
     pub latency: Option<Located<String>>,
-    /// How long each segment of a handshake is under way, if not as long as a message: within one host
-    /// `6us..14us`, as no process has to wake up for it.
+    /// The latency of each TCP handshake segment, if it differs from `latency`. On a single host it
+    /// is `6us..14us`, because no process has to wake up.
     pub handshake: Option<Located<String>>,
-    /// The Linux that the machines run, for example `5.15`; a current one if not given. Its version
-    /// decides when a connect is tried again.
+    /// The Linux kernel version, for example `5.15`, which determines when a SYN is retransmitted.
+    /// Default: a recent kernel.
     pub kernel: Option<Located<String>>,
-    /// Whether a kernel goes on sending what a closed connection has not sent, so that stale packets
-    /// come after a heal; true if not given.
+    /// Whether the kernel keeps retransmitting the unsent data of a closed connection, so that
+    /// stale packets can arrive after a partition heals. Default: true.
     pub orphans: Option<Located<bool>>,
-    /// Whether the pauses between attempts to connect grow; true if not given. Else one is made each
-    /// second.
+    /// Whether SYN retransmissions back off. If false, a SYN is sent every second. Default: true.
     pub syn_back_off: Option<Located<bool>>,
-    /// Whether the pauses between retransmissions double; true if not given. Else one is made every
-    /// 200 ms.
+    /// Whether retransmissions back off exponentially. If false, they are sent every 200 ms.
+    /// Default: true.
     pub back_off: Option<Located<bool>>,
-    /// Whether a small message on one host waits for the acknowledgement of the one before (Nagle's
-    /// algorithm and delayed acknowledgements); true if not given.
+    /// Whether to model Nagle's algorithm and delayed ACKs, which hold back a small message on the
+    /// same host until the previous one is acknowledged. Default: true.
     pub nagle: Option<Located<bool>>,
 }
 
-/// How the nodes' disks behave.
+/// Disk settings.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case")]
 pub struct DiskTable {
-    /// Whether a server writes and syncs nodes.conf before it sends anything; true if not given. Else
-    /// output leaves at once.
+    /// Whether a server writes and syncs nodes.conf before it sends any output. If false, output is
+    /// sent immediately. Default: true.
     pub save_first: Option<Located<bool>>,
-    /// Whether a failure of the power loses what was written and not synced; true if not given.
+    /// Whether a power failure loses data that was written but not synced. Default: true.
     pub loses_unsynced: Option<Located<bool>>,
-    /// Whether a sync does what it says; true if not given. Else only what the kernel has written back by
-    /// itself outlives a failure of the power.
+    /// Whether fsync makes data durable. If false, only data that the kernel has already written
+    /// back survives a power failure. Default: true.
     pub syncs: Option<Located<bool>>,
-    /// Whether a failure of the power leaves half of a nodes.conf that was not synced; false if not given.
+    /// Whether a power failure leaves an unsynced nodes.conf half written. Default: false.
     pub torn_writes: Option<Located<bool>>,
-    /// How long it takes to write nodes.conf: always so long (`5ms`), or with a tail (`about 5ms`);
-    /// `about 30us` if not given.
+    /// The time to write nodes.conf: fixed (`5ms`) or random with a long tail (`about 5ms`).
+    /// Default: `about 30us`.
     pub write_takes: Option<Located<String>>,
-    /// How long a sync takes: always so long, or with a tail; `about 1ms` if not given.
+    /// The time that an fsync takes: fixed (`5ms`) or random with a long tail (`about 5ms`).
+    /// Default: `about 1ms`.
     pub sync_takes: Option<Located<String>>,
 }
 
-/// The machine that the nodes run on, as far as their logs tell of it.
+/// Settings of the machine that the nodes run on. Most only affect the server logs.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case")]
 pub struct HostTable {
-    /// The limit of open files, if it is so low that the server raises it at start.
+    /// The open file limit, if it is low enough that the server raises it at startup.
     pub open_files: Option<Located<u32>>,
-    /// The kernel's limit of a listening socket's backlog; 4096 if not given.
+    /// The kernel's limit on the backlog of a listening socket. Default: 4096.
     pub somaxconn: Option<Located<u32>>,
-    /// The smallest process id that servers get; 2000 if not given.
+    /// The lowest process ID assigned to a server. Default: 2000.
     pub first_pid: Option<Located<u32>>,
-    /// Whether the server warns of `overcommit_memory`; true if not given.
+    /// Whether the server logs the `overcommit_memory` warning. Default: true.
     pub overcommit_warning: Option<Located<bool>>,
-    /// How long a crashing server writes its report before it dies; `166ms` if not given.
+    /// The time that a crashing server spends writing its crash report. Default: `166ms`.
     pub crash_report: Option<Located<String>>,
-    /// How long a server needs for each message that has waited for it, for example after a SIGCONT;
-    /// `40us` if not given.
+    /// The time that a server takes to process each queued message, for example after SIGCONT.
+    /// Default: `40us`.
     pub input_takes: Option<Located<String>>,
 }
 
-/// The person at the terminal.
+/// Timing of the simulated terminal session.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case")]
 pub struct SessionTable {
-    /// How long a program such as redis-cli takes to start; `3ms` if not given.
+    /// The startup time of a program such as redis-cli. Default: `3ms`.
     pub start_up: Option<Located<String>>,
-    /// How long it takes to type a line or an answer; `200ms` if not given.
+    /// The time to type a command or an answer to a prompt. Default: `200ms`.
     pub typing: Option<Located<String>>,
 }
 
-/// Many nodes at once.
+/// Defines a group of nodes.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case")]
 pub struct ClusterTable {
-    /// How many masters.
+    /// The number of masters.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub masters: Located<u32>,
-    /// How many replicas each master has; 0 if not given.
+    /// The number of replicas per master. Default: 0.
     pub replicas_per_master: Option<Located<u32>>,
-    /// The port of the first node; the others count up from it. 7000 if not given.
+    /// The port of the first node. The other nodes use consecutive ports. Default: 7000.
     pub first_port: Option<Located<u16>>,
-    /// Whether the nodes run as a complete cluster when the script begins; false if not given.
+    /// Whether the nodes are already running as a cluster when the script starts. Default: false.
     pub formed: Option<Located<bool>>,
-    /// How a formed cluster begins: `settled`, as one that has been up for some time, or `cold`, with
-    /// processes that are started and dial each other. Settled if neither this nor `spread` is given.
+    /// The initial state of a formed cluster: `settled` (already running and connected) or `cold`
+    /// (the processes start and then connect to each other). Default: `settled`, unless `spread` is
+    /// set.
     pub start: Option<Located<String>>,
-    /// The span within which the nodes of a cluster are started that begins cold, each at a random time;
-    /// `1s` if not given.
+    /// In a cold start, each node starts at a random time within this period. Default: `1s`.
     pub spread: Option<Located<String>>,
-    /// Zones that the nodes are dealt to: the masters one after another, and each replica to the zone
-    /// behind that of the node before it, so that a master and its replicas are apart.
+    /// The zones to distribute the nodes across. Masters are assigned round-robin, and each replica
+    /// goes to the zone after that of the previous node, which separates a master from its
+    /// replicas.
     pub zones: Option<Located<Vec<Located<String>>>>,
-    /// Which server every node of the run is, for example `redis-8.10` or `valkey-9.1`; `6.2.3` if not given.
+    /// The server version of all nodes, for example `redis-8.10` or `valkey-9.1`. Default: `6.2.3`.
     pub version: Option<Located<String>>,
-    /// Rules of other versions that every node follows, too (`+votes-are-not-spaced`), and rules of its version that it
-    /// does not follow (`-delays-are-short`).
+    /// Version rules to enable (`+votes-are-not-spaced`) or disable (`-delays-are-short`) on all
+    /// nodes.
     pub rules: Option<Located<Vec<Located<String>>>>,
-    /// Wrong rules that every node of the run follows, for example `half-is-a-majority`; none if not given.
+    /// Defects to inject into all nodes, for example `half-is-a-majority`. Default: none.
     pub defects: Option<Located<Vec<Located<String>>>>,
     /// An existing cluster, instead of `masters`: the output of CLUSTER NODES, or the name of a file that contains it.
     pub nodes: Option<Located<String>>,
-    /// The zones of that cluster, each with its hosts: `a = ["10.0.0.1", "10.0.1.*"]`.
+    /// The hosts in each zone of the existing cluster, for example `a = ["10.0.0.1", "10.0.1.*"]`.
     pub zone_hosts: Option<Located<ZoneHosts>>,
 }
 
-/// Zones, and the hosts of each.
+/// Maps each zone name to its hosts.
 pub type ZoneHosts = BTreeMap<String, Located<Vec<Located<String>>>>;
 
 fn is_zero(number: &Located<u32>) -> bool {
     number.value == 0
 }
 
-/// A node.
+/// Defines a single node.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case")]
 pub struct NodeTable {
-    /// Its port for clients; its bus port is 10000 higher.
+    /// The client port. The cluster bus port is 10000 higher.
     pub port: Located<u16>,
-    /// Whether it is one of the nodes of `[cluster]`, which gets what is said here; false if not given.
+    /// Whether this entry configures one of the `[cluster]` nodes instead of adding a node.
+    /// Default: false.
     pub member: Option<Located<bool>>,
-    /// Its address; 127.0.0.1 if not given.
+    /// The IP address. Default: 127.0.0.1.
     pub ip: Option<Located<String>>,
-    /// Its node id, 40 lowercase hexadecimal digits; random if not given.
+    /// The node ID, as 40 lowercase hexadecimal digits. Default: random.
     pub id: Option<Located<String>>,
-    /// The process id of its first start; random if not given.
+    /// The process ID for the node's first start. Default: random.
     pub pid: Option<Located<u32>>,
-    /// The process ids of its successive starts.
+    /// The process IDs for the node's successive starts.
     pub pids: Option<Located<Vec<Located<u32>>>>,
-    /// Directives of redis.conf for this node alone.
+    /// redis.conf directives for this node only.
     #[serde(default, skip_serializing_if = "Directives::is_empty")]
     pub config: Directives,
-    /// The text of a nodes.conf that exists already, or true for one that knows only itself.
+    /// The contents of an existing nodes.conf, or true for a file that lists only this node.
     pub nodes_conf: Option<Located<NodesConf>>,
-    /// How far its clock is off, for example `-20ms`.
+    /// The offset of the node's clock, for example `-20ms`.
     pub clock_offset: Option<Located<String>>,
-    /// The zone it is in: a name that steps can use for all nodes that are there.
+    /// The node's zone. Steps can use the name to refer to all nodes in the zone.
     pub zone: Option<Located<String>>,
-    /// The machine it runs on: a name that steps can use for all nodes that are there.
+    /// The node's host. Steps can use the name to refer to all nodes on the host.
     pub host: Option<Located<String>>,
-    /// Which server it is; that of `[cluster]` if not given.
+    /// The server version. Default: the version in `[cluster]`.
     pub version: Option<Located<String>>,
-    /// Rules of other versions that it follows (`+…`), and rules of its version that it does not follow (`-…`).
+    /// Version rules to enable (`+NAME`) or disable (`-NAME`) on this node.
     pub rules: Option<Located<Vec<Located<String>>>>,
-    /// Wrong rules that this node follows, beside those of `[cluster]`.
+    /// Defects to inject into this node, in addition to those in `[cluster]`.
     pub defects: Option<Located<Vec<Located<String>>>>,
-    /// Whether it is a real server at this address, which `sim serve` connects with the cluster; false if not given.
+    /// Whether this is a real server, which `sim serve` connects to the simulated cluster. Default:
+    /// false.
     pub real: Option<Located<bool>>,
 }
 
-/// Virtual clients that check which of their acknowledged writes survive.
+/// Simulated clients that check whether their acknowledged writes survive.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case")]
 pub struct WorkloadTable {
-    /// What steps call it.
+    /// The name that steps use to refer to the workload.
     pub name: Located<String>,
-    /// How many clients it has; 1 if not given.
+    /// The number of clients. Default: 1.
     pub clients: Option<Located<u32>>,
-    /// How many commands each client begins per second; 100 if not given. 0 is refused: leave it to
-    /// `unbounded`.
+    /// The number of commands that each client sends per second. Must be at least 1; use
+    /// `unbounded` for no limit. Default: 100.
     pub rate: Option<Located<u32>>,
-    /// Whether each client begins its next command as soon as it has a reply; false if not given.
+    /// Whether each client sends its next command as soon as it receives a reply. Default: false.
     pub unbounded: Option<Located<bool>>,
-    /// How many keys each client writes to; 1000 if not given.
+    /// The number of keys that each client writes to. Default: 1000.
     pub keys: Option<Located<u32>>,
-    /// What its keys begin with; its name if not given.
+    /// The key prefix. Default: the workload's name.
     pub prefix: Option<Located<String>>,
-    /// What a write does: `incr` counts a key up, `rpush` appends to a list; `incr` if not given.
+    /// The write command: `incr` increments a counter, `rpush` appends to a list. Default: `incr`.
     pub command: Option<Located<String>>,
-    /// The share of commands that only read; `0%` if not given.
+    /// The percentage of commands that are reads. Default: `0%`.
     pub reads: Option<Located<String>>,
-    /// Whether a client reads each key before it writes to it, and compares; false if not given.
+    /// Whether a client reads and verifies each key before writing to it. Default: false.
     pub checks: Option<Located<bool>>,
-    /// The client library that they behave like, for example `redis-rb-cluster`; like most if not given.
+    /// The client library to imitate, for example `redis-rb-cluster`. Default: a typical cluster
+    /// client.
     pub library: Option<Located<String>>,
-    /// How many commands each client has under way at most; 1 if not given.
+    /// The maximum number of commands that each client has in flight. Default: 1.
     pub pipeline: Option<Located<u32>>,
-    /// How long a client waits for an answer; `500ms` if not given.
+    /// How long a client waits for a reply. Default: `500ms`.
     pub timeout: Option<Located<String>>,
-    /// How many redirections a command follows; 16 if not given.
+    /// The maximum number of redirections per command. Default: 16.
     pub redirections: Option<Located<u32>>,
-    /// How often a command that got no answer is sent once more; 8 if not given.
+    /// How many times a command is retried if there is no reply. Default: 8.
     pub retries: Option<Located<u32>>,
-    /// How long a client waits before that, twice as long each time, up to `1s`; `100ms` if not given.
+    /// The delay before the first retry. It doubles with each retry, up to `1s`. Default: `100ms`.
     pub back_off: Option<Located<String>>,
-    /// How many replicas must have a write (WAIT); none if not given.
+    /// The number of replicas that must acknowledge each write, using WAIT. Default: none.
     pub wait: Option<Located<u32>>,
-    /// How long a node waits for them; `100ms` if not given.
+    /// The timeout of the WAIT command. Default: `100ms`.
     pub wait_limit: Option<Located<String>>,
-    /// The node that its clients sit beside, on its side of every partition; outside if not given.
+    /// Places the clients next to this node, on the same side of every partition. Default: outside
+    /// the cluster's network.
     pub beside: Option<Located<String>>,
-    /// Whether it runs from the beginning of the script; false if not given.
+    /// Whether the workload is already running when the script starts. Default: false.
     pub started: Option<Located<bool>>,
 }
 
-/// A value of `nodes-conf`.
+/// The value of `nodes-conf`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(untagged)]
 pub enum NodesConf {
     /// Whether the file exists.
     Exists(bool),
-    /// Its text.
+    /// The contents of the file.
     Text(String),
 }
 

@@ -1,4 +1,4 @@
-//! The script of a scenario file: lines of text, and blocks of them that are repeated.
+//! The `[script]` table: a list of steps and `repeat` blocks.
 
 use std::fmt;
 
@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::located::Located;
 
-/// Steps that the schema shows as an example.
+/// Example steps for the JSON Schema.
 pub const STEPS: [&str; 32] = [
     "start 7000 7001 7002",
     "redis-cli --cluster create 127.0.0.1:7000 127.0.0.1:7001 127.0.0.1:7002",
@@ -44,36 +44,36 @@ pub const STEPS: [&str; 32] = [
     "random partitions every 20s for 0s..20s until 10m",
 ];
 
-/// What is done.
+/// The steps to run.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case")]
 pub struct ScriptTable {
-    /// Whether the run ends at a step that cannot be done, or at a fault that does nothing; true if not
-    /// given. Else they are passed over.
+    /// Whether the run stops at a step that cannot be executed or a fault that has no effect. If
+    /// false, such steps are skipped. Default: true.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub strict: Option<Located<bool>>,
-    /// The steps: lines of text, and blocks of steps that are repeated.
+    /// The steps, each a string or a `repeat` block.
     #[schemars(extend("examples" = [STEPS]))]
     pub steps: Vec<Located<ScriptStep>>,
 }
 
-/// A line of the script, or some that are repeated.
+/// A single step or a `repeat` block.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, JsonSchema)]
 #[serde(untagged)]
 pub enum ScriptStep {
-    /// A line of text.
+    /// A single step.
     Line(String),
-    /// Steps that are done again and again.
+    /// A block of steps to repeat.
     Repeat(RepeatTable),
 }
 
-/// Steps that are done again and again.
+/// A block of steps to repeat.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case")]
 pub struct RepeatTable {
-    /// How often.
+    /// The number of repetitions.
     pub repeat: Located<u64>,
-    /// What is repeated. `{round}` in it counts from 1.
+    /// The steps to repeat. `{round}` expands to the repetition number, starting at 1.
     pub steps: Vec<Located<ScriptStep>>,
 }
 
@@ -89,7 +89,7 @@ impl<'de> Visitor<'de> for ScriptStepVisitor {
     type Value = ScriptStep;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("a line of text, or a table with `repeat` and `steps`")
+        f.write_str("a string, or a table with `repeat` and `steps`")
     }
 
     fn visit_str<E: de::Error>(self, value: &str) -> Result<ScriptStep, E> {
@@ -101,7 +101,6 @@ impl<'de> Visitor<'de> for ScriptStepVisitor {
     }
 }
 
-/// A script of these lines.
 impl FromIterator<String> for ScriptTable {
     fn from_iter<T: IntoIterator<Item = String>>(lines: T) -> ScriptTable {
         let steps = lines.into_iter().map(|line| Located::new(ScriptStep::Line(line)));
@@ -109,7 +108,7 @@ impl FromIterator<String> for ScriptTable {
     }
 }
 
-/// Writes steps as a list with a line for each, so many levels deep.
+/// Appends `steps` to `text` as a TOML array with one step per line, indented by `depth` levels.
 pub(super) fn write(steps: &[Located<ScriptStep>], depth: usize, text: &mut String) {
     text.push('[');
     for step in steps {

@@ -14,6 +14,7 @@ pub struct TestTable {
     pub only: Option<Located<Vec<Located<String>>>>,
     /// The exit code that the run must have: 0 (the default), 1 for a failed assertion, or 3 for a timeout.
     pub exit_code: Option<Located<u32>>,
-    /// The reason why the scenario runs only with `--include-ignored`, for example `takes several minutes`.
+    /// Skips the scenario unless `--include-ignored` is given. The value is the reason, for example
+    /// `takes several minutes`.
     pub ignore: Option<Located<String>>,
 }

@@ -1,4 +1,4 @@
-//! A file that is written reads back as the same: the same tables, the same plan.
+//! Round-trip tests for serialising and parsing scenario files.
 
 use std::path::Path;
 
@@ -8,7 +8,7 @@ use proptest::sample::select;
 use super::*;
 use crate::parse;
 
-/// Reads a text, writes it and reads that again. Gives what is written.
+/// Asserts that a scenario survives a round trip, and returns its serialised text.
 fn written(name: &str, bytes: &[u8]) -> String {
     let read = |bytes: &[u8]| {
         parse(name, bytes, &[]).unwrap_or_else(|rejected| panic!("{}", rejected.render()))
@@ -60,7 +60,7 @@ fn a_directive_cannot_be_given_twice() {
     assert!(ScenarioFile { config, ..ScenarioFile::default() }.to_toml().is_err());
 }
 
-/// Maybe one of these values.
+/// A strategy that yields `None` or one of `values`.
 fn given<T: Clone + std::fmt::Debug + 'static>(
     values: Vec<T>,
 ) -> impl Strategy<Value = Option<Located<T>>> {

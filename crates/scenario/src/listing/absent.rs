@@ -1,4 +1,4 @@
-//! Nodes that are down, and that an output leaves out or shows without their slots.
+//! Reconstructs failed nodes that a listing omits or shows without their slots.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,8 +12,8 @@ use crate::listing::{ListingUse, Place, ids};
 use sim_store::id::NodeId;
 use sim_store::slot::{SLOTS, SlotSet};
 
-/// Masters that do not stand in a check by redis-cli, which leaves out nodes that it cannot reach: replicas know
-/// them.
+/// Adds masters that are only referenced by their replicas. `redis-cli --cluster check` omits the
+/// nodes that it cannot reach.
 pub(super) fn add_missing_masters(
     reports: &mut IndexMap<NodeId, NodeReports>,
     views: &[NodeListing],
@@ -27,7 +27,8 @@ pub(super) fn add_missing_masters(
             missing.push((master, report.best.place.clone()));
         }
     }
-    // Only where there is one of each it is certain which is which.
+    // The address is only certain if exactly one master is missing and exactly one address is
+    // unreachable.
     let away = unreachable(reports, views);
     let only = away.first().filter(|_| away.len() == 1 && missing.len() == 1);
     for (id, place) in &missing {
@@ -37,10 +38,12 @@ pub(super) fn add_missing_masters(
     missing
 }
 
-/// Adds the nodes that redis-cli could not connect to, where no replica tells which of them are masters.
+/// Adds the nodes that redis-cli could not reach, when no replica identifies any of them as a
+/// master.
 ///
-/// Slots that no other node has are theirs: as many of them are masters as would have so many slots. The others are
-/// replicas of the masters that have the fewest. A scenario gets them only if it would lack slots without them.
+/// The number of masters among them is estimated from the number of unowned slots, which they then
+/// share. The remaining nodes become replicas of the masters with the fewest replicas. For a
+/// scenario, nodes are only added if some slots would otherwise be unowned.
 pub(super) fn add_unreachable(
     reports: &mut IndexMap<NodeId, NodeReports>,
     views: &[NodeListing],
@@ -60,7 +63,8 @@ pub(super) fn add_unreachable(
     if away.is_empty() {
         return;
     }
-    // How many replicas each master has, and whether it runs: the dead ones come first.
+    // For each master, its replica count and whether it is running, so that failed masters win
+    // ties.
     let mut replicas: BTreeMap<NodeId, (usize, bool)> = BTreeMap::new();
     for report in reports.values().filter(|report| !report.best.slots.is_empty()) {
         replicas.insert(report.best.id, (0, true));
@@ -72,7 +76,8 @@ pub(super) fn add_unreachable(
         let unserved = usize::from(unowned.len());
         let usual = (usize::from(SLOTS) - unserved) / replicas.len().max(1);
         let usual = usual.max(1);
-        // A cluster has its masters on different hosts, if it can.
+        // Prefer hosts that have no master yet, since clusters usually spread their masters across
+        // hosts.
         let hosts: BTreeSet<ListedHost> = reports
             .values()
             .filter(|report| !report.best.slots.is_empty())
@@ -98,8 +103,8 @@ pub(super) fn add_unreachable(
     }
 }
 
-/// Gives slots that no node has to shards that are down. CLUSTER SHARDS shows none of a shard whose nodes have all
-/// failed. Says whether there is such a shard.
+/// Assigns unowned slots to shards that are down, and returns true if there is such a shard.
+/// CLUSTER SHARDS lists no slots for a shard whose nodes have all failed.
 pub(super) fn return_slots(
     reports: &mut IndexMap<NodeId, NodeReports>,
     views: &[NodeListing],
@@ -126,14 +131,14 @@ pub(super) fn return_slots(
     true
 }
 
-/// So many parts of the same size, in order.
+/// Splits `slots` into `count` consecutive parts of about equal size.
 fn parts(slots: &SlotSet, count: usize) -> Vec<SlotSet> {
     let all: Vec<_> = slots.iter().collect();
     let size = all.len().div_ceil(count.max(1)).max(1);
     all.chunks(size).map(|part| part.iter().copied().collect()).collect()
 }
 
-/// Where redis-cli could not connect to a node, and no listing names one.
+/// Returns the addresses that redis-cli could not connect to and that appear in no listing.
 fn unreachable(
     reports: &IndexMap<NodeId, NodeReports>,
     views: &[NodeListing],
@@ -150,7 +155,7 @@ fn unreachable(
     away
 }
 
-/// A master without slots that is down.
+/// Creates the record of a failed master without slots.
 fn dead(id: NodeId, host: Option<ListedHost>, port: u16, place: Place) -> NodeReports {
     let best = ListedEntry {
         id,

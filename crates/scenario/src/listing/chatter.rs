@@ -1,31 +1,32 @@
-//! What stands around a listing: prompts, remarks, headlines, and the output of other commands.
+//! Classifies the text around a listing: prompts, comments, headings and the output of other
+//! commands.
 
 use crate::listing::host::ListedHost;
 use crate::listing::lines::TextLine;
 use crate::listing::{Problem, entry, ids};
 
-/// What a line is that lists no node.
+/// The classification of a line that does not describe a node.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Aside {
-    /// Nothing, or a remark that programs are known to make.
+    /// An empty line, or a known message from another program.
     Blank,
-    /// Another node may speak from here on: a command, a prompt, a headline.
+    /// A command, prompt or heading, which may start another node's listing.
     Boundary,
-    /// Something was left out here.
+    /// An ellipsis that marks omitted lines.
     Gap,
-    /// The output of this command.
+    /// Output of the named command.
     Output(&'static str),
-    /// The server, or redis-cli, has not done what it was asked for.
+    /// An error from the server or from redis-cli.
     Refusal(Problem),
-    /// A remark of people.
+    /// Free text, such as a comment in a ticket.
     Prose,
-    /// Something else, perhaps a part of a node.
+    /// An unrecognised line, possibly a fragment of a node entry.
     Unknown,
 }
 
 const TOOL: &str = "redis-cli --cluster";
 
-/// How the output of other commands begins.
+/// Line prefixes that identify the output of other commands.
 const OUTPUTS: [(&str, &str); 15] = [
     ("cluster_", "CLUSTER INFO"),
     ("total_cluster_", "CLUSTER INFO"),
@@ -44,7 +45,7 @@ const OUTPUTS: [(&str, &str); 15] = [
     ("Set as ", TOOL),
 ];
 
-/// How lines begin that programs print beside what they are asked for.
+/// Prefixes of lines that are safe to ignore, such as comments and messages from ssh or kubectl.
 const REMARKS: [&str; 23] = [
     "#",
     "//",
@@ -72,25 +73,25 @@ const REMARKS: [&str; 23] = [
     "RUNNING HANDLER [",
 ];
 
-/// Answers that are none: what to look for, what it means, and what helps.
+/// Known error replies, each with the substring to match, an explanation and a hint.
 const REFUSALS: [(&str, &str, &str); 6] = [
-    ("NOAUTH", "the server wants a password first", "`redis-cli -a PASSWORD …` gives it"),
+    ("NOAUTH", "the server requires a password", "pass the password with `redis-cli -a PASSWORD`"),
     (
         "WRONGPASS",
-        "the server has refused the password",
-        "`redis-cli --user NAME -a PASSWORD …` gives both",
+        "the server rejected the password",
+        "pass the credentials with `redis-cli --user NAME -a PASSWORD`",
     ),
-    ("cluster support disabled", "this server is not in cluster mode", "ask a node of the cluster"),
-    ("Could not connect", "redis-cli has not reached the server", "`-h` and `-p` say where it is"),
+    ("cluster support disabled", "the server is not in cluster mode", "run the command against a cluster node"),
+    ("Could not connect", "redis-cli could not connect to the server", "set the server's address with `-h` and `-p`"),
     (
         "nknown subcommand",
-        "this server does not know the command",
-        "every version knows `cluster nodes`",
+        "the server does not support the command",
+        "use `cluster nodes`, which all versions support",
     ),
-    ("NOPERM", "this user may not ask for that", "ask as a user who may call `cluster nodes`"),
+    ("NOPERM", "the user is not allowed to run the command", "connect as a user with permission to run `cluster nodes`"),
 ];
 
-/// What a line is in which no node stands.
+/// Classifies a line that contains no node entry.
 pub(super) fn of(line: TextLine<'_>) -> Aside {
     let text = line.text.trim_matches(|c: char| c.is_whitespace() || matches!(c, '"' | '\''));
     if matches!(text, "..." | "\u{2026}" | "[...]" | "[snip]") {
@@ -103,7 +104,7 @@ pub(super) fn of(line: TextLine<'_>) -> Aside {
         return Aside::Refusal(Problem::Refused(why, hint));
     }
     if is_logged(text) {
-        return Aside::Output("the log");
+        return Aside::Output("the server log");
     }
     if text.contains(" keys | ") || text.contains(" keys per slot") {
         return Aside::Output("redis-cli --cluster info");
@@ -125,7 +126,7 @@ pub(super) fn of(line: TextLine<'_>) -> Aside {
     if is_prose(text) { Aside::Prose } else { Aside::Unknown }
 }
 
-/// Whether a line stands around replies, and is no part of one.
+/// Returns true if the line is surrounding text that cannot be part of a reply.
 pub(super) fn is_around(text: &str) -> bool {
     let is_known = |beginning: &str| text.starts_with(beginning);
     OUTPUTS.iter().any(|(beginning, _)| is_known(beginning) && *beginning != "slots:")
@@ -134,18 +135,18 @@ pub(super) fn is_around(text: &str) -> bool {
         || is_boundary(text) && !text.ends_with(':') && !text.ends_with("=>")
 }
 
-/// The output that nodes stand in although it is no listing: `M: id address`.
+/// Returns true for the `M:` and `S:` prefixes of node entries in `redis-cli --cluster check`.
 pub(super) fn is_check(before: &str) -> bool {
     matches!(before, "M:" | "S:")
 }
 
-/// `(0.53s)`: how long a command took.
+/// Matches the elapsed time that redis-cli prints, such as `(0.53s)`.
 fn is_timing(text: &str) -> bool {
     let inside = text.strip_prefix('(').and_then(|text| text.strip_suffix("s)"));
     inside.is_some_and(|number| number.bytes().all(|byte| byte.is_ascii_digit() || byte == b'.'))
 }
 
-/// `{noformat}` or `{code:bash}` of Jira
+/// Matches Jira markup such as `{noformat}` or `{code:bash}`.
 fn is_markup(text: &str) -> bool {
     let inside = text.strip_prefix('{').and_then(|text| text.strip_suffix('}'));
     inside.is_some_and(|text| {
@@ -153,7 +154,8 @@ fn is_markup(text: &str) -> bool {
     })
 }
 
-/// What Ansible prints around the output of a command: `"stdout_lines": [`, `"rc": 0,`, `cache-1 : ok=2 changed=1 …`
+/// Matches the lines that Ansible prints around command output, such as `"stdout_lines": [` or
+/// `cache-1 : ok=2 changed=1 …`.
 fn is_wrapping(text: &str) -> bool {
     let name = text.split_once("\": ").map_or("", |(name, _)| name);
     let is_of_name = |c: char| c.is_alphanumeric() || matches!(c, '_' | '.');
@@ -161,13 +163,13 @@ fn is_wrapping(text: &str) -> bool {
     is_value || text.contains(" : ok=") && text.contains(" unreachable=")
 }
 
-/// `ok: [cache-1] => {`: Ansible goes on with another host.
+/// Matches the line with which Ansible starts a host's output, such as `ok: [cache-1] => {`.
 fn is_of_ansible(text: &str) -> bool {
     let state = text.split_once(": [").map_or("", |(state, _)| state);
     matches!(state, "ok" | "changed" | "skipping" | "included" | "failed" | "fatal")
 }
 
-/// `Could not connect to Redis at 10.0.0.1:6379: Connection refused`
+/// Extracts the address from `Could not connect to Redis at 10.0.0.1:6379: Connection refused`.
 pub(super) fn unreachable(line: TextLine<'_>) -> Option<(ListedHost, u16)> {
     let (_, after) = line.text.split_once("Could not connect to Redis at ")?;
     let (host, port) = after.split(": ").next()?.rsplit_once(':')?;
@@ -175,7 +177,7 @@ pub(super) fn unreachable(line: TextLine<'_>) -> Option<(ListedHost, u16)> {
 }
 
 fn is_boundary(text: &str) -> bool {
-    // A line with an id is what is left of a node.
+    // A line that contains a node ID is a fragment of a node entry.
     let has_id = || text.split_whitespace().any(|word| ids::whole(word).is_some());
     let lower = text.to_ascii_lowercase();
     let is_asked = ["cluster nodes", "cluster shards", "cluster slots", "-cli ", "--cluster "];
@@ -186,7 +188,7 @@ fn is_boundary(text: &str) -> bool {
         || text.ends_with(':') && !text.starts_with(['\'', '"', '(', '{', '[']) && !has_id()
 }
 
-/// `=== cache-0 ===`, `**nodes.conf**`, `==> node-1.txt <==`
+/// Matches headings such as `=== cache-0 ===`, `**nodes.conf**` or `==> node-1.txt <==`.
 fn is_headline(text: &str) -> bool {
     const LINES: [char; 8] = ['=', '*', '-', '#', '~', '_', '+', '|'];
     text.starts_with(LINES)
@@ -194,7 +196,7 @@ fn is_headline(text: &str) -> bool {
         && text.trim_matches(LINES).len() + 4 <= text.len()
 }
 
-/// `redis_version:6.2.3`, `cmdstat_config|get:calls=3`
+/// Matches an INFO field such as `redis_version:6.2.3` or `cmdstat_config|get:calls=3`.
 fn is_field(text: &str) -> bool {
     const PATHS: [&str; 2] = ["config_file", "executable"];
     let (name, value) = text.split_once(':').unwrap_or_default();
@@ -206,7 +208,7 @@ fn is_field(text: &str) -> bool {
         && !value.is_empty()
 }
 
-/// `25:M 20 Dec 2026 17:15:21.168 * Ready to accept connections`
+/// Matches a server log line such as `25:M 20 Dec 2026 17:15:21.168 * Ready to accept connections`.
 fn is_logged(text: &str) -> bool {
     let (pid, rest) = text.split_once(':').unwrap_or_default();
     let mut words = rest.split(' ');
@@ -216,7 +218,7 @@ fn is_logged(text: &str) -> bool {
         && words.nth(3).is_some_and(|time| time.contains(':'))
 }
 
-/// Words of which none can be a part of a node.
+/// Returns true if the line has several words and none of them could belong to a node entry.
 fn is_prose(text: &str) -> bool {
     let is_part = |word: &str| {
         let is_slots =
@@ -232,13 +234,14 @@ fn is_prompt(text: &str) -> bool {
     let first = text.split_whitespace().next().unwrap_or_default();
     let prompt = first.split('>').next().unwrap_or_default();
     let is_of_redis = first.contains('>') && entry::is_endpoint(prompt);
-    // `[root@db1 ~]#cat nodes.conf`
+    // A shell prompt, as in `[root@db1 ~]#cat nodes.conf`.
     let is_of_shell = text.starts_with('[') && (text.contains("]#") || text.contains("]$"));
     let ends = text.ends_with(['#', '$', '%', '>']);
     is_of_redis || is_of_shell || ends
 }
 
-/// The host that a line asks: `10.0.0.1:6379> cluster nodes`, `redis-cli -h cache-1 …`.
+/// Extracts the queried host from a line such as `10.0.0.1:6379> cluster nodes` or
+/// `redis-cli -h cache-1 …`.
 pub(super) fn asked(line: TextLine<'_>) -> Option<ListedHost> {
     let words = line.words();
     let prompt = words.iter().find_map(|word| {

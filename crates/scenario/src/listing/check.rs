@@ -1,4 +1,4 @@
-//! A node as `redis-cli --cluster check` and its sisters print it, over several lines:
+//! Parses the multi-line node entries of `redis-cli --cluster check` and related commands:
 //!
 //! ```text
 //! M: 9a1f0c3e5b7d2468ace013579bdf02468ace1357 10.0.0.1:6379
@@ -12,7 +12,8 @@ use crate::listing::ids::ListedIds;
 use crate::listing::lines::{TextLine, TextWord};
 use sim_store::slot::{Slot, SlotSet};
 
-/// Reads a node whose id and address are the first of these words. Says how many of the next lines belong to it.
+/// Parses an entry whose ID and address are the first two `words`. Also returns the number of
+/// following lines consumed.
 pub(super) fn read(
     words: &[TextWord<'_>],
     after: &[TextLine<'_>],
@@ -74,7 +75,7 @@ fn node(
     })
 }
 
-/// `[0-5460]` or `[93]`
+/// Parses a slot range such as `[0-5460]` or `[93]`.
 fn run(text: &str) -> Option<(Slot, Slot)> {
     let text = text.trim().trim_matches(['[', ']']);
     let (first, last) = text.split_once('-').unwrap_or((text, text));
@@ -82,7 +83,7 @@ fn run(text: &str) -> Option<(Slot, Slot)> {
     Some((slot(first)?, slot(last)?)).filter(|(first, last)| first <= last)
 }
 
-/// `[WARNING] Node 10.0.0.1:6379 has slots in importing state 93,94.`
+/// Parses a line such as `[WARNING] Node 10.0.0.1:6379 has slots in importing state 93,94.`
 pub(super) fn open_slots<'t>(line: TextLine<'t>) -> Option<(TextWord<'t>, Vec<ListedOpenSlot>)> {
     let words = line.words();
     let at = words.iter().position(|word| word.text == "Node")? + 1;

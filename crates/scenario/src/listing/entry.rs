@@ -1,4 +1,4 @@
-//! What a listing says of one node.
+//! Parses a single node entry of CLUSTER NODES.
 
 use crate::listing::host::ListedHost;
 use crate::listing::ids::ListedIds;
@@ -7,7 +7,7 @@ use crate::listing::{Place, Problem};
 use sim_store::id::NodeId;
 use sim_store::slot::{Slot, SlotSet};
 
-/// A node as one node lists it.
+/// A node as it appears in one listing.
 #[derive(Debug, Clone)]
 pub struct ListedEntry {
     pub id: NodeId,
@@ -22,10 +22,9 @@ pub struct ListedEntry {
     pub(crate) place: Place,
 }
 
-/// The words in the third column.
+/// The flags column of CLUSTER NODES.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct ListedFlags {
-    /// The node speaks of itself.
     pub myself: bool,
     pub health: ListedHealth,
     pub(crate) handshake: bool,
@@ -33,15 +32,15 @@ pub struct ListedFlags {
     pub(crate) never_takes_over: bool,
 }
 
-/// Whether a node answers.
+/// A node's failure state in a listing.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum ListedHealth {
     /// Neither `fail?` nor `fail`.
     #[default]
     Reached,
-    /// `fail?`: the node that was asked does not reach it.
+    /// `fail?` (PFAIL): the queried node cannot reach this node.
     Suspected,
-    /// `fail`: most masters did not reach it.
+    /// `fail`: a majority of masters could not reach this node.
     Failed,
 }
 
@@ -49,54 +48,53 @@ pub enum ListedHealth {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ListedOpenSlot {
     pub slot: Slot,
-    /// The node at the other end, if the text tells.
+    /// The other node in the migration, if the text names it.
     pub other: Option<NodeId>,
     pub is_importing: bool,
 }
 
 impl ListedFlags {
-    /// `fail` or `fail?`
+    /// Returns true if the node is flagged `fail` or `fail?`.
     pub fn failing(self) -> bool {
         self.health != ListedHealth::Reached
     }
 
-    /// Whether the node is only being met, or was there once.
+    /// Returns true if the node is flagged `handshake` or `noaddr`.
     pub fn passing(self) -> bool {
         self.handshake || self.noaddr
     }
 }
 
-/// What is wrong with an entry, and where.
+/// A parse error and its location.
 pub(super) type Wrong = (Problem, Place);
 
-/// The columns before the slots, for messages about one that is missing.
+/// Descriptions of the columns before the slots, used to report a missing column.
 const COLUMNS: [&str; 8] = [
-    "the node's id",
-    "its address",
-    "its flags",
-    "its master, or `-`",
-    "the time of a ping",
-    "the time of a pong",
-    "its config epoch",
+    "the node ID",
+    "the node's address",
+    "the node's flags",
+    "the master's ID, or `-`",
+    "the ping-sent time",
+    "the pong-received time",
+    "the config epoch",
     "`connected` or `disconnected`",
 ];
 
-/// What can stand behind the last word of an entry that was quoted.
+/// Punctuation that may follow the last word of a quoted entry.
 const WRAPPING: [char; 8] = ['"', '\'', '`', ',', ';', '\\', '|', ')'];
 
-/// Whether a word looks like `10.0.0.1:6379@16379,db1`.
+/// Returns true if `word` looks like `10.0.0.1:6379@16379,db1`.
 pub(super) fn is_endpoint(word: &str) -> bool {
     let address = word.split([',', '@']).next().unwrap_or_default();
     let port = address.rsplit_once(':').map_or("", |(_, port)| port);
     !port.is_empty() && port.bytes().all(|byte| byte.is_ascii_digit())
 }
 
-/// Whether a word is a list of flags.
 pub(super) fn is_flags(word: &str) -> bool {
     flags(word).is_some()
 }
 
-/// Reads `myself,master`.
+/// Parses a comma-separated list of flags, such as `myself,master`.
 pub(super) fn flags(word: &str) -> Option<ListedFlags> {
     let mut flags = ListedFlags::default();
     for flag in word.split(',') {
@@ -114,7 +112,7 @@ pub(super) fn flags(word: &str) -> Option<ListedFlags> {
     Some(flags)
 }
 
-/// Reads the words of one entry.
+/// Parses the words of one node entry.
 pub(super) fn read(words: &[TextWord<'_>], ids: &ListedIds) -> Result<ListedEntry, Wrong> {
     let words = unwrapped(words);
     let end = words.last().map_or(0, |word| word.place().end);
@@ -143,7 +141,7 @@ pub(super) fn read(words: &[TextWord<'_>], ids: &ListedIds) -> Result<ListedEntr
         return Err((problem, link.place()));
     }
     let (mut slots, mut open) = (SlotSet::default(), Vec::new());
-    // Where a whole nodes.conf stands in one line, its last words follow.
+    // If a whole nodes.conf was pasted as one line, its `vars` line follows the last entry.
     let is_of_node = |word: &&TextWord<'_>| word.text != "vars";
     for word in words[COLUMNS.len()..].iter().take_while(is_of_node) {
         match word.text.strip_prefix('[') {
@@ -154,10 +152,10 @@ pub(super) fn read(words: &[TextWord<'_>], ids: &ListedIds) -> Result<ListedEntr
     Ok(ListedEntry { id, host, port, host_name, flags, master, config_epoch, slots, open, place })
 }
 
-/// How Jira ends a quotation.
+/// Jira markup that closes a quoted block.
 const MARKUP: [&str; 2] = ["{noformat}", "{code}"];
 
-/// The words without quotes and the like behind them.
+/// Strips trailing quotes, punctuation and markup from an entry.
 fn unwrapped<'t>(words: &[TextWord<'t>]) -> Vec<TextWord<'t>> {
     let mut words = words.to_vec();
     if let Some(last) = words.last_mut() {
@@ -174,7 +172,7 @@ fn unwrapped<'t>(words: &[TextWord<'t>]) -> Vec<TextWord<'t>> {
     words
 }
 
-/// `ip:port@busport,hostname,name=value…`: what stands behind the port came with later versions.
+/// Parses `ip:port@busport,hostname,name=value…`. Older versions omit everything after the port.
 pub(super) fn endpoint(
     word: TextWord<'_>,
 ) -> Result<(Option<ListedHost>, u16, Option<String>), Wrong> {
@@ -188,7 +186,7 @@ pub(super) fn endpoint(
     Ok((host, port, host_name.map(str::to_owned)))
 }
 
-/// `93->-ID]` or `93-<-ID]`
+/// Parses `93->-ID]` (migrating) or `93-<-ID]` (importing).
 fn open_slot(text: &str, ids: &ListedIds) -> Option<ListedOpenSlot> {
     let is_importing = text.contains("-<-");
     let (slot, other) = text.split_once(if is_importing { "-<-" } else { "->-" })?;
@@ -200,7 +198,7 @@ fn number(word: TextWord<'_>) -> Result<u64, Wrong> {
     word.text.parse().map_err(|_| (Problem::NoNumber, word.place()))
 }
 
-/// `5461` or `0-5460`, also with the dash of a word processor.
+/// Parses `5461` or `0-5460`. Also accepts an en dash, which word processors substitute for `-`.
 fn read_slots(word: TextWord<'_>, slots: &mut SlotSet) -> Result<(), Wrong> {
     let slot = |text: &str| text.parse().ok().and_then(Slot::new);
     let (first, last) = word.text.split_once(['-', '\u{2013}']).unwrap_or((word.text, word.text));

@@ -1,13 +1,13 @@
-//! The currentEpoch, where a text states it: the last line of a nodes.conf, or a line of CLUSTER INFO.
+//! Extracts currentEpoch from the last line of nodes.conf or from CLUSTER INFO.
 
 use crate::listing::lines::lines;
 
-/// The greatest currentEpoch in a text, if any stands there.
+/// Returns the greatest currentEpoch in `text`, if any.
 pub(super) fn greatest(text: &str) -> Option<u64> {
     lines(text).into_iter().filter_map(|line| stated(line.text)).max()
 }
 
-/// `vars currentEpoch 6 lastVoteEpoch 0` or `cluster_current_epoch:6`
+/// Parses `vars currentEpoch 6 lastVoteEpoch 0` or `cluster_current_epoch:6`.
 fn stated(line: &str) -> Option<u64> {
     let names = ["vars currentEpoch ", "cluster_current_epoch:"];
     let (_, after) = names.into_iter().find_map(|name| line.split_once(name))?;

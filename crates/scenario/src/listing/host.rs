@@ -1,22 +1,21 @@
-//! Where a node is: an address, or a name that the listing has instead of one.
+//! Hosts in a listing, which are identified by IP address or by hostname.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr};
 
-/// A machine as a listing names it.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum ListedHost {
-    /// By its address.
     Ip(IpAddr),
-    /// By its name.
     Name(String),
 }
 
-/// Names that have no address get one from the range that is kept for measurements of networks.
+/// Hostnames without a known address are assigned one from 198.18.0.0/16, which is reserved for
+/// benchmarking (RFC 2544).
 const MADE_UP: [u8; 2] = [198, 18];
 
 impl ListedHost {
-    /// Reads `10.0.0.1`, `[2001:db8::1]`, `cache-1` or `<IP-1>`. There is none in an empty text.
+    /// Parses `10.0.0.1`, `[2001:db8::1]`, `cache-1` or `<IP-1>`. Returns `Ok(None)` for an empty
+    /// string or `?`.
     pub(super) fn read(text: &str) -> Result<Option<ListedHost>, ()> {
         let text = text.trim_matches(['[', ']', '<', '>']);
         if matches!(text, "" | "?") {
@@ -31,13 +30,13 @@ impl ListedHost {
     }
 }
 
-/// Whether an address was made up for a machine of which only the name is known.
+/// Returns true if `ip` is a synthetic address that was assigned to a hostname.
 #[must_use]
 pub fn is_made_up(ip: IpAddr) -> bool {
     matches!(ip, IpAddr::V4(ip) if ip.octets()[..2] == MADE_UP)
 }
 
-/// An address for each name, none of which is taken.
+/// Assigns each hostname an address that is not in `taken`.
 pub(super) fn addresses(
     names: BTreeSet<&str>,
     taken: &BTreeSet<IpAddr>,

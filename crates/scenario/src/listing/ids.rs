@@ -1,4 +1,5 @@
-//! Node ids, whole or shortened: `9a1f0c3e...` stands for the one id of the text that begins so.
+//! Resolves full and abbreviated node IDs. `9a1f0c3e...` refers to the only full ID in the text
+//! with that prefix.
 
 use std::cell::Cell;
 use std::collections::BTreeSet;
@@ -8,19 +9,19 @@ use crate::listing::host::ListedHost;
 use sim_store::id::NodeId;
 
 const DIGITS: usize = 40;
-/// A shorter one is no id: `a`, `12`.
+/// The minimum length of an abbreviated ID, so that words such as `a` or `12` do not match.
 const FEWEST_DIGITS: usize = 4;
-/// How people say that something was left out.
+/// Markers for the omitted part of an abbreviated ID.
 const ELLIPSES: [&str; 4] = ["...", "\u{2026}", "..", "*"];
 
-/// What may stand around an id.
+/// Punctuation that may surround an ID.
 const WRAPPING: [char; 9] = ['"', '\'', '`', ',', ';', '(', ')', '[', ']'];
 
-/// The whole ids of a text.
+/// The full node IDs that appear in a text.
 #[derive(Debug, Default)]
 pub(super) struct ListedIds {
     whole: BTreeSet<NodeId>,
-    /// Whether digits were made up.
+    /// Whether any ID had to be padded or generated.
     is_filled: Cell<bool>,
 }
 
@@ -31,7 +32,7 @@ impl ListedIds {
         ListedIds { whole: runs.filter_map(parse).collect(), is_filled: Cell::new(false) }
     }
 
-    /// The id that a word is or stands for.
+    /// Resolves a full or abbreviated ID.
     pub(super) fn read(&self, word: &str) -> Result<NodeId, Problem> {
         let word = word.trim_matches(WRAPPING);
         if let Some(id) = whole(word) {
@@ -58,7 +59,7 @@ impl ListedIds {
         match (meant.next(), meant.next()) {
             (Some(&id), None) => Ok(id),
             (Some(_), Some(_)) => Err(Problem::SeveralIds),
-            // Beside whole ids one without dots is mistyped.
+            // If the text has full IDs, a short ID without an ellipsis is a typo.
             (None, _) if cut.is_none() && !self.whole.is_empty() => Err(Problem::NoId),
             (None, _) => {
                 self.is_filled.set(true);
@@ -67,15 +68,15 @@ impl ListedIds {
         }
     }
 
-    /// An id for a node whose own is not told.
+    /// Generates an ID for a node that is listed without one.
     pub(super) fn made_up(&self, host: &str, port: u16) -> Option<NodeId> {
         self.is_filled.set(true);
         of_text(host, port)
     }
 
-    /// What was made up, in words.
+    /// Returns a note for the user if any ID was padded or generated.
     pub(super) fn note(&self) -> Option<String> {
-        let text = "ids are shortened or missing here: the other digits are made up";
+        let text = "some node IDs are abbreviated or missing, so the missing digits were generated";
         self.is_filled.get().then(|| text.to_owned())
     }
 }
@@ -84,7 +85,7 @@ fn parse(digits: &str) -> Option<NodeId> {
     digits.to_ascii_lowercase().parse().ok()
 }
 
-/// The whole id at the end of a word: quotes or brackets may stand before it.
+/// Parses a full ID at the end of `word`, ignoring leading quotes or brackets.
 pub(super) fn whole(word: &str) -> Option<NodeId> {
     let digits = word.get(word.len().checked_sub(DIGITS)?..)?;
     let before = word[..word.len() - DIGITS].chars().next_back();
@@ -92,7 +93,7 @@ pub(super) fn whole(word: &str) -> Option<NodeId> {
     parse(digits).filter(|_| is_whole)
 }
 
-/// An id that hangs on an address alone.
+/// Derives a deterministic ID from an address.
 pub(super) fn of_address(host: &ListedHost, port: u16) -> Option<NodeId> {
     match host {
         ListedHost::Ip(ip) => of_text(&ip.to_string(), port),

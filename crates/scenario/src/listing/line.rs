@@ -10,19 +10,14 @@ use sim_store::slot::SlotSet;
 /// A line of CLUSTER NODES.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NodeLine {
-    /// The node's ID.
     pub id: NodeId,
-    /// Its client port, or 0 if that is unknown.
+    /// The client port, or 0 if unknown.
     pub port: u16,
-    /// Its flags.
     pub flags: Flags,
-    /// Its master.
     pub master: Option<NodeId>,
-    /// Its configEpoch.
     pub config_epoch: u64,
-    /// Whether the bus link to it is established.
+    /// Whether the bus link to the node is connected.
     pub is_connected: bool,
-    /// Its slots.
     pub slots: SlotSet,
 }
 

@@ -1,17 +1,17 @@
-//! The lines of a text, and the words of each with their places.
+//! Splits text into lines and words while tracking byte offsets.
 
 use std::borrow::Cow;
 
 use crate::listing::Place;
 
-/// A line and where it begins.
+/// A line and its byte offset.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct TextLine<'t> {
     pub(super) text: &'t str,
     pub(super) at: usize,
 }
 
-/// A word and where it begins.
+/// A word and its byte offset.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct TextWord<'t> {
     pub(super) text: &'t str,
@@ -25,7 +25,7 @@ impl TextWord<'_> {
 }
 
 impl<'t> TextLine<'t> {
-    /// Its place, without the blanks around it.
+    /// Returns the line's byte range, excluding surrounding whitespace.
     pub(super) fn place(self) -> Place {
         let begin = self.at + self.text.len() - self.text.trim_start().len();
         begin..begin + self.text.trim().len()
@@ -49,7 +49,8 @@ impl<'t> TextLine<'t> {
     }
 }
 
-/// The lines of a text. A reply that was printed with quotes around it has its newlines as `\n`.
+/// Splits `text` into lines. Also splits at a literal `\n`, which appears in replies that were
+/// printed as quoted strings.
 pub(super) fn lines(text: &str) -> Vec<TextLine<'_>> {
     let mut lines = Vec::new();
     let mut at = 0;
@@ -65,7 +66,7 @@ pub(super) fn lines(text: &str) -> Vec<TextLine<'_>> {
     lines
 }
 
-/// A text with blanks in the place of the colours that redis-cli prints, so that all else stays where it is.
+/// Replaces ANSI colour codes with spaces, which preserves the byte offsets of the remaining text.
 pub(super) fn without_colours(text: &str) -> Cow<'_, str> {
     const ESCAPE: &str = "\u{1b}[";
     if !text.contains(ESCAPE) {

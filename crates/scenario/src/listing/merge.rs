@@ -1,7 +1,7 @@
-//! One cluster from what several nodes say of it.
+//! Merges the listings of several nodes into one cluster.
 //!
-//! Where they disagree, each node is believed about itself. Of other nodes the entry with the greater config epoch
-//! counts, as it does among the nodes themselves.
+//! If listings disagree, a node's own entry takes precedence. Otherwise the entry with the greater
+//! config epoch wins, as it does in the cluster itself.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
@@ -18,46 +18,47 @@ use sim_store::id::NodeId;
 use sim_store::rules::majority;
 use sim_store::slot::{SLOTS, Slot, SlotSet};
 
-/// All that is said of one node.
+/// The merged entries for one node.
 pub(super) struct NodeReports {
-    /// The entry that is believed.
+    /// The most authoritative entry.
     pub(super) best: ListedEntry,
     pub(super) host: Option<ListedHost>,
     pub(super) port: u16,
-    /// Whether it has spoken itself.
+    /// Whether the input includes this node's own listing.
     pub(super) has_spoken: bool,
     pub(super) listed: usize,
     pub(super) failing: usize,
-    /// Which listings name it, joined with all that have a node in common.
+    /// Identifies the cluster. Listings that have a node in common belong to the same group.
     pub(super) group: usize,
 }
 
-/// A cluster as it is, with what it lacks. All slots have an owner in `cluster`, and all nodes an address, so that
-/// it can be simulated.
+/// A merged cluster and the gaps in its listings.
+///
+/// The gaps are filled in `cluster` so that it can be simulated: every slot has an owner and every
+/// node has an address.
 #[derive(Debug)]
 pub struct ClusterSurvey {
-    /// The merged cluster.
     pub cluster: ListedCluster,
-    /// Slots that no node has. The first master has them in `cluster`.
+    /// Slots without an owner. In `cluster` they are assigned to the first master.
     pub unowned: SlotSet,
-    /// Nodes whose address no listing knows.
+    /// Nodes that have no address in any listing.
     pub lost: Vec<NodeId>,
-    /// Masters that are not listed, and where a replica of theirs stands.
+    /// Masters that are not listed, each with the location of a replica that refers to it.
     pub missing: Vec<(NodeId, Place)>,
-    /// Nodes that are only being met or were there once.
+    /// Nodes that were dropped because they are in handshake or are stale entries.
     pub leftovers: Vec<NodeId>,
-    /// Nodes that run for all that is known, although they are marked `fail?`.
+    /// Nodes that are flagged `fail?` but assumed to be running.
     pub suspected: Vec<NodeId>,
 }
 
-/// One cluster that is whole.
+/// Merges `views` into a cluster, and fails if the result is incomplete.
 pub(super) fn merge(
     views: &[NodeListing],
     purpose: ListingUse,
 ) -> Result<ListedCluster, Vec<Mistake>> {
     let survey = survey(views, purpose)?;
     let ClusterSurvey { mut cluster, unowned, lost, missing, suspected, .. } = survey;
-    // One whose address and slots are certain is only down.
+    // A missing master whose address and slots could be inferred is simply treated as down.
     if let Some((_, place)) = missing.iter().find(|(id, _)| lost.contains(id)) {
         return wrong(Problem::NoMaster, place.clone(), None);
     }
@@ -79,14 +80,14 @@ pub(super) fn merge(
         cluster.nodes.iter().filter(is_suspected).map(ListedNode::called).collect();
     if !names.is_empty() {
         cluster.notes.push(format!(
-            "`fail?` is what one node believes. Taken to run all the same: {}",
+            "assuming that these nodes are running, since `fail?` is only one node's view: {}",
             names.join(", ")
         ));
     }
     Ok(cluster)
 }
 
-/// One cluster, whatever it lacks.
+/// Merges `views` into a cluster, and records any gaps instead of failing.
 pub(super) fn survey(
     views: &[NodeListing],
     purpose: ListingUse,
@@ -140,7 +141,8 @@ pub(super) fn survey(
     Ok(ClusterSurvey { cluster, unowned, lost, missing, leftovers, suspected })
 }
 
-/// Where a listing has only ports, each another one, all nodes are on the machine on which they were asked.
+/// Places all nodes on 127.0.0.1 if the listing has no hosts and all ports are distinct. Returns
+/// true if it did so.
 fn share_a_machine(reports: &mut IndexMap<NodeId, NodeReports>) -> bool {
     let ports: BTreeSet<u16> = reports.values().map(|report| report.port).collect();
     let is_homeless = |report: &NodeReports| report.host.is_none() && report.port != 0;
@@ -152,7 +154,8 @@ fn share_a_machine(reports: &mut IndexMap<NodeId, NodeReports>) -> bool {
     true
 }
 
-/// Gives nodes without an address one that is called by the beginning of their id, and says which these are.
+/// Gives each node without an address a placeholder hostname based on its ID. Returns the IDs of
+/// those nodes.
 fn house_the_lost(reports: &mut IndexMap<NodeId, NodeReports>) -> Vec<NodeId> {
     const PORT: u16 = 6_379;
     let is_lost = |report: &&mut NodeReports| {
@@ -170,17 +173,18 @@ fn house_the_lost(reports: &mut IndexMap<NodeId, NodeReports>) -> Vec<NodeId> {
 }
 
 const ON_ONE_MACHINE: &str =
-    "this output has ports only: all nodes are taken to be on one machine, 127.0.0.1";
+    "the listing has only ports; assuming that all nodes are on 127.0.0.1";
 
 const FAILURES_HIDDEN: &str =
-    "CLUSTER SLOTS does not show which nodes are down, CLUSTER NODES does: all are taken to run";
+    "CLUSTER SLOTS does not show failures; assuming that all nodes are running (use CLUSTER NODES instead)";
 
-const SLOTS_RETURNED: &str = "this output has no slots of shards that are down: those that no other node has are taken for theirs";
+const SLOTS_RETURNED: &str = "the listing omits the slots of failed shards; assuming that they own all unassigned slots";
 
 const EPOCHS_ASSUMED: &str =
-    "this output has no config epochs: each master gets one of its own, from 1 on";
+    "the listing has no config epochs; assigning each master a distinct epoch, starting at 1";
 
-/// Gives each master an epoch of its own, as a cluster has it after some time, and replicas that of their master.
+/// Gives each master a distinct config epoch, as in a converged cluster, and each replica its
+/// master's epoch.
 fn assume_epochs(nodes: &mut [ListedNode]) {
     let mut epochs = BTreeMap::new();
     for master in nodes.iter_mut().filter(|node| node.slots().is_some()) {
@@ -201,7 +205,8 @@ fn wrong<T>(
     Err(vec![Mistake { problem, place, see }])
 }
 
-/// No node gives a slot to two nodes: a view that does is of two clusters.
+/// Checks that no slot has two owners within a listing, which would mean that it mixes two
+/// clusters.
 fn slots_once(view: &NodeListing) -> Result<(), Vec<Mistake>> {
     let mut taken = SlotSet::default();
     for (at, entry) in view.entries.iter().enumerate() {
@@ -262,7 +267,7 @@ fn reports(views: &[NodeListing]) -> IndexMap<NodeId, NodeReports> {
     reports
 }
 
-/// The owner of each slot, by its place in the reports.
+/// Returns the owner of each slot, as an index into `reports`.
 fn owners(reports: &IndexMap<NodeId, NodeReports>) -> Result<Vec<Option<usize>>, Vec<Mistake>> {
     let mut owners: Vec<Option<usize>> = vec![None; SLOTS.into()];
     for (index, report) in reports.values().enumerate() {
@@ -284,7 +289,8 @@ fn owners(reports: &IndexMap<NodeId, NodeReports>) -> Result<Vec<Option<usize>>,
     Ok(owners)
 }
 
-/// Leaves out nodes that are only being met, or were there once, if no other node depends on them.
+/// Removes handshake entries and stale entries that have no slots or replicas, and returns their
+/// IDs.
 fn without_passers_by(reports: &mut IndexMap<NodeId, NodeReports>) -> Vec<NodeId> {
     let masters: BTreeSet<NodeId> =
         reports.values().filter_map(|report| report.best.master).collect();
@@ -303,7 +309,7 @@ fn without_passers_by(reports: &mut IndexMap<NodeId, NodeReports>) -> Vec<NodeId
     left_out
 }
 
-/// The address of each machine that is called by a name.
+/// Maps each hostname to an IP address.
 fn named(reports: &IndexMap<NodeId, NodeReports>) -> BTreeMap<String, IpAddr> {
     let mut known = BTreeMap::new();
     let (mut names, mut taken) = (BTreeSet::new(), BTreeSet::new());
@@ -325,7 +331,8 @@ fn named(reports: &IndexMap<NodeId, NodeReports>) -> BTreeMap<String, IpAddr> {
 fn nodes(reports: &IndexMap<NodeId, NodeReports>) -> Result<Vec<ListedNode>, Vec<Mistake>> {
     let hosts: BTreeSet<&ListedHost> =
         reports.values().filter_map(|report| report.host.as_ref()).collect();
-    // Where all nodes are on one machine, so is the one that does not know its address.
+    // A node that does not know its own address is assumed to share the host of all other nodes, if
+    // they have only one.
     let only = hosts.first().copied().filter(|_| hosts.len() == 1);
     let names = named(reports);
     let mut at: BTreeMap<SocketAddr, Place> = BTreeMap::new();
@@ -347,7 +354,7 @@ fn nodes(reports: &IndexMap<NodeId, NodeReports>) -> Result<Vec<ListedNode>, Vec
         };
         let address = SocketAddr::new(ip, report.port);
         if let Some(first) = at.insert(address, place.clone()) {
-            return wrong(Problem::SameAddress, place.clone(), Some((first, "first here")));
+            return wrong(Problem::SameAddress, place.clone(), Some((first, "first used here")));
         }
         nodes.push(ListedNode {
             id,
@@ -363,7 +370,7 @@ fn nodes(reports: &IndexMap<NodeId, NodeReports>) -> Result<Vec<ListedNode>, Vec
     Ok(nodes)
 }
 
-/// The master at the end of a chain of replicas, which there is for a moment after a failover.
+/// Follows a chain of replicas to its master. Such chains exist briefly after a failover.
 fn first_master(
     reports: &IndexMap<NodeId, NodeReports>,
     master: NodeId,

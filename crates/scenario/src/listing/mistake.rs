@@ -1,92 +1,72 @@
-//! What can be wrong with a listing.
+//! Errors in a listing.
 
 use crate::listing::Place;
 use sim_store::id::NodeId;
 use sim_store::slot::SlotSet;
 
-/// Something is wrong with a listing.
+/// An error in a listing, with its location.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Mistake {
-    /// What.
     pub problem: Problem,
-    /// Where.
     pub place: Place,
-    /// Another place that matters, and what is there.
+    /// A related location and its label.
     pub see: Option<(Place, &'static str)>,
 }
 
-/// What is wrong.
+/// The kind of error in a listing.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Problem {
-    /// There is nothing in it.
-    #[error("this file is empty")]
+    #[error("the file is empty")]
     Empty,
-    /// The server has not answered what it was asked: why, and what helps.
-    #[error("there is no node in this text: {0}")]
+    /// The text is an error reply. Holds an explanation and a hint.
+    #[error("no nodes found: {0}")]
     Refused(&'static str, &'static str),
-    /// There is no node in it.
-    #[error("there is no node in this text")]
+    #[error("no nodes found in the listing")]
     NoNodes,
-    /// It is what another command prints.
-    #[error("this is what {0} prints")]
+    /// The text is the output of a different command.
+    #[error("no nodes found: this is output from {0}")]
     OtherCommand(&'static str),
-    /// A line among nodes is none.
-    #[error("this line is no node")]
+    #[error("unrecognised line in the listing")]
     NoNode,
-    /// An entry ends too early.
-    #[error("this node is cut off")]
+    #[error("truncated node entry")]
     CutOff(&'static str),
-    /// Lines were left out.
-    #[error("the listing is not whole")]
+    #[error("incomplete listing")]
     Gap,
-    /// `console.log` of Node.js has left out what stands too deep.
-    #[error("`console.log` has left nodes out here")]
+    /// Node.js's `console.log` abbreviated deeply nested values to `[Array]` or `[Object]`.
+    #[error("`console.log` omitted some nodes")]
     Folded,
-    /// Something is no node id.
-    #[error("this is no node id")]
+    #[error("invalid node ID")]
     NoId,
-    /// A shortened id can be that of several nodes.
-    #[error("several nodes have an id that begins so")]
+    #[error("ambiguous abbreviated node ID")]
     SeveralIds,
-    /// Something in the output of CLUSTER SHARDS is no part of it.
-    #[error("this is no part of what CLUSTER SHARDS prints")]
+    #[error("unexpected value in CLUSTER SHARDS output")]
     NoShard,
-    /// Something is no address.
-    #[error("this is no address of a node")]
+    #[error("invalid node address")]
     NoAddress,
-    /// Something is no list of flags.
-    #[error("these are no flags of a node")]
+    #[error("invalid node flags")]
     NoFlags,
-    /// Something is no number.
-    #[error("this is no number")]
+    #[error("invalid number")]
     NoNumber,
-    /// Something is no state of a link.
-    #[error("this is no state of a link")]
+    #[error("invalid link state")]
     NoLinkState,
-    /// Something is no range of slots.
-    #[error("these are no slots")]
+    #[error("invalid slot range")]
     NoSlots,
-    /// A replica's master is not listed.
-    #[error("the listing is cut off: the master of this replica is not in it")]
+    #[error("incomplete listing: the master of this replica is missing")]
     NoMaster,
-    /// Some slots have no owner.
-    #[error("no node has slots {0} to {1}")]
+    #[error("slots {0} to {1} have no owner")]
     Uncovered(u16, u16),
-    /// It is not known where a node is.
     #[error("this node does not know its own address")]
     Homeless,
-    /// The node that was asked does not know any more where another one is, which has these slots.
-    #[error("the node that was asked has lost the address of {id}{slots}", id = short(.0), slots = unserved(.1))]
+    /// The queried node has no address for this node, which owns these slots.
+    #[error("the queried node has no address for {id}{slots}", id = short(.0), slots = unserved(.1))]
     LostAddress(NodeId, Box<SlotSet>),
-    /// Two nodes are at one address.
-    #[error("two nodes have this address")]
+    #[error("two nodes have the same address")]
     SameAddress,
-    /// The text lists two clusters.
-    #[error("these are two different clusters")]
+    #[error("the listing mixes two different clusters")]
     TwoClusters,
 }
 
-/// The beginning of an id, as redis-cli shortens it.
+/// Abbreviates an ID as redis-cli does.
 fn short(id: &NodeId) -> String {
     format!("{}...", &id.to_string()[..8])
 }
@@ -99,12 +79,12 @@ fn unserved(slots: &SlotSet) -> String {
     let runs: Vec<String> = slots.runs().map(run).collect();
     match runs.is_empty() {
         true => String::new(),
-        false => format!(": slots {} are not served there", runs.join(", ")),
+        false => format!(", so it cannot route slots {}", runs.join(", ")),
     }
 }
 
 impl Problem {
-    /// What was expected, to stand under the place.
+    /// Returns the label for the underlined text.
     #[must_use]
     pub fn expected(&self) -> String {
         let text = match self {
@@ -112,51 +92,51 @@ impl Problem {
             Problem::Empty | Problem::NoNodes | Problem::OtherCommand(_) | Problem::Refused(..) => {
                 "expected the output of CLUSTER NODES"
             }
-            Problem::SeveralIds => "expected more of its digits",
+            Problem::SeveralIds => "matches more than one node",
             Problem::NoShard => "expected `slots`, `nodes`, `id`, `port`, …",
-            Problem::NoNode => "expected an id, an address, flags, a master, …",
-            Problem::Gap => "something was left out here",
-            Problem::Folded => "expected the nodes themselves",
+            Problem::NoNode => "expected a node entry: ID, address, flags, master, …",
+            Problem::Gap => "lines were omitted here",
+            Problem::Folded => "expected node entries",
             Problem::NoId => "expected 40 hexadecimal digits",
             Problem::NoAddress => "expected an address and a port, such as `10.0.0.1:6379`",
             Problem::NoFlags => "expected `master`, `slave`, `myself`, `fail`, …",
-            Problem::NoNumber => "expected a whole number",
+            Problem::NoNumber => "expected an integer",
             Problem::NoLinkState => "expected `connected` or `disconnected`",
-            Problem::NoSlots => "expected slots such as `0-5460`, none above 16383",
-            Problem::NoMaster => "no line begins with this id",
+            Problem::NoSlots => "expected slots from 0 to 16383, such as `0-5460`",
+            Problem::NoMaster => "the master's ID is not listed",
             Problem::Uncovered(..) => "the listing ends here",
             Problem::Homeless => "expected an address before the port",
-            Problem::LostAddress(..) => "expected its address and port",
-            Problem::SameAddress => "again here",
+            Problem::LostAddress(..) => "expected an address and a port",
+            Problem::SameAddress => "used again here",
             Problem::TwoClusters => {
-                "another node has these slots, in the same listing or none in common"
+                "these slots are also owned by another node"
             }
         };
         text.to_owned()
     }
 
-    /// What to do about it.
+    /// Returns a suggestion for how to fix the error.
     #[must_use]
     pub fn hint(&self) -> Option<&'static str> {
         match self {
             Problem::Empty | Problem::NoNodes | Problem::OtherCommand(_) => Some(
-                "`redis-cli -h ADDRESS -p PORT cluster nodes` prints it; CLUSTER SHARDS, CLUSTER SLOTS and \
-                 `redis-cli --cluster check` will do, too",
+                "use the output of `redis-cli -h ADDRESS -p PORT cluster nodes`; CLUSTER \
+                    SHARDS, CLUSTER SLOTS and `redis-cli --cluster check` also work",
             ),
             Problem::Refused(_, hint) => Some(hint),
-            Problem::Folded => Some("`console.log(JSON.stringify(reply))` prints all of it"),
+            Problem::Folded => Some("print the reply with `console.log(JSON.stringify(reply))`"),
             Problem::LostAddress(..) => {
-                Some("write it there, or add the listing of another node, which knows it")
+                Some("fill in the address, or add the listing of a node that knows it")
             }
-            Problem::NoNode => Some("delete it if it is no part of the listing"),
-            Problem::CutOff(_) | Problem::Gap | Problem::NoMaster => Some("copy all of its lines"),
+            Problem::NoNode => Some("delete the line if it is not part of the listing"),
+            Problem::CutOff(_) | Problem::Gap | Problem::NoMaster => Some("copy the complete output"),
             Problem::Uncovered(..) => {
-                Some("copy all of its lines; if these are all, the cluster is down already")
+                Some("copy the complete output; if it is complete, the cluster is already down")
             }
             Problem::Homeless => {
-                Some("write it there, or take the listing of another node, which knows it")
+                Some("fill in the address, or use the listing of another node")
             }
-            Problem::TwoClusters => Some("keep the nodes of one of them"),
+            Problem::TwoClusters => Some("remove the nodes of one of the clusters"),
             _ => None,
         }
     }

@@ -1,12 +1,11 @@
-//! What a cluster prints of itself, as people have it: CLUSTER NODES, CLUSTER SHARDS, CLUSTER SLOTS, `redis-cli
-//! --cluster check`, or what a client library made of them.
+//! Parses descriptions of an existing cluster: the output of CLUSTER NODES, CLUSTER SHARDS, CLUSTER
+//! SLOTS or `redis-cli --cluster check`, including the forms that client libraries print.
 //!
-//! The text comes out of a terminal, a ticket or a log: with prompts, quotes and line numbers around it, from any
-//! version since 3.0, and from one node or from several that disagree. [`read`] makes one [`ListedCluster`] of it, or
-//! says which line is wrong and what was expected there.
+//! The text is typically pasted from a terminal, a ticket or a log, so it may contain prompts,
+//! quotes and line numbers. It can come from any version since 3.0, and from several nodes that
+//! disagree. [`read`] merges it into one [`ListedCluster`], or reports the invalid lines.
 //!
-//! *Architecture invariant:* pure text in, plain data out. Nothing here knows what the cluster is for, and no
-//! address is ever contacted.
+//! *Architecture invariant:* this module only converts text to data. It never contacts an address.
 
 mod absent;
 mod chatter;
@@ -40,73 +39,73 @@ pub use crate::listing::views::NodeListing;
 use sim_store::id::NodeId;
 use sim_store::slot::SlotSet;
 
-/// What a listing is read for.
+/// The purpose for which a listing is parsed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum ListingUse {
-    /// A scenario, which can be stored: the same text always gives the same nodes.
+    /// Building a scenario. Scenarios are stored, so the same text must always yield the same
+    /// nodes.
     Scenario,
-    /// A question about the cluster as it is now.
+    /// Analysing the current state of the cluster, as `whatif` and `diagnose` do.
     Question,
 }
 
-/// A range of bytes in the text that was read.
+/// A byte range in the input text.
 pub type Place = Range<usize>;
 
-/// A cluster as its nodes list it: every slot has an owner, every replica a master.
+/// A cluster parsed from a listing, in which every slot has an owner and every replica has a
+/// master.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ListedCluster {
-    /// Its nodes, in the order in which the text names them first.
+    /// The nodes, in order of first appearance.
     pub nodes: Vec<ListedNode>,
-    /// How many slots were on their way from one node to another.
+    /// The number of slots that were being migrated.
     pub open_slots: usize,
-    /// The currentEpoch, which a nodes.conf states and CLUSTER NODES does not: the greatest one if several do.
+    /// The greatest currentEpoch in the text, if any. nodes.conf includes it, but CLUSTER NODES
+    /// does not.
     pub current_epoch: Option<u64>,
-    /// What was assumed because the text does not tell it, and what was passed over.
+    /// Notes for the user about assumptions made and lines ignored.
     pub notes: Vec<String>,
 }
 
-/// A node of a listing.
+/// A node in a parsed listing.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ListedNode {
-    /// Its id.
     pub id: NodeId,
-    /// Where clients reach it.
+    /// The address for clients.
     pub address: SocketAddr,
-    /// What its machine is called, if the listing says so.
+    /// The announced hostname, if the listing has one.
     pub host_name: Option<String>,
-    /// What it does.
     pub role: ListedRole,
-    /// Its configEpoch.
     pub config_epoch: u64,
-    /// Whether it runs, as far as the others know.
+    /// False if the other nodes consider this node to be down.
     pub is_up: bool,
-    /// Whether it may not take over for its master.
+    /// Whether the node has the `nofailover` flag.
     pub never_takes_over: bool,
-    /// Where it stands in the text.
+    /// The location of the node's entry in the text.
     pub place: Place,
 }
 
-/// What a node does.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ListedRole {
-    /// It serves these slots, or none.
+    /// A master and its slots, which may be empty.
     Master(Box<SlotSet>),
-    /// It copies this master.
     ReplicaOf(NodeId),
 }
 
 impl ListedCluster {
-    /// Says which address stands for a name. Simulated nodes print addresses only.
+    /// Returns a note that explains the synthetic addresses, if there are any. Simulated nodes only
+    /// print IP addresses, so each hostname is assigned one.
     #[must_use]
     pub fn names_noted(&self) -> Option<String> {
         let named = self.nodes.iter().find(|node| is_made_up(node.address.ip()))?;
         let (name, ip) = (named.host_name.as_ref()?, named.address.ip());
-        Some(format!("hosts stand here by name: each gets an address, such as {ip} for {name}"))
+        Some(format!("the listing uses hostnames, so each host is assigned an address, such as {ip} for {name}"))
     }
 }
 
 impl ListedNode {
-    /// What steps and commands call it: its address, or its name and port where only these are known.
+    /// Returns the name that steps use for this node: `IP:PORT`, or `HOSTNAME:PORT` if the IP
+    /// address is unknown.
     #[must_use]
     pub fn called(&self) -> String {
         match self.host_name.as_ref().filter(|_| is_made_up(self.address.ip())) {
@@ -115,14 +114,14 @@ impl ListedNode {
         }
     }
 
-    /// What its machine is called: by its address, or by its name where only that is known.
+    /// Returns the node's IP address, or its hostname if the address is unknown.
     #[must_use]
     pub fn host(&self) -> String {
         let name = self.host_name.clone().filter(|_| is_made_up(self.address.ip()));
         name.unwrap_or_else(|| self.address.ip().to_string())
     }
 
-    /// Its slots, if it is a master that has some.
+    /// Returns the node's slots, or `None` for a replica or a master without slots.
     #[must_use]
     pub fn slots(&self) -> Option<&SlotSet> {
         match &self.role {
@@ -131,7 +130,7 @@ impl ListedNode {
         }
     }
 
-    /// Its master, if it is a replica.
+    /// Returns the ID of the node's master, if it is a replica.
     #[must_use]
     pub fn master(&self) -> Option<NodeId> {
         match self.role {
@@ -141,25 +140,27 @@ impl ListedNode {
     }
 }
 
-/// Whether a text is a listing itself, and not the name of a file that holds one.
+/// Returns true if `text` is an inline listing rather than a file name.
 #[must_use]
 pub fn is_text(text: &str) -> bool {
     text.trim().contains('\n') || text.split_whitespace().any(|word| ids::whole(word).is_some())
 }
 
-/// Reads what one node prints of its cluster, or several.
+/// Parses the listings of one or more nodes and merges them into a cluster.
 ///
 /// # Errors
-/// If it is none of the known outputs, or not whole: everything that is wrong with it.
+/// Returns all errors if the format is not recognised or the listing is incomplete.
 pub fn read(text: &str) -> Result<ListedCluster, Vec<Mistake>> {
     read_for(text, ListingUse::Scenario)
 }
 
-/// Reads the same for a question about the cluster as it is now. A scenario takes every node that is marked `fail?` for
-/// one that does not run; here it runs unless more speaks against it.
+/// Like [`read`], but for analysing the cluster's current state.
+///
+/// [`read`] treats every node flagged `fail?` as down. This function treats such a node as running
+/// unless there is stronger evidence.
 ///
 /// # Errors
-/// The same.
+/// Returns all errors if the format is not recognised or the listing is incomplete.
 pub fn read_as_it_is(text: &str) -> Result<ListedCluster, Vec<Mistake>> {
     read_for(text, ListingUse::Question)
 }
@@ -174,7 +175,8 @@ fn read_for(text: &str, purpose: ListingUse) -> Result<ListedCluster, Vec<Mistak
     Ok(cluster)
 }
 
-/// Reads the listings of one cluster, whatever it lacks. Each text has a place where its first byte counts from.
+/// Parses several listings of one cluster, tolerating unassigned slots and missing nodes. Each text
+/// comes with its offset in the combined source.
 pub fn survey(texts: &[(usize, &str)]) -> Result<(ClusterSurvey, Vec<NodeListing>), Vec<Mistake>> {
     let (mut views, mut notes, mut current_epoch) = (Vec::new(), Vec::new(), None);
     let shift = |place: &mut Place, start: usize| *place = place.start + start..place.end + start;
@@ -198,11 +200,11 @@ pub fn survey(texts: &[(usize, &str)]) -> Result<(ClusterSurvey, Vec<NodeListing
     Ok((survey, views))
 }
 
-/// Names the lines that were taken for remarks.
+/// Returns a note about the lines that were ignored as comments.
 fn passed_over(text: &str, prose: &[Place]) -> Option<String> {
     let first = prose.first()?;
     let line = text[..first.start].matches('\n').count() + 1;
     let more =
         if prose.len() > 1 { format!(" (and {} more)", prose.len() - 1) } else { String::new() };
-    Some(format!("line {line} is taken for a remark{more}: {}", &text[first.clone()]))
+    Some(format!("ignored line {line}{more} as a comment: {}", &text[first.clone()]))
 }

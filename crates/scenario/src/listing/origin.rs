@@ -1,4 +1,4 @@
-//! Which server has printed a text, or reads one as its configuration.
+//! Detects which server and version a log, command output or configuration file belongs to.
 
 use std::fmt;
 
@@ -6,18 +6,18 @@ use sim_node::config;
 use sim_store::rules::Version;
 use sim_store::rules::version::Release;
 
-/// What a text says of the server that it comes from.
+/// The server that a text came from, as precisely as it can be determined.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Origin {
-    /// Its release.
+    /// A specific release.
     Release(Release),
-    /// Only that it is Valkey.
+    /// An unknown version of Valkey.
     Valkey,
-    /// Only that it is Redis 7.0 or older.
+    /// An unknown version of Redis, 7.0 or older.
     OldRedis,
 }
 
-/// What stands before the number of a release, in INFO, in logs and behind `--version`.
+/// The prefixes of the version number in INFO, in logs and in `--version` output.
 const NUMBERS: [(&str, Product); 6] = [
     ("redis_version:", Product::Redis),
     ("valkey_version:", Product::Valkey),
@@ -27,20 +27,20 @@ const NUMBERS: [(&str, Product); 6] = [
     ("Valkey server v=", Product::Valkey),
 ];
 
-/// The same of the server that has written a file. That may be another one, which ran before.
+/// The prefixes of the version that wrote an RDB file, which may differ from the running version.
 const WRITERS: [(&str, Product); 2] = [
     ("Loading RDB produced by version ", Product::Redis),
     ("Loading RDB produced by Valkey version ", Product::Valkey),
 ];
 
-/// What only some servers write.
+/// Phrases that only some servers print.
 const FORMS: [(&str, Origin); 8] = [
     ("PRIMARY <-> REPLICA", Origin::Valkey),
     ("new primary", Origin::Valkey),
     ("cluster_voting_nodes_", Origin::Valkey),
     ("Primary[0]", Origin::Valkey),
     ("Valkey configuration file", Origin::Valkey),
-    // Later versions write it as a notice: `* Cluster state changed: ok`.
+    // Later versions log this at notice level: `* Cluster state changed: ok`.
     ("# Cluster state changed: ok", Origin::OldRedis),
     ("# Configuration change detected.", Origin::OldRedis),
     ("# Start of election delayed", Origin::OldRedis),
@@ -53,8 +53,10 @@ enum Product {
 }
 
 impl Origin {
-    /// What a text says of its server: INFO, a log, the output of a command, or several of them. The last number counts,
-    /// as a log may go back to before an upgrade, and Valkey names a version of Redis first.
+    /// Detects the server from INFO, a log or other command output.
+    ///
+    /// The last version number wins, because a log may predate an upgrade and Valkey's INFO lists a
+    /// Redis version first.
     #[must_use]
     pub fn of(text: &str) -> Option<Origin> {
         let last = |marks: &[(&str, Product)]| {
@@ -68,7 +70,7 @@ impl Origin {
         last(&NUMBERS).or_else(|| last(&WRITERS)).or_else(by_form)
     }
 
-    /// What a redis.conf says of the server that reads it: some directives are known to some servers only.
+    /// Detects the server that a redis.conf is for, using directives that only Valkey supports.
     #[must_use]
     pub fn of_conf(text: &str) -> Option<Origin> {
         let names = text.lines().filter_map(|line| line.split_whitespace().next());
@@ -80,7 +82,7 @@ impl Origin {
         Origin::of(text).or_else(|| names.any(is_valkeys).then_some(Origin::Valkey))
     }
 
-    /// The name of the version whose rules are the nearest.
+    /// Returns the name of the closest modelled version.
     #[must_use]
     pub fn version(self) -> &'static str {
         let (name, _) = match self {
@@ -92,7 +94,6 @@ impl Origin {
     }
 }
 
-/// `Valkey 9.1.2`
 impl fmt::Display for Origin {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
@@ -108,7 +109,7 @@ impl fmt::Display for Origin {
     }
 }
 
-/// `9.1.2` at the beginning of a text.
+/// Parses a version number such as `9.1.2` at the start of `text`.
 fn release(product: Product, text: &str) -> Option<Release> {
     let number = text.split(|c: char| !c.is_ascii_digit() && c != '.').next()?;
     let mut parts = number.split('.').map(|part| part.parse::<u8>().ok());

@@ -1,4 +1,5 @@
-//! CLUSTER SHARDS, CLUSTER SLOTS, and the dictionary that redis-py makes of CLUSTER NODES.
+//! Parses structured replies: CLUSTER SHARDS, CLUSTER SLOTS, and redis-py's dictionary form of
+//! CLUSTER NODES.
 
 mod dictionary;
 mod go;
@@ -13,30 +14,31 @@ use crate::listing::values::{self, ListedValue, numbering};
 use crate::listing::{Place, Problem};
 use sim_store::slot::{Slot, SlotSet};
 
-/// What a reply is the answer to.
+/// The format of a structured reply.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum ReplyForm {
     Shards,
     Slots,
     Dictionary,
-    /// CLUSTER SHARDS as Go prints it, without names.
+    /// CLUSTER SHARDS as printed by Go, without field names.
     GoShards,
 }
 
-/// What `console.log` prints in the place of what stands too deep.
+/// The placeholders that `console.log` prints for deeply nested values.
 const FOLDED: [&str; 2] = ["Array", "Object"];
 
-/// So many values tell what a reply is.
+/// The number of values needed to detect the format of a reply.
 const TELLING: usize = 5;
-/// So many lines are looked at for them.
+/// The maximum number of lines to scan when detecting the format.
 const TELLING_LINES: usize = 12;
 
-/// Whether a line has the structs of go-redis, in which an id stands before an address, too.
+/// Returns true if the line contains go-redis structs. These resemble CLUSTER NODES, because an ID
+/// precedes an address.
 pub(super) fn is_of_go(line: TextLine<'_>) -> bool {
     go::structs(line).is_some()
 }
 
-/// What reply begins with the first of these lines, if any does.
+/// Detects the format of the reply that starts at the first line, if there is one.
 pub(super) fn begins(lines: &[TextLine<'_>]) -> Option<ReplyForm> {
     let first = lines.first()?;
     if let Some((form, _)) = go::structs(*first) {
@@ -65,7 +67,7 @@ pub(super) fn begins(lines: &[TextLine<'_>]) -> Option<ReplyForm> {
         _ if is_range(0)
             && (slots::LABELS.contains(&text(2))
                 || number(2).is_none() && number(3).is_some()
-                // Without an endpoint.
+                // The node has no endpoint.
                 || number(2).is_some() && ids::whole(text(3)).is_some()) =>
         {
             Some(ReplyForm::Slots)
@@ -74,7 +76,7 @@ pub(super) fn begins(lines: &[TextLine<'_>]) -> Option<ReplyForm> {
     }
 }
 
-/// Whether a line can be a part of a reply, and is nothing that stands around one.
+/// Returns true if the line could be part of a reply rather than surrounding text.
 fn is_part(text: &str) -> bool {
     let text = text.trim();
     if text.is_empty() || numbering(text) > 0 {
@@ -93,7 +95,8 @@ fn is_part(text: &str) -> bool {
         || text.starts_with("b\"")
 }
 
-/// How many lines a reply has. redis-cli numbers each line, or none; a list ends with its last bracket.
+/// Returns the number of lines in a reply. redis-cli numbers either all lines or none, and a
+/// bracketed list ends at its closing bracket.
 fn extent(lines: &[TextLine<'_>]) -> usize {
     if lines.first().is_some_and(|line| numbering(line.text) > 0) {
         let is_numbered =
@@ -119,7 +122,7 @@ fn extent(lines: &[TextLine<'_>]) -> usize {
     lines.len()
 }
 
-/// Reads a reply. Says how many of the lines belong to it.
+/// Parses a reply, and also returns the number of lines consumed.
 pub(super) fn read(
     form: ReplyForm,
     lines: &[TextLine<'_>],
@@ -147,7 +150,8 @@ pub(super) fn read(
     (entries, count)
 }
 
-/// Where `console.log` has left out nodes. Behind an id it is only what else is known of the node.
+/// Finds a place where `console.log` omitted nodes. A placeholder right after an ID only hides
+/// optional metadata, so it is ignored.
 fn folded(values: &[ListedValue<'_>]) -> Option<Place> {
     let is_known = |at: usize| at > 0 && ids::whole(values[at - 1].text).is_some();
     let at = (0..values.len()).find(|&at| is_folded(&values[at]) && !is_known(at))?;
@@ -158,7 +162,7 @@ fn is_folded(value: &ListedValue<'_>) -> bool {
     value.opens && value.closes && FOLDED.contains(&value.text)
 }
 
-/// What is left of a reply.
+/// A cursor over the remaining values of a reply.
 struct ReplyRest<'v, 't> {
     values: &'v [ListedValue<'t>],
     ids: &'v ListedIds,
@@ -179,14 +183,15 @@ impl<'t> ReplyRest<'_, 't> {
         Some(*first)
     }
 
-    /// Passes over names that stand before values.
+    /// Skips any of these field names.
     fn pass(&mut self, names: &[&str]) {
         while names.contains(&self.text(0)) {
             self.next();
         }
     }
 
-    /// Ranges of slots, as long as there are numbers: `0 5460`, or `93` alone in brackets.
+    /// Parses consecutive slot ranges, each either a pair such as `0 5460` or a single slot in
+    /// brackets.
     fn slots(&mut self) -> Result<SlotSet, Wrong> {
         let mut slots = SlotSet::default();
         let is_number = |value: &ListedValue<'_>| value.number::<u64>().is_some();

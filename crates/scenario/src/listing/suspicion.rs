@@ -1,4 +1,4 @@
-//! `fail?`: what one node believes, and what is made of it.
+//! Decides whether a node that is flagged `fail?` is really down.
 
 use crate::listing::ListedNode;
 use crate::listing::entry::{ListedEntry, ListedHealth};
@@ -6,10 +6,11 @@ use crate::listing::views::NodeListing;
 use sim_store::id::NodeId;
 use sim_store::rules::majority;
 
-/// Takes nodes to run that are only suspected, and says which these are.
+/// Marks nodes that are only flagged PFAIL as running, and returns their IDs.
 ///
-/// As soon as most masters suspect a node, it is marked `fail`. Where half of the masters are gone, that never happens:
-/// there it is enough that all nodes that were asked agree, if there are several.
+/// PFAIL normally becomes FAIL once a majority of masters agree. That cannot happen when half of
+/// the masters are down, so in that case a node stays down if it is flagged in several listings and
+/// healthy in none.
 pub(super) fn without_proof(nodes: &mut [ListedNode], views: &[NodeListing]) -> Vec<NodeId> {
     let masters = || nodes.iter().filter(|node| node.slots().is_some());
     let is_majority_gone =

@@ -1,22 +1,22 @@
-//! The values of a reply, whatever program has printed it.
+//! Tokenises a reply into values, regardless of which program printed it.
 //!
-//! redis-cli numbers them, or puts each on a line of its own, or writes JSON; client libraries write the lists of
-//! their language. Without numbers, brackets and quotes all of these are the same values in the same order.
+//! redis-cli prints numbered lines, raw lines or JSON, and client libraries print their language's
+//! list syntax. Without the numbering, brackets and quotes, all of these are the same sequence of
+//! values.
 
 use crate::listing::Place;
 use crate::listing::lines::TextLine;
 
-/// A value of a reply.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct ListedValue<'t> {
-    /// What it says. Names of client libraries are the server's here.
+    /// The value, with library-specific field names translated to the server's.
     pub(super) text: &'t str,
     pub(super) at: usize,
-    /// How long it is where it stands.
+    /// The length of the value in the original text.
     pub(super) len: usize,
-    /// Whether a bracket opens directly before it.
+    /// Whether a bracket opens directly before the value.
     pub(super) opens: bool,
-    /// Whether a bracket closes directly behind it.
+    /// Whether a bracket closes directly after the value.
     pub(super) closes: bool,
 }
 
@@ -36,7 +36,7 @@ impl<'t> ListedValue<'t> {
     }
 }
 
-/// What client libraries of Go and Node.js call the parts of a reply, and what the server calls them.
+/// Maps the field names of Go and Node.js client libraries to the server's names.
 const NAMES: [(&str, &str); 17] = [
     ("Slots", "slots"),
     ("Start", "from"),
@@ -57,7 +57,7 @@ const NAMES: [(&str, &str); 17] = [
     ("replicationOffset", "replication-offset"),
 ];
 
-/// How redis-cli says of what type a value is, or that it is nothing.
+/// redis-cli's type annotations, each with whether it stands for an empty value.
 const TYPES: [(&str, bool); 7] = [
     ("(integer)", false),
     ("(double)", false),
@@ -68,7 +68,7 @@ const TYPES: [(&str, bool); 7] = [
     ("(empty set)", false),
 ];
 
-/// Adds the values of a line, until there are `most`.
+/// Appends the values in `line` to `values`, up to a total of `most`.
 pub(super) fn add<'t>(line: TextLine<'t>, most: usize, values: &mut Vec<ListedValue<'t>>) {
     let text = line.text;
     let mut at = numbering(text);
@@ -108,13 +108,13 @@ pub(super) fn add<'t>(line: TextLine<'t>, most: usize, values: &mut Vec<ListedVa
             let is_end = |c: char| c.is_whitespace() || ",[](){}'\"".contains(c);
             let end = rest.find(is_end).unwrap_or(rest.len());
             let word = &rest[..end];
-            // `map[` and `redis.ClusterSlot{` of Go
+            // Skip Go type names such as `map[` and `redis.ClusterSlot{`.
             let is_type = rest[end..].starts_with(['[', '{', '(']) && !word.ends_with(':');
             if is_type && go_field(word).is_none() {
                 at += if rest.starts_with(GO_MAP) { GO_MAP.len() } else { end };
                 continue;
             }
-            // `port: 7000`, or `Port:7000` of Go
+            // A key looks like `port: 7000`, or `Port:7000` in Go.
             let key = word.strip_suffix(':').filter(|key| !key.contains(':'));
             let key = key.or_else(|| go_field(word));
             let text = match word {
@@ -132,7 +132,7 @@ pub(super) fn add<'t>(line: TextLine<'t>, most: usize, values: &mut Vec<ListedVa
 
 const GO_MAP: &str = "map[string]string";
 
-/// The name before a value of Go: `Port` in `Port:7000`.
+/// Returns the field name in a Go `Name:value` pair, such as `Port` in `Port:7000`.
 fn go_field(word: &str) -> Option<&str> {
     let (name, _) = word.split_once(':')?;
     let is_name =
@@ -140,7 +140,8 @@ fn go_field(word: &str) -> Option<&str> {
     is_name.then_some(name)
 }
 
-/// How long an address such as `[2001:db8::1]:6379` is that begins here without quotes.
+/// Returns the length of an unquoted IPv6 address such as `[2001:db8::1]:6379` at the start of
+/// `rest`.
 fn bracketed_address(rest: &str) -> Option<usize> {
     let (address, after) = rest.strip_prefix('[')?.split_once("]:")?;
     address.parse::<std::net::Ipv6Addr>().ok()?;
@@ -148,17 +149,17 @@ fn bracketed_address(rest: &str) -> Option<usize> {
     Some(address.len() + 3 + digits)
 }
 
-/// Whether a value without quotes begins here.
+/// Returns true if `rest` starts with an unquoted value.
 fn is_bare(rest: &str, c: char) -> bool {
-    // `b'text'` and `u'text'` of Python
+    // Python prefixes some strings, as in `b'text'` and `u'text'`.
     let is_prefix = matches!(c, 'b' | 'u') && rest[1..].starts_with(['"', '\'']);
     !is_prefix
         && (c.is_alphanumeric() || matches!(c, '-' | '?' | '_' | '<') || rest.starts_with("::"))
 }
 
-/// How long the numbers are with which redis-cli begins a line: `1) 2) `, `1# `.
+/// Returns the length of redis-cli's line numbering, such as `1) 2) ` or `1# `.
 pub(super) fn numbering(text: &str) -> usize {
-    // Quoted in a mail, `> ` stands before each line.
+    // Skip the `> ` prefix of text quoted in an email.
     let mut end = text.len() - text.trim_start_matches([' ', '\t', '>', '|']).len();
     let begin = end;
     loop {

@@ -1,4 +1,4 @@
-//! A text as what each of the nodes says that speak in it.
+//! Splits a text into listings, one for each queried node.
 
 use std::collections::BTreeSet;
 
@@ -11,25 +11,22 @@ use crate::listing::reply::{self, ReplyForm};
 use crate::listing::{Mistake, Place, Problem, check};
 use sim_store::id::NodeId;
 
-/// How nodes are listed.
+/// The command that produced a listing.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum ListingKind {
-    /// CLUSTER NODES
     Nodes,
-    /// `redis-cli --cluster check`: each node speaks of itself, so that two can have the same slot.
+    /// In `redis-cli --cluster check`, each node reports its own slots, so two nodes can claim the
+    /// same slot.
     Check,
-    /// CLUSTER SHARDS
     Shards,
-    /// CLUSTER SLOTS
     Slots,
 }
 
-/// What one node says.
+/// One node's view of the cluster.
 #[derive(Debug)]
 pub struct NodeListing {
-    /// One entry for each listed node.
     pub entries: Vec<ListedEntry>,
-    /// The host at which it was asked, if the text tells.
+    /// The queried host, if the text shows it.
     pub(crate) asked_at: Option<ListedHost>,
     pub(crate) kind: ListingKind,
     /// Nodes that redis-cli could not reach.
@@ -37,28 +34,29 @@ pub struct NodeListing {
 }
 
 impl NodeListing {
-    /// Whether config epochs stand in it.
+    /// Returns true if the listing includes config epochs.
     pub fn tells_epochs(&self) -> bool {
         self.kind == ListingKind::Nodes
     }
 
-    /// Whether masters that are down stand in it like others. Replicas that are down are left out.
+    /// Returns true if the format lists failed masters as if they were healthy, and omits failed
+    /// replicas.
     pub fn hides_failures(&self) -> bool {
         self.kind == ListingKind::Slots
     }
 }
 
-/// What a text says, and what in it was passed over.
+/// The listings found in a text, and the lines that were ignored.
 #[derive(Debug, Default)]
 pub(crate) struct Text {
     pub(crate) views: Vec<NodeListing>,
-    /// Lines that seem to be remarks of people.
+    /// Lines that appear to be free-text comments.
     pub(crate) prose: Vec<Place>,
-    /// What was assumed.
+    /// Notes for the user about assumptions made.
     pub(crate) notes: Vec<String>,
 }
 
-/// Reads a text: at least one view, and none without entries.
+/// Parses `text`. On success there is at least one listing, and no listing is empty.
 pub(super) fn read(text: &str) -> Result<Text, Vec<Mistake>> {
     let lines = lines(text);
     let mut reader = ListingReader { whole_ids: ListedIds::of(text), ..ListingReader::default() };
@@ -76,30 +74,31 @@ struct ListingReader {
     whole_ids: ListedIds,
     ids: BTreeSet<NodeId>,
     knows_speaker: bool,
-    /// Another node speaks if another line with a node comes.
+    /// Whether the next node entry starts a new listing.
     is_between: bool,
     asked_at: Option<ListedHost>,
-    /// The text goes on with what `redis-cli --cluster` says, which can be anything.
+    /// Whether the reader is inside `redis-cli --cluster` output, where unrecognised lines are
+    /// ignored.
     is_of_tool: bool,
     unreachable: Vec<(ListedHost, u16)>,
-    /// The output of another command, if nothing else comes.
+    /// The error to report if the text contains no listing at all.
     other: Option<Mistake>,
     mistakes: Vec<Mistake>,
 }
 
-/// Where the nodes begin that stand in a line. Whole listings can stand in one.
+/// Returns the indices of the words that start a node entry. A whole listing may be on one line.
 fn beginnings(words: &[TextWord<'_>]) -> Vec<usize> {
     let is_beginning = |at: &usize| {
         let next = |by: usize| words.get(at + by).map_or("", |word| word.text);
         let is_id = ids::whole(words[*at].text).is_some();
-        // An id that was shortened or mistyped still stands before an address and flags.
+        // An abbreviated or mistyped ID is recognised by the address and flags that follow it.
         entry::is_endpoint(next(1)) && (is_id || entry::is_flags(next(2)))
     };
     (0..words.len()).filter(is_beginning).collect()
 }
 
 impl ListingReader {
-    /// Reads a line; says how many of the next ones belong to it.
+    /// Parses a line, and returns the number of following lines that were also consumed.
     fn line(&mut self, line: TextLine<'_>, after: &[TextLine<'_>], all: &[TextLine<'_>]) -> usize {
         let mut words = line.words();
         if let Some(at) = words.iter().take(4).position(|word| chatter::is_check(word.text)) {
@@ -186,7 +185,7 @@ impl ListingReader {
             Aside::Blank => {}
             Aside::Boundary => {
                 self.is_between = true;
-                // An earlier command did not reach the server that it asked.
+                // Connection errors so far belong to an earlier redis-cli command, so discard them.
                 if self.text.views.is_empty() && line.text.contains("-cli ") {
                     self.unreachable.clear();
                 }
@@ -211,12 +210,12 @@ impl ListingReader {
         }
     }
 
-    /// What stands beside a listing is no mistake. It is where there is no listing.
+    /// Records an error that is only reported if the text contains no listing.
     fn instead(&mut self, problem: Problem, place: Place) {
         self.other.get_or_insert(Mistake { problem, place, see: None });
     }
 
-    /// Gives the node that a warning names its open slots.
+    /// Adds the open slots in a redis-cli warning to the node that it names.
     fn open_slots(&mut self, line: TextLine<'_>) {
         let Some((address, open)) = check::open_slots(line) else { return };
         let Ok((host, port, _)) = entry::endpoint(address) else { return };
@@ -245,7 +244,7 @@ impl ListingReader {
     }
 }
 
-/// Adds the words of the next lines to a node that does not end with its own. Says how many lines that were.
+/// Joins an entry that was wrapped across lines, and returns the number of extra lines consumed.
 fn unwrap<'t>(
     words: &mut Vec<TextWord<'t>>,
     begin: usize,

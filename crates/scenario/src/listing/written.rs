@@ -1,4 +1,4 @@
-//! A cluster as CLUSTER NODES would list it: each master, and its replicas behind it.
+//! Formats a cluster like CLUSTER NODES, with each master followed by its replicas.
 
 use std::fmt;
 

@@ -1,4 +1,4 @@
-//! Other wordings of conditions.
+//! Alternative phrasings of conditions.
 
 use crate::phrases::{Advice, Synonym};
 
@@ -14,7 +14,8 @@ pub(super) const SYNONYMS: &[Synonym] = &[
     ("NOT nodes disagree", "$not not nodes agree"),
     ("no [running] node|nodes", "all not"),
     ("NOT [config] epochs [are] differ|different|unique|distinct", "$not epochs differ"),
-    // A reply or the output, before the patterns that would reword its text.
+    // Assertions on replies and output come first, so that later patterns do not rewrite the
+    // expected text.
     ("NOT output has|includes|shows", "$not output contains"),
     ("NOT output [does] not contain|contains", "$not not output contains"),
     ("NOT NODES info ANY ==|is", "$not $NODES info $ANY ="),
@@ -65,7 +66,7 @@ pub(super) const SYNONYMS: &[Synonym] = &[
     ("SUBJECT is no longer", "$SUBJECT not is"),
     ("SUBJECT is a|the|now|still|new|marked|flagged|as", "$SUBJECT is"),
     ("SUBJECT is WORD again", "$SUBJECT is $WORD"),
-    // Roles, as each node reports its own.
+    // Roles, as reported by the node itself.
     ("NOT role of NODES", "$not $NODES role"),
     ("NOT master|primary of NODE is PEER", "$not $NODE sees myself replica of $PEER"),
     ("NOT NODE is master|primary|owner of slot|slots WORD", "$not slot $WORD owner $NODE"),
@@ -94,7 +95,8 @@ pub(super) const SYNONYMS: &[Synonym] = &[
     // Processes.
     ("SUBJECT [is] running|up|alive END", "$SUBJECT running"),
     ("SUBJECT [is] stopped END", "$SUBJECT stopped"),
-    // FAIL is broadcast, so it needs no observer. PFAIL is local.
+    // FAIL is broadcast to all nodes, so these phrases need no observer. PFAIL is local to one
+    // node.
     ("not NODES [is|has] fail|failed|fails END", "others not sees $NODES fail"),
     ("NODES not [is|has] fail|failed END", "others not sees $NODES fail"),
     ("NODES has not failed END", "others not sees $NODES fail"),
@@ -142,23 +144,23 @@ pub(super) const SYNONYMS: &[Synonym] = &[
     ("SUBJECT INFO", "$SUBJECT info $info"),
 ];
 
-const TWO_EPOCHS: &str = "a node has two epochs";
-const QUOTE_KEY: &str = "this is a term of Redis Cluster; a key of this name needs quotes";
+const TWO_EPOCHS: &str = "could mean currentEpoch or configEpoch";
+const QUOTE_KEY: &str = "this is a Redis Cluster term; quote it if you mean a key";
 
 pub(super) const ADVICE: &[Advice] = &[
     (
         "ANY stay|stays|remain|remains|never|always",
-        "a condition is tested at one instant",
-        "test it repeatedly: `{ repeat = 100, steps = [\"wait 100ms\", \"expect cluster is ok\"] }`",
+        "a condition is only checked at a single instant",
+        "check it repeatedly: `{ repeat = 100, steps = [\"wait 100ms\", \"expect cluster is ok\"] }`",
     ),
     (
         "not NAME=cluster SUB=info|nodes",
-        "on no node, or not on every node?",
+        "could mean no node, or not every node",
         "name one node: `not on 7000 $NAME $SUB …`",
     ),
     (
         "NOT NODES not info",
-        "for none of these nodes, or not for all of them?",
+        "could mean none of these nodes, or not all of them",
         "write a step for each node",
     ),
     (
@@ -168,17 +170,17 @@ pub(super) const ADVICE: &[Advice] = &[
     ),
     (
         "NOT NODE [not] [is] down|dead|crashed|killed|unreachable END",
-        "the process, or the cluster's view of it?",
+        "could mean the process or the cluster's view of it",
         "`$NODE stopped` tests the process; `$NODE is fail` tests that the other nodes have marked it FAIL",
     ),
     (
         "NOT NODE [not] [is] ok|healthy|back|online|recovered END",
-        "the process, its cluster state, or the cluster's view of it?",
+        "could mean the process, its cluster state or the cluster's view of it",
         "write `$NODE running`, `$NODE state ok` or `all sees $NODE ok`",
     ),
     (
         "SUBJECT sees PEERS down|dead|unreachable|failing",
-        "Redis has two failure flags",
+        "could mean PFAIL or FAIL",
         "write `$SUBJECT sees $PEERS pfail` for a suspicion, or `$SUBJECT sees $PEERS fail` once a majority agrees",
     ),
     (
@@ -194,7 +196,7 @@ pub(super) const ADVICE: &[Advice] = &[
     ),
     (
         "NOT cluster has NUMBER masters",
-        "all masters, or those with slots?",
+        "could mean all masters or only those with slots",
         "`cluster_size = $NUMBER` counts the masters that own slots",
     ),
     ("SUBJECT role", QUOTE_KEY, "write `$SUBJECT is master` or `$SUBJECT is replica`"),
@@ -205,18 +207,18 @@ pub(super) const ADVICE: &[Advice] = &[
     ),
     (
         "SUBJECT [has|owns|serves] [NUMBER] slots",
-        "which slots?",
+        "expected a slot range",
         "write `$SUBJECT owns slots 0-999`; a key named slots needs quotes",
     ),
     (
         "SUBJECT is",
-        "unknown property of a node",
-        "a node `is master`, `is replica`, `is replica of NODE`, `is fail`, `is running` or `is stopped`",
+        "unknown node property",
+        "use `is master`, `is replica`, `is replica of NODE`, `is fail`, `is running` or `is stopped`",
     ),
     (
         "NOT [the] failover",
         "a failover is an event, not a condition",
-        "test its result: `7003 is master`, or `slot 0 owner 7003`",
+        "check its result instead: `7003 is master` or `slot 0 owner 7003`",
     ),
     (
         "NOT NAME=get|exists",

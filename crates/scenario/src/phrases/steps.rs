@@ -1,4 +1,4 @@
-//! Other wordings of steps.
+//! Alternative phrasings of steps.
 
 use crate::phrases::{Advice, Synonym};
 
@@ -76,12 +76,12 @@ pub(super) const SYNONYMS: &[Synonym] = &[
     ("NODE REDIS", "on $NODE $REDIS"),
     ("REDIS ANY on NODES END", "on $NODES $REDIS $ANY"),
     ("REDIS ANY on all END", "on all $REDIS $ANY"),
-    // These commands take a node ID, so a port can only stand for the ID of its node.
+    // These commands take a node ID, so a port is replaced with that node's ID.
     (
         "on NODE NAME=cluster SUB=forget|replicate|replicas PORT END",
         "on $NODE $NAME $SUB {+$PORT+.id}",
     ),
-    // A trailing node cannot be an argument of these commands.
+    // These commands take no node argument, so a trailing node must be the target.
     (
         "NAME=cluster SUB=info|nodes|slots|shards|links|myid|bumpepoch|failover|reset \
          [MODE=force|takeover|soft|hard] [at|from|of|-p] NODES END",
@@ -92,7 +92,7 @@ pub(super) const SYNONYMS: &[Synonym] = &[
     ("NAME=debug SUB=segfault NODES END", "on $NODES $NAME $SUB"),
 ];
 
-const MANAGER: &str = "this is a command of `redis-cli --cluster`";
+const MANAGER: &str = "this is a `redis-cli --cluster` command, not a step";
 
 pub(super) const ADVICE: &[Advice] = &[
     (
@@ -116,7 +116,7 @@ pub(super) const ADVICE: &[Advice] = &[
     ),
     (
         "check|verify|ensure",
-        "no step begins with this word",
+        "unknown step",
         "`expect CONDITION` asserts a condition; `redis-cli --cluster check 127.0.0.1:7000` checks the slots",
     ),
     (
@@ -126,7 +126,7 @@ pub(super) const ADVICE: &[Advice] = &[
     ),
     (
         "failover|promote",
-        "a manual failover is sent to a replica",
+        "a manual failover must be sent to a replica",
         "write `cluster failover on 7003`, with the port of the replica",
     ),
     (
@@ -136,12 +136,12 @@ pub(super) const ADVICE: &[Advice] = &[
     ),
     (
         "disconnect|split|netsplit|block",
-        "no step begins with this word",
+        "unknown step",
         "write `partition 7000 7003 | rest`",
     ),
     (
         "reconnect|unpartition|unisolate|rejoin",
-        "no step begins with this word",
+        "unknown step",
         "`heal` ends all partitions",
     ),
     (
@@ -151,35 +151,35 @@ pub(super) const ADVICE: &[Advice] = &[
     ),
     (
         "recover|revive",
-        "no step begins with this word",
+        "unknown step",
         "`restart` starts a dead node, `resume` continues a paused one, and `heal` ends a partition",
     ),
     (
         "reset NODE",
-        "the process, or its cluster state?",
+        "could mean the process or its cluster state",
         "write `restart $NODE` or `cluster reset on $NODE`",
     ),
     (
         "ACTION=stop|kill|crash|segfault|restart|pause|isolate [a|the|any|random] master|primary|replica|slave|owner",
-        "a step names nodes by their ports",
+        "expected a port",
         "write `$action 7000`, or `let victim = any master` and then `$action {victim}`",
     ),
     (
         "cut NODE PEER END",
-        "a cut has a direction",
+        "expected `<->` or `->` between the nodes",
         "write `cut $NODE <-> $PEER`, or `->` for one direction",
     ),
-    ("PROMPT", "no step begins with this word", "`on 7000 cluster info` runs a command on a node"),
+    ("PROMPT", "unknown step", "`on 7000 cluster info` runs a command on a node"),
     (
         "show|print",
-        "no step begins with this word",
-        "a Redis command prints its reply, `log 7000` a log, and `# TEXT` a comment",
+        "unknown step",
+        "a Redis command prints its reply, `log 7000` prints a log, and `# TEXT` prints a comment",
     ),
-    ("NAME=yes|no EOL", "an answer to redis-cli begins with `> `", "write `> $NAME`"),
+    ("NAME=yes|no EOL", "input for redis-cli must start with `> `", "write `> $NAME`"),
     ("let WORD = id|myid of NODE", "an ID is written in braces", "write `let $WORD = {$NODE.id}`"),
     (
         "let WORD = epoch",
-        "a node has two epochs",
+        "could mean currentEpoch or configEpoch",
         "write `cluster_current_epoch of 7000` for currentEpoch, or `cluster_my_epoch of 7000` for configEpoch",
     ),
     (

@@ -1,5 +1,7 @@
-//! Braces in steps that stand for nothing. In a remark each of them is a mistake; in a command it may be
-//! a hash tag, so that only what was certainly meant otherwise is.
+//! Detects unknown `{placeholders}` in steps.
+//!
+//! In a comment step, every unknown placeholder is an error. In a command, braces may be a hash
+//! tag, so only likely typos are reported.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,22 +12,22 @@ use crate::suggest;
 use crate::template::{self, Named, TemplatePiece};
 use crate::words::Line;
 
-/// A shorter hash tag is like many names by accident.
+/// The minimum length for a typo suggestion. Shorter hash tags often resemble a name by accident.
 const ALIKE_MIN: usize = 4;
 
-/// What is known about what can stand in braces.
+/// The placeholders that are in scope for a step.
 pub(super) struct Braces<'a> {
     pub(super) roster: &'a Roster,
-    /// The names that steps before have given, each with an example of what it was given to.
+    /// The names defined by earlier `let` steps, each with a sample value.
     pub(super) names: &'a BTreeMap<String, Named>,
-    /// The names that any step of the script gives.
+    /// The names defined anywhere in the script.
     pub(super) all_names: &'a BTreeSet<String>,
-    /// Whether the step is done again and again.
+    /// Whether the step is inside a `repeat` block.
     pub(super) repeated: bool,
 }
 
 impl Braces<'_> {
-    /// The first pair of braces in a remark that stands for nothing.
+    /// Returns an error for the first unknown placeholder in a comment step.
     pub(super) fn in_remark(&self, line: &Line) -> Option<Diagnostic> {
         self.find(line, |inner| {
             if self.is_known(inner) {
@@ -34,14 +36,14 @@ impl Braces<'_> {
             let known = self.known();
             let near = suggest::nearest(inner, known.iter().map(String::as_str));
             let hint = match near {
-                Some(near) => format!("`{{{near}}}` would be something"),
-                None => format!("known are: {}", known.join(", ")),
+                Some(near) => format!("did you mean `{{{near}}}`?"),
+                None => format!("use one of: {}", known.join(", ")),
             };
-            Some(("nothing has this name here".to_owned(), hint))
+            Some(("not defined".to_owned(), hint))
         })
     }
 
-    /// The first pair of braces in any other step that was certainly meant for something which it is not.
+    /// Returns an error for the first placeholder that is clearly an error rather than a hash tag.
     pub(super) fn in_step(&self, line: &Line) -> Option<Diagnostic> {
         self.find(line, |inner| {
             let said = |label: &str, hint: String| Some((label.to_owned(), hint));
@@ -49,28 +51,28 @@ impl Braces<'_> {
                 return None;
             }
             if inner == "round" {
-                let hint = "`{ repeat = 3, steps = […] }` repeats steps";
-                return said("no `repeat` is around it", hint.to_owned());
+                let hint = "wrap the step in `{ repeat = 3, steps = […] }`";
+                return said("not inside a `repeat` block", hint.to_owned());
             }
             let name = inner.strip_suffix(".id").or(inner.strip_suffix(".port"));
             let of = name.unwrap_or(inner);
             if self.all_names.contains(of) && !self.names.contains_key(of) {
-                let hint = format!("`let {of} = …` has to come before");
-                return said("it has no name yet", hint);
+                let hint = format!("move `let {of} = …` before this step");
+                return said("used before it is defined", hint);
             }
             if name.is_some() {
                 let nodes = self.roster.names();
                 let known = nodes.iter().chain(self.nodes_named()).map(String::as_str);
                 let near = suggest::nearest(of, known);
                 let hint = match near {
-                    Some(near) => format!("`{near}` is one"),
-                    None => "nodes are called by their ports and by names of `let`".to_owned(),
+                    Some(near) => format!("did you mean `{near}`?"),
+                    None => "use a port or a name defined by `let`".to_owned(),
                 };
-                return said("no node is called this", hint);
+                return said("unknown node", hint);
             }
             let known = self.names.keys().map(String::as_str).chain(["round"]);
             let near = suggest::nearest(inner, known).filter(|_| inner.len() >= ALIKE_MIN)?;
-            said("nothing has this name", format!("`{{{near}}}` would be something"))
+            said("not defined", format!("did you mean `{{{near}}}`?"))
         })
     }
 
@@ -82,9 +84,9 @@ impl Braces<'_> {
         template::pieces(&line.text).into_iter().find_map(|piece| {
             let TemplatePiece::Pair(at, inner) = piece else { return None };
             let (label, hint) = is_wrong(inner)?;
-            let message = format!("`{{{inner}}}` stands for nothing");
+            let message = format!("unknown placeholder `{{{inner}}}`");
             let span = line.place(at..at + inner.len() + 2);
-            let hint = format!("{hint}; double the braces, `{{{{{inner}}}}}`, if they are meant");
+            let hint = format!("{hint}\nfor literal braces, write `{{{{{inner}}}}}`");
             Some(Diagnostic::new(message, span, label).hint(hint).about(Topic::UnknownNode))
         })
     }
@@ -97,13 +99,13 @@ impl Braces<'_> {
         }
     }
 
-    /// The names that were given to nodes.
+    /// Returns the `let` names that refer to nodes.
     fn nodes_named(&self) -> impl Iterator<Item = &String> {
         let is_node = |(_, named): &(&String, &Named)| matches!(named, Named::Node(_));
         self.names.iter().filter(is_node).map(|(name, _)| name)
     }
 
-    /// Everything that can stand in braces here.
+    /// Returns the valid placeholders, for use in hints.
     fn known(&self) -> Vec<String> {
         let round = self.repeated.then(|| "round".to_owned());
         let names = self.names.keys().cloned();
@@ -118,7 +120,7 @@ impl Braces<'_> {
     }
 }
 
-/// The names that the lines of a script give: `let NAME = …`, maybe with a time before.
+/// Returns the names that `let` steps define in `lines`.
 pub(super) fn names_given<'t>(lines: impl Iterator<Item = &'t str>) -> BTreeSet<String> {
     let name = |line: &'t str| {
         let mut words = step::from_verb(line);

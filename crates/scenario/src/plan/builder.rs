@@ -9,15 +9,14 @@ use crate::source::Bytes;
 use crate::step::{self, TimedStep};
 use crate::template::{self, TemplatePiece};
 
-/// The location that messages give for a generated step.
+/// The source name that diagnostics show for a generated step.
 const GENERATED: &str = "the script";
 
-/// A step that the user has written outside of a scenario file.
+/// A step that the user wrote outside a scenario file, for example on the command line.
 #[derive(Debug, Clone, Copy)]
 pub struct Added<'a> {
-    /// The location that messages give for it.
+    /// The source name that diagnostics show for the step.
     pub place: &'a str,
-    /// The line.
     pub text: &'a str,
 }
 
@@ -26,7 +25,7 @@ pub struct Added<'a> {
 pub struct ScriptBuilder {
     /// The plan so far. It must not be run before it is validated.
     pub plan: Plan,
-    /// The nodes, and the addresses that the steps so far move them to.
+    /// The nodes, including any addresses that earlier steps move them to.
     roster: Roster,
     mistakes: Vec<Diagnostic>,
     /// The indices of the steps that follow an invalid one.
@@ -34,7 +33,7 @@ pub struct ScriptBuilder {
 }
 
 impl ScriptBuilder {
-    /// Continues the script of a plan.
+    /// Creates a builder that appends to the script of `plan`.
     #[must_use]
     pub fn new(mut plan: Plan) -> ScriptBuilder {
         let (roster, steps) = (plan.roster.clone(), std::mem::take(&mut plan.steps));
@@ -43,7 +42,8 @@ impl ScriptBuilder {
         builder
     }
 
-    /// Appends a generated step. It is an error if no scenario file could contain it, so every plan can be saved.
+    /// Appends a generated step. A step that cannot be written as text is an error, so that every
+    /// plan can be saved to a file.
     pub fn push(&mut self, step: impl Into<TimedStep>) {
         self.push_timed(step.into());
     }
@@ -105,7 +105,8 @@ impl ScriptBuilder {
         self.plan.steps.push(step);
     }
 
-    /// Adds a line to the source, so that messages can point into it. Words are only located in TOML strings.
+    /// Adds a line to the source so that diagnostics can point into it. The line is quoted, because
+    /// word spans are computed from TOML strings.
     fn locate(&mut self, place: &str, line: &str) -> Bytes {
         let quoted = toml::Value::String(line.to_owned()).to_string();
         let start = self.plan.source.add(place, quoted.as_str());

@@ -1,4 +1,4 @@
-//! Wrong rules that nodes follow: `defects` in `[cluster]` and `[[node]]`, and in what plans are drawn from.
+//! Parses the lists of injected defects in `[cluster]`, `[[node]]` and fuzzing profiles.
 
 use crate::diagnostic::Diagnostic;
 use crate::located::Located;
@@ -15,7 +15,7 @@ pub(super) fn read(
     named(names, reader.source, &mut reader.mistakes).into_iter().collect()
 }
 
-/// The defects of these names, in their order.
+/// Looks up defects by name, preserving their order. Reports unknown and duplicate names.
 pub fn named(
     names: &[Located<String>],
     source: &Source,
@@ -24,14 +24,14 @@ pub fn named(
     let mut defects = Vec::new();
     for (at, name) in names.iter().enumerate() {
         if let Some(first) = names[..at].iter().find(|other| other.value == name.value) {
-            let message = format!("defect `{}` is named twice", name.value);
-            let mistake = Diagnostic::new(message, name.span.clone(), "again here");
-            mistakes.push(mistake.see(first.span.clone(), "first here"));
+            let message = format!("duplicate defect `{}`", name.value);
+            let mistake = Diagnostic::new(message, name.span.clone(), "listed again here");
+            mistakes.push(mistake.see(first.span.clone(), "first listed here"));
         } else if let Some(defect) = Defect::named(&name.value) {
             defects.push(defect);
         } else {
             let names = Defect::ALL.iter().map(|defect| defect.name());
-            let message = format!("there is no defect `{}`", name.value);
+            let message = format!("unknown defect `{}`", name.value);
             let place = source.inside_quotes(&name.span);
             let mistake = Diagnostic::new(message, place, "expected the name of a defect");
             mistakes.push(mistake.maybe_hint(suggest::hint(&name.value, names)));

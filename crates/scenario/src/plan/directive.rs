@@ -1,4 +1,4 @@
-//! What is said of a directive of redis.conf that is wrong.
+//! Diagnostics for invalid redis.conf directives.
 
 use crate::diagnostic::Diagnostic;
 use crate::file::Directive;
@@ -6,7 +6,8 @@ use crate::{shape, suggest, units};
 use sim_node::config::{self, ConfigError};
 use sim_store::rules::Version;
 
-/// Directives that take a time as a number, by the microseconds of their unit.
+/// Directives whose value is a time, grouped by unit. Each unit has its name and its length in
+/// microseconds.
 const TIMES: [(&str, u64, &[&str]); 3] = [
     ("microseconds", 1, &["slowlog-log-slower-than", "rdb-key-save-delay", "key-load-delay"]),
     (
@@ -38,34 +39,34 @@ pub fn bad_directive(directive: &Directive, error: &ConfigError, version: Versio
     match error {
         ConfigError::Unknown(_) => {
             if let Some(later) = config::later(&name.value) {
-                let message = format!("{server} has no directive `{}`", later.name);
-                let label = format!("it is {}", later.since);
+                let message = format!("{server} does not support the directive `{}`", later.name);
+                let label = format!("this directive is {}", later.since);
                 return Diagnostic::new(message, name.span.clone(), label).hint(
-                    "`version` in `[cluster]` or `[[node]]` takes another server: see `sim versions`",
+                    "set `version` in `[cluster]` or `[[node]]`; `sim versions` lists the choices",
                 );
             }
             let known = config::directives().flat_map(|known| known.names());
             let known = known.filter(|known| *known != name.value);
             let same = shape::config_directive(&name.value).filter(|same| *same != name.value);
             let near = same.or_else(|| suggest::nearest(&name.value, known));
-            let message = format!("redis.conf has no directive `{}`", name.value);
-            Diagnostic::new(message, name.span.clone(), format!("not in {server}"))
+            let message = format!("unknown directive `{}`", name.value);
+            Diagnostic::new(message, name.span.clone(), format!("not a {server} directive"))
                 .maybe_hint(near.map(|near| format!("did you mean `{near}`?")))
         }
         ConfigError::NotModelled(known) => {
             let message = format!("the directive `{known}` is not modelled");
-            let label = format!("{server} knows it, a virtual node does not");
+            let label = format!("valid in {server}, but not supported by the simulator");
             Diagnostic::new(message, name.span.clone(), label)
         }
         ConfigError::Value { mismatch, .. } => {
-            let message = format!("`{}` cannot be `{}`", name.value, value.value);
+            let message = format!("invalid value `{}` for `{}`", value.value, name.value);
             Diagnostic::new(message, value.span.clone(), mismatch.to_string())
                 .maybe_hint(as_number(&name.value, &value.value))
         }
     }
 }
 
-/// The name of a directive's unit of time, and its length in microseconds.
+/// Returns the name of a directive's time unit and its length in microseconds.
 fn unit_of(directive: &str) -> Option<(&'static str, u64)> {
     let is_here = |names: &[&str]| names.iter().any(|name| name.eq_ignore_ascii_case(directive));
     TIMES.iter().find(|(_, _, names)| is_here(names)).map(|&(unit, micros, _)| (unit, micros))
@@ -78,12 +79,12 @@ pub(crate) fn in_own_unit(directive: &str, value: &str) -> Option<u64> {
     (time % micros == 0).then_some(time / micros)
 }
 
-/// A duration such as `5s` as the number that redis.conf takes for it: `in milliseconds: 5000`.
+/// Returns a hint that converts a duration such as `5s` to the directive's unit.
 fn as_number(directive: &str, value: &str) -> Option<String> {
     let (unit, _) = unit_of(directive).filter(|_| units::duration(value).is_ok())?;
     Some(match in_own_unit(directive, value) {
-        Some(number) => format!("in {unit}: {number}"),
-        None => format!("a whole number of {unit}"),
+        Some(number) => format!("use {number}, the value in {unit}"),
+        None => format!("use a whole number of {unit}"),
     })
 }
 
@@ -94,9 +95,9 @@ mod tests {
     #[test]
     fn a_duration_is_told_which_number_it_is() {
         let hint = |directive, value| as_number(directive, value).unwrap_or_default();
-        assert_eq!(hint("cluster-node-timeout", "5s"), "in milliseconds: 5000");
-        assert_eq!(hint("repl-timeout", "1m"), "in seconds: 60");
-        assert_eq!(hint("repl-timeout", "1ms"), "a whole number of seconds");
+        assert_eq!(hint("cluster-node-timeout", "5s"), "use 5000, the value in milliseconds");
+        assert_eq!(hint("repl-timeout", "1m"), "use 60, the value in seconds");
+        assert_eq!(hint("repl-timeout", "1ms"), "use a whole number of seconds");
         assert_eq!(hint("cluster-node-timeout", "soon"), "");
         assert_eq!(hint("maxclients", "5s"), "");
     }

@@ -1,4 +1,4 @@
-//! What stands above the steps: title, seed, times, network, machine.
+//! Validates the global settings: title, seed, time limit, network, disk and host.
 
 use crate::diagnostic::Diagnostic;
 use crate::file::{DiskTable, NetworkTable, ScenarioFile};
@@ -13,15 +13,16 @@ use sim_store::rng::Seed;
 use sim_store::text::number::parse_bytes;
 use sim_store::time::{Span, Wall};
 
-/// 2021-05-27T00:00:00Z
+/// The default start date, 2021-05-27T00:00:00Z.
 const START: Wall = Wall(1_622_073_600_000_000);
-/// The time after which a run is stopped if its scenario does not say.
+/// The default virtual time limit of a run.
 pub const LIMIT: Span = Span::secs(3_600);
-/// Longer than any run takes, and safely within what dates and the protocol can count.
+/// The maximum time limit. It is far longer than any useful run, and small enough that timestamps
+/// cannot overflow.
 pub(super) const LIMIT_MAX: Span = Span::secs(366 * 86_400);
-/// What a crash report takes on common machines.
+/// The typical time to write a crash report.
 const CRASH_REPORT: Span = Span::millis(166);
-/// What it takes to read a packet, or to accept a connection, and to answer.
+/// The typical time to read a packet or accept a connection, and reply.
 const INPUT_TAKES: Span = Span::micros(40);
 const START_UP: Span = Span::millis(3);
 const TYPING: Span = Span::millis(200);
@@ -57,8 +58,8 @@ pub(super) fn read(file: &ScenarioFile, reader: &mut ValueReader<'_>) -> Header 
 fn title(file: &ScenarioFile, reader: &mut ValueReader<'_>) -> String {
     let Some(title) = &file.title else { return String::new() };
     if title.value.contains(['\n', '\r']) {
-        let message = "a title must be one line of text";
-        reader.complain(Diagnostic::new(message, title.span.clone(), "more than one line"));
+        let message = "the title must be a single line";
+        reader.complain(Diagnostic::new(message, title.span.clone(), "contains a line break"));
     }
     title.value.clone()
 }
@@ -67,7 +68,7 @@ fn limit(file: &ScenarioFile, reader: &mut ValueReader<'_>) -> Span {
     let limit = reader.unit("a duration", file.limit.as_ref(), LIMIT, units::duration);
     if limit > LIMIT_MAX || limit == Span::ZERO {
         let span = file.limit.as_ref().map_or(0..0, |limit| reader.inside_quotes(&limit.span));
-        let label = format!("not between 1us and {}h", LIMIT_MAX.as_micros() / 3_600_000_000);
+        let label = format!("expected a duration from 1us to {}h", LIMIT_MAX.as_micros() / 3_600_000_000);
         reader.complain(Diagnostic::new("`limit` is out of range", span, label));
     }
     limit
@@ -76,7 +77,7 @@ fn limit(file: &ScenarioFile, reader: &mut ValueReader<'_>) -> Span {
 fn size(text: &str) -> Result<u64, BadUnit> {
     let bytes = parse_bytes(text).and_then(|bytes| u64::try_from(bytes).ok());
     bytes.filter(|bytes| (1 << 20..=1 << 40).contains(bytes)).ok_or_else(|| BadUnit {
-        problem: "expected a size from `1mb` to `1024gb`".to_owned(),
+        problem: "must be between `1mb` and `1024gb`".to_owned(),
         hint: None,
     })
 }
@@ -86,7 +87,8 @@ fn network(file: &ScenarioFile, reader: &mut ValueReader<'_>) -> NetworkConfig {
     let default = SpanRange { low: config.latency_low, high: config.latency_high };
     let latency = file.network.as_ref().and_then(|network| network.latency.as_ref());
     let what = "a duration or a range such as `200us..1ms`";
-    // Where answers come at once, a client that asks again and again would keep time from passing.
+    // Zero latency is rejected, because a client that retries in a loop would stop virtual time
+    // from advancing.
     let latency = reader.unit(what, latency, default, units::some_span_range);
     let handshake = file.network.as_ref().and_then(|network| network.handshake.as_ref());
     let handshake = reader.unit(what, handshake, latency, units::some_span_range);
@@ -95,7 +97,7 @@ fn network(file: &ScenarioFile, reader: &mut ValueReader<'_>) -> NetworkConfig {
     };
     let kernel = file.network.as_ref().and_then(|network| network.kernel.as_ref());
     NetworkConfig {
-        kernel: reader.unit("a version of Linux", kernel, config.kernel, units::kernel),
+        kernel: reader.unit("a Linux version", kernel, config.kernel, units::kernel),
         latency_low: latency.low,
         latency_high: latency.high,
         handshake: (handshake != latency).then_some((handshake.low, handshake.high)),
@@ -114,7 +116,7 @@ fn disks(file: &ScenarioFile, reader: &mut ValueReader<'_>) -> DiskConfig {
         given.as_ref().map_or(default, |it| it.value)
     };
     let mut takes = |given: &Option<Located<String>>, default| {
-        reader.unit("a duration, or `about` one", given.as_ref(), default, units::takes)
+        reader.unit("a duration such as `5ms` or `about 5ms`", given.as_ref(), default, units::takes)
     };
     let disks = DiskConfig {
         syncs: is(&table.syncs, default.syncs),
@@ -130,7 +132,7 @@ fn disks(file: &ScenarioFile, reader: &mut ValueReader<'_>) -> DiskConfig {
     disks
 }
 
-/// Where a failure of the power loses nothing, what it would lose means nothing.
+/// Reports disk settings that have no effect when `loses-unsynced` is false.
 fn nothing_is_lost(table: &DiskTable, disks: DiskConfig, reader: &mut ValueReader<'_>) {
     let contradictions = [
         (&table.syncs, !disks.syncs, "`syncs = false` has no effect"),
@@ -138,9 +140,9 @@ fn nothing_is_lost(table: &DiskTable, disks: DiskConfig, reader: &mut ValueReade
     ];
     for (key, is_set, message) in contradictions {
         if let (Some(key), true, Some(keeps)) = (key, is_set, &table.loses_unsynced) {
-            let label = "it matters only if a power failure loses data";
+            let label = "only applies if a power failure loses data";
             let mistake = Diagnostic::new(message, key.span.clone(), label);
-            reader.complain(mistake.see(keeps.span.clone(), "nothing is lost"));
+            reader.complain(mistake.see(keeps.span.clone(), "data loss is disabled here"));
         }
     }
 }

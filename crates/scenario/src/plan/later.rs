@@ -1,5 +1,5 @@
-//! Commands in a script that came after Redis 6.2: what a node of an older version says to them is an error, and some of
-//! them are not modelled.
+//! Checks the commands in a script that were added after Redis 6.2. Older nodes reject these
+//! commands, and some of them are not modelled.
 
 use std::collections::BTreeSet;
 
@@ -12,7 +12,8 @@ use sim_engine::admin::split_args;
 use sim_engine::network::NodeNo;
 use sim_node::clients::command::{is_later_and_not_modelled, later};
 
-/// Notes about commands that a node does not have, and mistakes about those that it has and that are not modelled.
+/// Returns notes for commands that a node's version lacks, and errors for commands that are not
+/// modelled.
 pub(super) fn commands(plan: &Plan) -> (Vec<String>, Vec<Diagnostic>) {
     let Plan { steps, roster, nodes, source, .. } = plan;
     let mut notes = BTreeSet::new();
@@ -30,9 +31,9 @@ pub(super) fn commands(plan: &Plan) -> (Vec<String>, Vec<Diagnostic>) {
             }
             let server = format!("{} {}", config.version.product(), config.version);
             if !matches!(step.step, Step::Command(_)) {
-                // An error is no answer to these.
-                let message = format!("{server} has no command `{name}`");
-                let label = format!("it is {since}");
+                // Unlike a redis-cli step, these steps cannot just print the error reply.
+                let message = format!("{server} does not support the command `{name}`");
+                let label = format!("this command is {since}");
                 mistakes.push(Diagnostic::new(message, step.span.clone(), label));
                 continue;
             }
@@ -40,7 +41,7 @@ pub(super) fn commands(plan: &Plan) -> (Vec<String>, Vec<Diagnostic>) {
             notes.insert((
                 step.span.start,
                 format!(
-                    "{}:{}: `{name}` is an error: it is {since}, and {node} is {server}",
+                    "{}:{}: `{name}` will fail: it is {since}, and {node} runs {server}",
                     place.name, place.line
                 ),
             ));
@@ -49,7 +50,7 @@ pub(super) fn commands(plan: &Plan) -> (Vec<String>, Vec<Diagnostic>) {
     (notes.into_iter().map(|(_, note)| note).collect(), mistakes)
 }
 
-/// The commands that a step sends, each with a node that gets it.
+/// Returns the commands that a step sends, each with one of its target nodes.
 fn sent(step: &Step, roster: &Roster) -> Vec<(NodeNo, Vec<String>)> {
     match step {
         Step::Command(Command::RedisCli(cli)) => {

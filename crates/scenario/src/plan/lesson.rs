@@ -1,4 +1,4 @@
-//! The lesson of a plan: its questions with their answers, and its goal.
+//! Validates the `[lesson]` table: its questions, answers and goal.
 
 use crate::diagnostic::Diagnostic;
 use crate::file::{CheckTable, FigureTable, LessonTable, QuestionTable, ScenarioFile};
@@ -7,86 +7,79 @@ use crate::plan::{PlannedStep, ValueReader};
 use crate::step::{Step, verbs};
 use crate::suggest;
 
-/// A lesson: what the scenario shows is asked first.
+/// A lesson, which asks the learner to predict the outcome of the scenario.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Lesson {
-    /// What there is to see before anything happens.
+    /// The introduction, shown before the script runs.
     pub begin: String,
-    /// What is asked while time stands still.
+    /// The question to ask while the simulation is paused.
     pub predict: QuizQuestion,
-    /// What the learner is to do then.
+    /// The task for the learner after the question.
     pub task: String,
-    /// What to look at meanwhile.
+    /// A hint about what to watch while the scenario runs.
     pub see: String,
-    /// What happens, and why.
+    /// The explanation of what happens and why.
     pub answer: String,
-    /// What else is worth trying.
+    /// Suggestions for further experiments.
     pub more: String,
-    /// How the learner finds out whether it was understood.
     pub check: Option<Check>,
-    /// What is measured over many seeds.
     pub figures: Vec<Figure>,
 }
 
-/// A question with one right answer.
+/// A question with one correct answer.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct QuizQuestion {
-    /// The question.
     pub text: String,
-    /// What can be chosen; if there is nothing, the answer is typed.
+    /// The answers to choose from. If empty, the learner types the answer.
     pub choices: Vec<String>,
-    /// The right answer.
     pub answer: String,
 }
 
-/// How the learner finds out whether a lesson was understood.
+/// The final check of a lesson.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Check {
-    /// By another question.
     Question(QuizQuestion),
-    /// By bringing something about.
     Goal(Goal),
 }
 
-/// Something to bring about.
+/// A cluster state that the learner has to reach.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Goal {
-    /// What.
     pub text: String,
-    /// Steps that go well behind a script that has reached it.
+    /// Steps that pass if the learner's script has reached the goal.
     pub steps: Vec<String>,
-    /// What steps must not begin with that are done for it.
+    /// The step keywords that the learner may not use.
     pub without: Vec<String>,
-    /// The steps before the question, which no learner has to do.
+    /// The steps before the question, which run before the learner's own.
     pub given: Vec<String>,
 }
 
-/// Something that is measured over many seeds.
+/// A statistic that is measured over many seeds.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Figure {
-    /// The sentence in which it stands, with [one of these](Figure::PLACES) where it belongs.
+    /// The sentence that reports the result. It contains one of [`Figure::PLACES`].
     pub says: String,
-    /// What is measured; if nothing is, runs are counted in which all went as expected.
+    /// The measure to compute. If `None`, the statistic is the number of runs that pass.
     pub measure: Option<String>,
-    /// What is different about the scenario, as `--set` takes it.
+    /// Overrides for the scenario, in the syntax of `--set`.
     pub set: Vec<String>,
-    /// What is done in the place of the script, if it is something else.
+    /// Steps to run instead of the script. If empty, the script is used.
     pub steps: Vec<String>,
 }
 
 impl Figure {
-    /// What stands for a figure in its sentence: a time, a number, how often something has happened.
+    /// The placeholders for a result: a duration, a number or a frequency.
     pub const PLACES: [&str; 3] = ["{time}", "{number}", "{often}"];
 }
 
 impl QuizQuestion {
-    /// The question and what can be chosen, a line each, as a run prints them.
+    /// Returns the question and its choices, one per line.
     pub fn lines(&self) -> impl Iterator<Item = String> + '_ {
         let text = self.text.split_whitespace().collect::<Vec<_>>().join(" ");
         std::iter::once(text).chain(self.choices.iter().map(|choice| format!("- {choice}")))
     }
 
-    /// Whether this answers the question at all, rightly or wrongly.
+    /// Returns true if `answer` is a valid response, whether or not it is correct.
     #[must_use]
     pub fn is_answered_by(&self, answer: &str) -> bool {
         let is_number =
@@ -96,7 +89,8 @@ impl QuizQuestion {
         is_free || is_number || self.choices.iter().any(is_choice)
     }
 
-    /// Whether an answer is right: the text, however it is spaced and capitalised, or the number of the choice.
+    /// Returns true if `answer` is the correct text, ignoring case and spacing, or the number of
+    /// the correct choice.
     #[must_use]
     pub fn is_right(&self, answer: &str) -> bool {
         let chosen = answer.trim().parse::<usize>().ok().and_then(|number| number.checked_sub(1));
@@ -107,19 +101,20 @@ impl QuizQuestion {
     }
 }
 
-/// An answer without what does not matter: blanks, quotes and capital letters.
+/// Normalises an answer's case and whitespace, and strips surrounding quotes and full stops.
 fn plain(text: &str) -> String {
     let words: Vec<&str> = text.trim_matches(['"', '\'', '.', ' ']).split_whitespace().collect();
     words.join(" ").to_lowercase()
 }
 
-/// Reads the lesson of a file. `steps` are those of its script.
+/// Validates the lesson of a file, given the steps of its script.
 pub(super) fn read(
     file: &ScenarioFile,
     steps: &[PlannedStep],
     reader: &mut ValueReader<'_>,
 ) -> Option<Lesson> {
-    // A step that could not be read may have been the one that asks.
+    // Skip this check after an error, since the `ask` step may be among the lines that failed to
+    // parse.
     if reader.mistakes.is_empty() {
         check_ask(file.lesson.as_ref(), steps, reader);
     }
@@ -142,7 +137,7 @@ pub(super) fn read(
     })
 }
 
-/// A lesson asks once, and nothing else does.
+/// Checks that a lesson has exactly one `ask` step, and that other scenarios have none.
 fn check_ask(
     lesson: Option<&Located<LessonTable>>,
     steps: &[PlannedStep],
@@ -152,24 +147,24 @@ fn check_ask(
     match (lesson, asks.next(), asks.next()) {
         (None, Some(step), _) => {
             let mistake = Diagnostic::new(
-                "there is no question to ask",
+                "`ask` requires a `[lesson]` table",
                 step.span.clone(),
-                "this asks that of `[lesson]`",
+                "there is no question to ask",
             );
-            reader.complain(mistake.hint("write a remark instead: `# TEXT`"));
+            reader.complain(mistake.hint("add a `[lesson]`, or use `# TEXT` to print a comment"));
         }
         (Some(lesson), None, _) => {
             let place = lesson.value.predict.question.span.clone();
             let mistake =
-                Diagnostic::new("this question is never asked", place, "no step `ask` asks it");
+                Diagnostic::new("this question is never asked", place, "the script has no `ask` step");
             reader.complain(
-                mistake.hint("put \"ask\" between the steps before and behind the question"),
+                mistake.hint("add an \"ask\" step where the script should pause for the question"),
             );
         }
         (Some(_), Some(first), Some(second)) => {
             let mistake =
-                Diagnostic::new("a lesson asks only once", second.span.clone(), "the second time");
-            reader.complain(mistake.see(first.span.clone(), "asked here"));
+                Diagnostic::new("duplicate `ask` step", second.span.clone(), "a lesson can only ask once");
+            reader.complain(mistake.see(first.span.clone(), "first asked here"));
         }
         _ => {}
     }
@@ -190,7 +185,7 @@ fn answered(
     {
         let place = reader.inside_quotes(&answer.span);
         let mistake =
-            Diagnostic::new("the answer cannot be chosen", place, "not one of the `choices`");
+            Diagnostic::new("the answer is not one of the choices", place, "expected an entry of `choices`");
         let known = choices.iter().map(|choice| choice.value.as_str()).collect::<Vec<_>>();
         reader.complain(mistake.maybe_hint(suggest::hint(&answer.value, known)));
     }
@@ -212,9 +207,9 @@ fn check(table: &CheckTable, given: &[String], reader: &mut ValueReader<'_>) -> 
                 if !known.contains(&word.value.as_str()) {
                     let place = reader.inside_quotes(&word.span);
                     let mistake = Diagnostic::new(
-                        "no learner could do this",
+                        "unknown step in `without`",
                         place,
-                        "no step begins with this word",
+                        "expected the first word of a step",
                     );
                     reader.complain(mistake.maybe_hint(suggest::hint(&word.value, known.clone())));
                 }
@@ -229,12 +224,12 @@ fn check(table: &CheckTable, given: &[String], reader: &mut ValueReader<'_>) -> 
         _ => {
             let place = table.question.span.clone();
             let mistake = Diagnostic::new(
-                "it is not known what is right here",
+                "`check` needs exactly one of `answer` and `steps`",
                 place,
-                "needs either `answer` or `steps`",
+                "in this check",
             );
             reader.complain(mistake.hint(
-                "`answer` is for a question; `steps` go well if the learner has reached a goal",
+                "use `answer` for a question, or `steps` to verify a goal",
             ));
             None
         }
@@ -244,9 +239,9 @@ fn check(table: &CheckTable, given: &[String], reader: &mut ValueReader<'_>) -> 
 fn figure(table: &FigureTable, reader: &mut ValueReader<'_>) -> Figure {
     if !Figure::PLACES.iter().any(|place| table.says.value.contains(place)) {
         let mistake = Diagnostic::new(
-            "no figure stands in this sentence",
+            "missing placeholder in `says`",
             table.says.span.clone(),
-            "needs `{time}`, `{number}` or `{often}`",
+            "expected `{time}`, `{number}` or `{often}`",
         );
         reader.complain(mistake);
     }
@@ -278,8 +273,8 @@ mod tests {
     fn a_lesson_asks_once_and_nothing_else_does() {
         assert!(load_with(LESSON, "'ask', 'wait 1s'").is_ok());
         assert_eq!(load_with(LESSON, "'wait 1s'").unwrap_err(), "this question is never asked");
-        assert_eq!(load_with(LESSON, "'ask', 'ask'").unwrap_err(), "a lesson asks only once");
-        assert_eq!(load_with("", "'ask'").unwrap_err(), "there is no question to ask");
+        assert_eq!(load_with(LESSON, "'ask', 'ask'").unwrap_err(), "duplicate `ask` step");
+        assert_eq!(load_with("", "'ask'").unwrap_err(), "`ask` requires a `[lesson]` table");
     }
 
     #[test]
@@ -299,15 +294,15 @@ mod tests {
     #[test]
     fn what_cannot_be_right_is_refused() {
         let with = |more: &str| load_with(&format!("{LESSON}\n{more}"), "'ask'").unwrap_err();
-        assert_eq!(with("check = { question = 'q' }"), "it is not known what is right here");
+        assert_eq!(with("check = { question = 'q' }"), "`check` needs exactly one of `answer` and `steps`");
         assert_eq!(
             with("check = { question = 'q', choices = ['a'], answer = 'b' }"),
-            "the answer cannot be chosen"
+            "the answer is not one of the choices"
         );
         assert_eq!(
             with("check = { question = 'q', steps = ['wait 1s'], without = ['kil'] }"),
-            "no learner could do this"
+            "unknown step in `without`"
         );
-        assert_eq!(with("figure = [{ says = 'x' }]"), "no figure stands in this sentence");
+        assert_eq!(with("figure = [{ says = 'x' }]"), "missing placeholder in `says`");
     }
 }

@@ -1,6 +1,7 @@
-//! A scenario that can be run: every value read, every name resolved, every step checked.
+//! A validated scenario, with all values parsed and all names resolved.
 //!
-//! A plan is plain data. It is made before anything runs and does not depend on how anything runs.
+//! A [`Plan`] is plain data. It is built before the simulation starts and does not depend on the
+//! runner.
 
 mod braces;
 mod builder;
@@ -34,7 +35,7 @@ use crate::roster::Roster;
 use crate::source::{Bytes, Source};
 use crate::step::{self, Command, Step};
 use crate::units::BadUnit;
-use crate::words::bad_unit;
+use crate::words::bad_value;
 use sim_engine::network::{NetworkConfig, NodeNo};
 use sim_engine::stage::external::RecordedAct;
 use sim_engine::workload::Settings;
@@ -48,34 +49,34 @@ use sim_store::rng::Seed;
 use sim_store::rules::Version;
 use sim_store::time::{Span, Time, Wall};
 
-/// A scenario, ready to run.
+/// A validated scenario that is ready to run. Created by [`load`](crate::load).
 #[derive(Debug, Clone)]
 pub struct Plan {
-    /// The text that it was read from, to point at.
+    /// The source text, for locating steps in diagnostics.
     pub source: Source,
-    /// What stands above its steps.
+    /// The global settings, such as the seed and the time limit.
     pub header: Header,
-    /// What its nodes are called.
+    /// Maps node names and addresses to node numbers.
     pub roster: Roster,
-    /// Its nodes.
+    /// The configuration of each node, indexed by node number.
     pub nodes: Vec<NodePlan>,
-    /// The cluster that runs from the beginning, if one does.
+    /// The cluster that is already formed when the run starts, if any.
     pub formation: Option<Formation>,
-    /// The masters, with their slots and replicas.
+    /// The masters of the formed cluster, with their slots and replicas.
     pub masters: Vec<FormedMaster>,
-    /// Its virtual clients.
+    /// The simulated client workloads.
     pub workloads: Vec<WorkloadPlan>,
-    /// Whether the run ends at a step that cannot be done, or at a fault that does nothing.
+    /// Whether the run stops at a step that cannot be executed or a fault that has no effect.
     pub strict: bool,
-    /// What it teaches, if it is a lesson.
+    /// The `[lesson]` table, if there is one.
     pub lesson: Option<lesson::Lesson>,
-    /// Its settings for `sim test`.
+    /// The settings for `sim test`.
     pub test: TestSettings,
-    /// What real clients did in the session that this is the recording of.
+    /// The traffic to replay, if the scenario is a recording of a `sim serve` session.
     pub recording: Vec<RecordedAct>,
-    /// What is done.
+    /// The steps of the script, with `repeat` blocks expanded.
     pub steps: Vec<PlannedStep>,
-    /// What of the files that it names has no effect, and which commands its nodes do not have, a sentence each.
+    /// Warnings for the user, such as ignored directives or commands that a node's version lacks.
     pub notes: Vec<String>,
     /// Every directive of `[config]`, `redis-conf` and the nodes, with its location.
     pub directives: Vec<Directive>,
@@ -83,110 +84,101 @@ pub struct Plan {
     pub nodes_confs: Vec<Located<String>>,
 }
 
-/// What stands above the steps.
+/// The global settings of a scenario.
 #[derive(Debug, Clone)]
 pub struct Header {
-    /// What the scenario shows; empty if it does not say.
+    /// The title, or an empty string if there is none.
     pub title: String,
-    /// The seed of everything random.
     pub seed: Seed,
-    /// The date at which the run starts.
     pub start: Wall,
-    /// The virtual time after which the run is stopped.
+    /// The virtual time limit of the run.
     pub limit: Span,
-    /// The number of bytes that the data of all nodes may take.
+    /// The memory limit for the data of all nodes combined, in bytes.
     pub memory_budget: u64,
-    /// How the network behaves.
     pub network: NetworkConfig,
-    /// How disks behave.
     pub disks: DiskConfig,
-    /// The machine that the nodes run on.
     pub host: Host,
-    /// How long a crashing server writes its report.
+    /// The time that a crashing server spends writing its crash report.
     pub crash_report: Span,
-    /// How long a server needs for each message that has waited for it.
+    /// The time that a server takes to process each queued message.
     pub input_takes: Span,
-    /// How long a program takes to start.
+    /// The startup time of a program such as redis-cli.
     pub start_up: Span,
-    /// How long it takes to type a line.
+    /// The time to type one line.
     pub typing: Span,
 }
 
-/// A node, before it runs.
+/// The initial configuration of a node.
 #[derive(Debug, Clone)]
 pub struct NodePlan {
-    /// Its address and its port for clients.
     pub address: SocketAddr,
-    /// Its configuration.
     pub config: Config,
-    /// Its id, unless that is random.
+    /// The node ID, or `None` for a random one.
     pub id: Option<NodeId>,
-    /// The process ids of its first starts.
+    /// The process IDs for the node's first starts, in order.
     pub pids: Vec<u32>,
-    /// The text of its nodes.conf, if there is one already.
+    /// The contents of an existing nodes.conf.
     pub nodes_conf: Option<String>,
-    /// How many microseconds its clock is ahead.
+    /// How far the node's clock is ahead, in microseconds.
     pub clock_offset: i64,
-    /// Whether it is a real server, which `sim serve` connects with the cluster.
+    /// Whether this is a real server that `sim serve` connects to the cluster.
     pub real: bool,
 }
 
-/// Virtual clients, before they begin.
+/// The configuration of a client workload.
 #[derive(Debug, Clone)]
 pub struct WorkloadPlan {
-    /// What they do.
     pub settings: Settings,
-    /// Whether they begin with the script.
+    /// Whether the workload is already running when the script starts.
     pub started: bool,
-    /// Where it stands in the file.
+    /// The location of the workload's definition.
     pub span: Bytes,
 }
 
-/// A cluster that is complete when the run begins.
+/// A cluster that is already formed when the run starts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Formation {
-    /// How many of its nodes run: the first ones of the plan. Those behind them are down.
+    /// The number of running nodes. They come first in the plan, followed by the nodes that are
+    /// down.
     pub running: u32,
-    /// Its currentEpoch, if a listing says so.
+    /// The currentEpoch, if the listing includes it.
     pub current_epoch: Option<Epoch>,
-    /// How it begins.
     pub start: Start,
-    /// The span within which its nodes are started, if they are.
+    /// In a cold start, each node starts at a random time within this period.
     pub spread: Span,
 }
 
 impl Formation {
-    /// How many nodes run.
+    /// Returns the number of running nodes.
     #[must_use]
     pub fn nodes(self) -> u64 {
         self.running.into()
     }
 }
 
-/// A step and where it stands.
+/// A step with its timing and source location.
 #[derive(Debug, Clone)]
 pub struct PlannedStep {
-    /// Its text, without the time at which it is due.
+    /// The text of the step, without any `at` or `after` prefix.
     pub text: String,
-    /// Where it stands in the file.
     pub span: Bytes,
-    /// When it is due, if it says so.
+    /// The time given by `at TIME`.
     pub at: Option<Time>,
-    /// How much later it is done, while the script goes on, if it says so.
+    /// The delay given by `after DURATION`. The script continues in the meantime.
     pub after: Option<Span>,
-    /// After which time it is undone, if it says so.
+    /// The time after which the fault is undone, given by `for DURATION`.
     pub lasts: Option<Span>,
-    /// Which round of a repetition it belongs to, counted from 1.
+    /// The iteration of the enclosing `repeat` block, counted from 1.
     pub round: Option<u64>,
-    /// Whether it names something in braces that is known only when it is done. What it does is then
-    /// an example.
+    /// Whether the step has placeholders that are only resolved at run time. If so, `step` was
+    /// parsed with sample values.
     pub has_names: bool,
-    /// What it does.
     pub step: Step,
 }
 
 impl PlannedStep {
-    /// Returns a step that is due at once and has no names. Without `lasts`, it has its default duration.
+    /// Creates an unscheduled step without placeholders. If `lasts` is `None`, the action's default
+    /// duration applies.
     fn new(text: String, span: Bytes, lasts: Option<Span>, step: Step) -> PlannedStep {
         let lasts = match step {
             Step::Process(action, _) => lasts.or(action.usually_lasts()),
@@ -196,7 +188,7 @@ impl PlannedStep {
         PlannedStep { text, span, at, after, lasts, round: None, has_names: false, step }
     }
 
-    /// The lines of the script that it was read from, without the rounds of a repetition.
+    /// Returns the script lines of this step, including any input typed into redis-cli.
     #[must_use]
     pub fn lines(&self) -> Vec<String> {
         let typed = match &self.step {
@@ -209,10 +201,10 @@ impl PlannedStep {
     }
 }
 
-/// Makes a plan of what a file says. `mistakes` are those that were found in it before.
+/// Validates a parsed file and builds its plan. `mistakes` holds the errors found during parsing.
 ///
 /// # Errors
-/// With the mistakes, if there are any.
+/// Returns the source and all errors, if there are any.
 pub fn build(
     mut file: ScenarioFile,
     source: Source,
@@ -275,7 +267,7 @@ fn assemble(
         let limit = if is_limit_known { plan.header.limit } else { header::LIMIT_MAX };
         mistakes.extend(validate::check(&plan, &gaps, limit, has_all_workloads));
     } else {
-        // Not all nodes are known, so that a name which is none may well be one.
+        // Some node definitions are invalid, so "unknown node" errors could be spurious.
         let behind = mistakes.split_off(before);
         mistakes.extend(behind.into_iter().filter(|at| at.topic != Topic::UnknownNode));
     }
@@ -286,19 +278,19 @@ fn assemble(
 }
 
 impl Plan {
-    /// What a node is called.
+    /// Returns the name that steps and messages use for `node`.
     #[must_use]
     pub fn name(&self, node: NodeNo) -> String {
         self.roster.name(node)
     }
 
-    /// The version of the first node.
+    /// Returns the version of the first node.
     #[must_use]
     pub fn version(&self) -> Version {
         self.nodes.first().map_or(Version::default(), |node| node.config.version)
     }
 
-    /// Which servers the nodes are, in their order: `Redis 6.2.3`, `Redis 7.0.15 and Valkey 9.1.2`.
+    /// Returns the distinct server versions in node order, such as `Redis 7.0.15 and Valkey 9.1.2`.
     #[must_use]
     pub fn servers(&self) -> String {
         let mut titles: Vec<String> = Vec::new();
@@ -311,7 +303,7 @@ impl Plan {
         titles.join(" and ")
     }
 
-    /// The members of the cluster that are down when the run begins.
+    /// Returns the cluster members that are down when the run starts.
     #[must_use]
     pub fn absent(&self) -> Vec<NodeNo> {
         let running = self.formation.map_or(0, Formation::nodes);
@@ -323,7 +315,7 @@ impl Plan {
     }
 }
 
-/// Reads values and collects what is wrong with them.
+/// Parses values and collects errors and notes.
 #[derive(Debug)]
 struct ValueReader<'a> {
     source: &'a Source,
@@ -332,12 +324,13 @@ struct ValueReader<'a> {
 }
 
 impl ValueReader<'_> {
-    /// Adds a note for the user, unless it is already there.
+    /// Adds a note for the user, skipping duplicates.
     fn note(&mut self, note: Option<String>) {
         self.notes.extend(note.filter(|note| !self.notes.contains(note)));
     }
 
-    /// The value of a text with a unit; `default` if it is not given, or is wrong.
+    /// Parses a value such as a duration or a size. Returns `default` if the value is missing or
+    /// invalid.
     fn unit<T>(
         &mut self,
         what: &str,
@@ -347,12 +340,12 @@ impl ValueReader<'_> {
     ) -> T {
         let Some(text) = text else { return default };
         read(&text.value).unwrap_or_else(|error| {
-            self.mistakes.push(bad_unit(what, self.inside_quotes(&text.span), error));
+            self.mistakes.push(bad_value(what, &text.value, self.inside_quotes(&text.span), error));
             default
         })
     }
 
-    /// The text of a TOML string without its quotes.
+    /// Returns the span of a TOML string without its quotes.
     fn inside_quotes(&self, span: &Bytes) -> Bytes {
         self.source.inside_quotes(span)
     }

@@ -1,4 +1,4 @@
-//! The nodes of a plan: `[cluster]`, `[[node]]` and the directives of `[config]`.
+//! Builds the nodes of a plan from `[cluster]`, `[[node]]` and `[config]`.
 
 mod listed;
 
@@ -26,21 +26,20 @@ use sim_store::time::Wall;
 
 const BUS_OFFSET: u16 = Endpoint::BUS_PORT_OFFSET;
 const PORT_MAX: u16 = u16::MAX - BUS_OFFSET;
-/// The greatest process id of a 64-bit Linux.
+/// The maximum process ID on 64-bit Linux.
 const PID_MAX: u32 = 4_194_304;
-/// Every node knows every other one, so memory grows with the square of their number.
+/// The maximum cluster size. Every node tracks every other node, so memory use is quadratic.
 const NODES_MAX: u64 = 10_000;
 
-/// The directive that makes a server a node of a cluster, or a plain one.
+/// The directive that selects cluster or standalone mode.
 const CLUSTER_ENABLED: &str = "cluster-enabled";
 
-/// The nodes of a scenario.
 pub(super) struct Nodes {
     pub(super) roster: Roster,
     pub(super) nodes: Vec<NodePlan>,
-    /// The cluster that runs from the beginning, if one does, and its members.
+    /// The initially formed cluster and its masters, if any.
     pub(super) formed: Option<Formed>,
-    /// False if an error may have left out nodes, or changed how they start.
+    /// False if an error may have dropped nodes or changed how they start.
     pub(super) is_complete: bool,
 }
 
@@ -75,10 +74,10 @@ pub(super) fn read(file: &ScenarioFile, header: &Header, reader: &mut ValueReade
     }
     if builder.roster.is_empty() && builder.reader.mistakes.is_empty() {
         let end = file.script.span.start;
-        let mistake = Diagnostic::new("this scenario has no nodes", end..end, "before the script");
+        let mistake = Diagnostic::new("the scenario has no nodes", end..end, "expected `[cluster]` or `[[node]]`");
         builder
             .reader
-            .complain(mistake.hint("add `[cluster]` with `masters = 3`, or some `[[node]]`"));
+            .complain(mistake.hint("add `[cluster]` with `masters = 3`, or one `[[node]]` table per node"));
     }
     let (earlier, own) = builder.reader.mistakes.split_at(before);
     let is_complete = !builder.roster.is_empty()
@@ -87,7 +86,8 @@ pub(super) fn read(file: &ScenarioFile, header: &Header, reader: &mut ValueReade
     Nodes { roster: builder.roster, nodes: builder.nodes, formed, is_complete }
 }
 
-/// Whether `[cluster]` only says which servers the nodes are that are listed.
+/// Returns true if `[cluster]` defines no nodes and only sets the version, rules or defects for the
+/// `[[node]]` entries.
 fn is_about_all_nodes(cluster: &ClusterTable) -> bool {
     let ClusterTable { version, rules, defects, .. } = cluster;
     let about_all = ClusterTable {
@@ -101,13 +101,11 @@ fn is_about_all_nodes(cluster: &ClusterTable) -> bool {
 
 struct Builder<'a, 's> {
     header: &'a Header,
-    /// Which server every node is.
     version: Version,
-    /// Wrong rules that every node follows.
     defects: Defects,
     roster: Roster,
     nodes: Vec<NodePlan>,
-    /// Where each node's address stands in the file.
+    /// The source location of each node's address.
     places: Vec<Bytes>,
     ids: BTreeMap<NodeId, Bytes>,
     shared: &'a Directives,
@@ -115,7 +113,7 @@ struct Builder<'a, 's> {
 }
 
 impl Builder<'_, '_> {
-    /// Complains about the directives that every node gets, once.
+    /// Validates the shared directives, so that each error is reported once rather than per node.
     fn try_out(&mut self, directives: &Directives) {
         let mut config = Config::of(self.version);
         for directive in &directives.0 {
@@ -130,23 +128,24 @@ impl Builder<'_, '_> {
         let formed = cluster.formed.as_ref().is_some_and(|formed| formed.value);
         let span = cluster.masters.span.clone();
         if masters == 0 && span.is_empty() {
-            // A number that was wrong is not missing.
+            // An invalid `masters` has already been reported and removed, so do not report it as
+            // missing.
             if self.reader.mistakes.iter().any(|mistake| mistake.topic == Topic::Structure) {
                 return None;
             }
-            let message = "`cluster` needs `masters`, or `nodes`";
-            let mistake = Diagnostic::new(message, table.clone(), "missing here");
+            let message = "`[cluster]` needs `masters` or `nodes`";
+            let mistake = Diagnostic::new(message, table.clone(), "missing in this table");
             let hint = "`masters` is the number of masters; `nodes` is the CLUSTER NODES output of an existing cluster";
             self.reader.complain(mistake.hint(hint));
             return None;
         }
         if let Some(zones) = &cluster.zone_hosts {
             let message = "`zone-hosts` has no effect";
-            let mistake = Diagnostic::new(message, zones.span.clone(), "these nodes have no hosts");
-            self.reader.complain(mistake.hint("`zones` deals them to zones"));
+            let mistake = Diagnostic::new(message, zones.span.clone(), "only applies to a cluster defined by `nodes`");
+            self.reader.complain(mistake.hint("use `zones` to distribute the nodes across zones"));
         }
         if masters == 0 {
-            let mistake = Diagnostic::new("a cluster of no nodes", span, "expected 1 or more");
+            let mistake = Diagnostic::new("the cluster has no nodes", span, "expected at least 1");
             self.reader.complain(mistake);
             return None;
         }
@@ -157,7 +156,7 @@ impl Builder<'_, '_> {
         }
         self.must_be_in_cluster_mode();
         let count = u64::from(masters) * (1 + u64::from(replicas));
-        // The greater number is the one that makes them too many.
+        // If there are too many nodes, point at the larger of the two counts.
         let greater = cluster.replicas_per_master.as_ref().filter(|given| given.value > masters);
         let greater = greater.map_or(&span, |given| &given.span);
         if let Some(mistake) = too_many(masters, count, first, formed, greater) {
@@ -172,39 +171,40 @@ impl Builder<'_, '_> {
             self.deal(&zones.value, &zones.span, masters as usize);
         }
         let (start, spread) = start::of(cluster, formed, self.header, self.reader);
-        // What is too many for this was refused above.
+        // `too_many` has already rejected counts that do not fit.
         let running = u32::try_from(count).ok().filter(|_| formed)?;
         let masters = world::Formation::even(masters, replicas).masters;
         Some((Formation { running, current_epoch: None, start, spread }, masters))
     }
 
-    /// Complains about shared directives that make the nodes of `[cluster]` plain servers.
+    /// Reports a shared `cluster-enabled no`, which would make the `[cluster]` nodes standalone
+    /// servers.
     fn must_be_in_cluster_mode(&mut self) {
         let said = self.shared.0.iter().rfind(|directive| directive.is(CLUSTER_ENABLED));
         let Some(said) = said.filter(|said| said.value.value.eq_ignore_ascii_case("no")) else {
             return;
         };
-        let message = "plain servers cannot form a cluster";
-        let label = "the nodes of `[cluster]` have to be in cluster mode";
+        let message = "standalone servers cannot form a cluster";
+        let label = "the nodes of `[cluster]` must be in cluster mode";
         let mistake = Diagnostic::new(message, said.value.span.clone(), label);
         let hint =
-            "set it for a `[[node]]` beside the cluster: config = { cluster-enabled = false }";
+            "for a standalone server, add a `[[node]]` with `config = { cluster-enabled = false }`";
         self.reader.complain(mistake.hint(hint));
     }
 
-    /// Deals the nodes of a cluster to zones. The replicas of a master follow it at the distance of
-    /// the number of masters; each is one zone farther on.
+    /// Distributes the nodes across zones. A master's replicas are numbered `masters` apart, and
+    /// each goes to the next zone.
     fn deal(&mut self, zones: &[Located<String>], span: &Bytes, masters: usize) {
         if zones.is_empty() {
-            let mistake = Diagnostic::new("there are no zones", span.clone(), "expected some");
-            self.reader.complain(mistake.hint("for example zones = [\"a\", \"b\", \"c\"]"));
+            let mistake = Diagnostic::new("`zones` is empty", span.clone(), "expected at least one zone");
+            self.reader.complain(mistake.hint("list the zones, as in `zones = [\"a\", \"b\", \"c\"]`"));
             return;
         }
         for (at, zone) in zones.iter().enumerate() {
             if let Some(first) = zones[..at].iter().find(|other| other.value == zone.value) {
-                let message = format!("zone `{}` is named twice", zone.value);
-                let mistake = Diagnostic::new(message, zone.span.clone(), "again here");
-                self.reader.complain(mistake.see(first.span.clone(), "first here"));
+                let message = format!("duplicate zone `{}`", zone.value);
+                let mistake = Diagnostic::new(message, zone.span.clone(), "listed again here");
+                self.reader.complain(mistake.see(first.span.clone(), "first listed here"));
             }
         }
         let wrong = zones.iter().filter(|zone| !self.is_name(GroupKind::Zone, zone)).count();
@@ -224,25 +224,24 @@ impl Builder<'_, '_> {
         }
     }
 
-    /// Puts a node into the zone and on the host that its table names.
+    /// Adds a node to the zone and host named in its table.
     fn join_groups(&mut self, table: &NodeTable, node: NodeNo) {
         for (kind, name) in [(GroupKind::Zone, &table.zone), (GroupKind::Host, &table.host)] {
             name.iter().for_each(|name| self.join(kind, name, node));
         }
     }
 
-    /// Puts a node into a zone or on a host.
     fn join(&mut self, kind: GroupKind, name: &Located<String>, node: NodeNo) {
         if self.is_name(kind, name) {
             self.roster.join(kind, &name.value, node);
         }
     }
 
-    /// Whether a zone or a host can have this name. Complains if not.
+    /// Returns true if `name` is a valid zone or host name, and reports an error otherwise.
     fn is_name(&mut self, kind: GroupKind, name: &Located<String>) -> bool {
         let is_name = is_group_name(&name.value);
         if !is_name {
-            let message = format!("this is no name of a {}", kind.word());
+            let message = format!("invalid {} name", kind.word());
             let span = self.reader.inside_quotes(&name.span);
             let label = "expected letters, digits, `-`, `_` and `.`";
             self.reader.complain(Diagnostic::new(message, span, label));
@@ -250,7 +249,8 @@ impl Builder<'_, '_> {
         is_name
     }
 
-    /// A plain server has no bus port above its own.
+    /// Checks the port range. Standalone servers have no bus port, so they can use any nonzero
+    /// port.
     fn port_is_possible(&mut self, port: &Located<u16>, mode: Mode) {
         match mode {
             Mode::Cluster if !(1..=PORT_MAX).contains(&port.value) => {
@@ -266,7 +266,7 @@ impl Builder<'_, '_> {
     }
 
     fn port_out_of_range(&mut self, key: &str, place: Bytes) {
-        let label = format!("not between 1 and {PORT_MAX}: the bus port is {BUS_OFFSET} higher");
+        let label = format!("expected 1 to {PORT_MAX}, because the bus port is {BUS_OFFSET} higher");
         self.reader.complain(Diagnostic::new(format!("`{key}` is out of range"), place, label));
     }
 
@@ -280,7 +280,7 @@ impl Builder<'_, '_> {
         if config.mode == Mode::Standalone {
             self.has_no_identity(node);
         }
-        let ip = self.reader.unit("an address of one node", node.ip.as_ref(), HOME, units::address);
+        let ip = self.reader.unit("an IP address", node.ip.as_ref(), HOME, units::address);
         let address = SocketAddr::new(ip, port);
         if node.member.as_ref().is_some_and(|member| member.value) {
             return self.change_member(node, address, config);
@@ -299,24 +299,24 @@ impl Builder<'_, '_> {
         }
     }
 
-    /// A node of `[cluster]` is not quite like the others.
+    /// Applies a `[[node]]` with `member = true` to the matching `[cluster]` node.
     fn change_member(&mut self, node: &NodeTable, address: SocketAddr, config: Config) {
         let Some(member) = self.roster.at(address) else {
             let message = format!("`[cluster]` has no node {address}");
-            let label = "`member = true` changes one that it has";
+            let label = "`member = true` requires a node that `[cluster]` defines";
             self.reader.complain(Diagnostic::new(message, node.port.span.clone(), label));
             return;
         };
         if let Some(real) = node.real.as_ref().filter(|real| real.value) {
-            let message = "a node of `[cluster]` is no real server";
-            let label = "a real one is a `[[node]]` beside them";
+            let message = "a `[cluster]` node cannot be a real server";
+            let label = "not allowed with `member = true`";
             self.reader.complain(Diagnostic::new(message, real.span.clone(), label));
         }
         let id = node.id.as_ref().map(|id| ("id", &id.span));
         let nodes_conf = node.nodes_conf.as_ref().map(|conf| ("nodes-conf", &conf.span));
         for (key, span) in id.into_iter().chain(nodes_conf) {
-            let message = format!("`{key}` of a node of `[cluster]` cannot be set");
-            let label = "it has one already";
+            let message = format!("cannot set `{key}` for a `[cluster]` node");
+            let label = "not allowed with `member = true`";
             self.reader.complain(Diagnostic::new(message, span.clone(), label));
         }
         let (pids, offset) = (self.pids(node), self.clock_offset(node.clock_offset.as_ref()));
@@ -326,42 +326,42 @@ impl Builder<'_, '_> {
         *plan = NodePlan { config, pids, clock_offset: offset, ..plan.clone() };
     }
 
-    /// Complains about what only a node of a cluster has.
+    /// Reports cluster-only keys on a standalone server.
     fn has_no_identity(&mut self, node: &NodeTable) {
         let id = node.id.as_ref().map(|id| &id.span);
         let nodes_conf = node.nodes_conf.as_ref().map(|conf| &conf.span);
         let defects = node.defects.as_ref().map(|defects| &defects.span);
-        for (what, span) in [("id", id), ("nodes.conf", nodes_conf), ("cluster rules", defects)] {
+        for (what, span) in [("a node ID", id), ("a nodes.conf", nodes_conf), ("cluster defects", defects)] {
             if let Some(span) = span {
-                let message = format!("a plain server has no {what}");
-                let label = "this one has `cluster-enabled = false`";
+                let message = format!("a standalone server cannot have {what}");
+                let label = "this node has `cluster-enabled = false`";
                 self.reader.complain(Diagnostic::new(message, span.clone(), label));
             }
         }
     }
 
-    /// The node's clock has to show a date that a scenario could start at.
+    /// Parses a clock offset, and checks that the resulting date is in the supported range.
     fn clock_offset(&mut self, text: Option<&Located<String>>) -> i64 {
         let offset = self.reader.unit("a duration", text, 0, units::signed_duration);
         let shown = self.header.start.0.checked_add_signed(offset);
         if let Some(text) = text.filter(|_| !shown.map(Wall).is_some_and(units::can_be_lived_in)) {
             let span = self.reader.inside_quotes(&text.span);
-            let message = "the clock is out of range";
-            let label = "what it shows is not between the years 1970 and 2099";
+            let message = "`clock-offset` is out of range";
+            let label = "the clock must stay between the years 1970 and 2099";
             self.reader.complain(Diagnostic::new(message, span, label));
         }
         offset
     }
 
-    /// Adds a node; false if its address is taken.
+    /// Adds a node. Returns false if its address is already in use.
     fn add(&mut self, address: SocketAddr, config: Config, place: Bytes) -> bool {
         let added = match self.roster.add(address) {
             Ok(added) => added,
             Err(taken) => {
                 let message = format!("two nodes have the address {address}");
                 let first = self.places[taken.index()].clone();
-                let mistake = Diagnostic::new(message, place, "again here");
-                self.reader.complain(mistake.see(first, "first here"));
+                let mistake = Diagnostic::new(message, place, "used again here");
+                self.reader.complain(mistake.see(first, "first used here"));
                 return false;
             }
         };
@@ -380,7 +380,7 @@ impl Builder<'_, '_> {
         true
     }
 
-    /// Complains if a node's bus port is another's port for clients: one of them could not listen.
+    /// Reports a conflict between one node's bus port and another node's client port.
     fn bus_port_is_free(&mut self, node: NodeNo, place: &Bytes) {
         let address = self.roster.address(node);
         let at = |port: Option<u16>| self.roster.at(SocketAddr::new(address.ip(), port?));
@@ -390,19 +390,19 @@ impl Builder<'_, '_> {
         let below = below.filter(|&below| self.roster.is_member(below));
         let Some(other) = above.or(below) else { return };
         let port = address.port().max(self.roster.address(other).port());
-        let message = format!("port {port} is taken twice");
+        let message = format!("port {port} is used twice");
         let label = format!("the bus port of {} is {port}", port - BUS_OFFSET);
         let first = self.places[other.index()].clone();
         let mistake = Diagnostic::new(message, place.clone(), label);
         self.reader.complain(mistake.see(first, "the other node"));
     }
 
-    /// A node's configuration: the shared directives, then its own over them.
+    /// Builds a node's configuration from the shared directives and its own, which take precedence.
     fn configure(&mut self, port: u16, own: &Directives, version: Version) -> Config {
         let mut config = Config { port, defects: self.defects, ..Config::of(version) };
         let mut lines = vec![("port".to_owned(), port.to_string())];
         for directive in &self.shared.0 {
-            // What is wrong with these was said already.
+            // Errors in the shared directives have already been reported.
             let value = for_port(&directive.value.value, port);
             if config.set(&directive.name.value, &value).is_ok() {
                 lines.push((directive.name.value.clone(), value));
@@ -419,7 +419,7 @@ impl Builder<'_, '_> {
         }
         let is_said = lines.iter().any(|(name, _)| name.eq_ignore_ascii_case("cluster-enabled"));
         if config.mode == Mode::Cluster && !is_said {
-            // Redis's own default is `no`: no process would be a cluster node if its file did not say so.
+            // Redis defaults to `no`, so a cluster node's redis.conf must contain this line.
             lines.insert(1, ("cluster-enabled".to_owned(), "yes".to_owned()));
         }
         config.lines = lines.iter().flat_map(|(name, value)| rewrite::lines(name, value)).collect();
@@ -429,9 +429,9 @@ impl Builder<'_, '_> {
     fn set(&mut self, config: &mut Config, directive: &Directive, port: u16) -> Option<String> {
         let Directive { name, value } = directive;
         if directive.is("port") {
-            let message = "the port of a node is not a directive here";
-            let mistake = Diagnostic::new(message, name.span.clone(), "set in the wrong place");
-            self.reader.complain(mistake.hint("say `port = …` in its `[[node]]`"));
+            let message = "`port` cannot be set as a directive";
+            let mistake = Diagnostic::new(message, name.span.clone(), "not allowed here");
+            self.reader.complain(mistake.hint("set `port = …` in the `[[node]]` table"));
             return None;
         }
         let text = for_port(&value.value, port);
@@ -449,16 +449,16 @@ impl Builder<'_, '_> {
         let Ok(id) = text.value.parse::<NodeId>() else {
             let digit = |c: &char| matches!(c, '0'..='9' | 'a'..='f');
             let label = match text.value.chars().find(|c| !digit(c)) {
-                Some(other) => format!("`{}` cannot be in it", other.escape_debug()),
-                None => format!("{} digits", text.value.len()),
+                Some(other) => format!("unexpected character `{}`", other.escape_debug()),
+                None => format!("found {} digits", text.value.len()),
             };
-            let mistake = Diagnostic::new("this is not a node id", span, label);
-            self.reader.complain(mistake.hint("a node id is 40 lowercase hexadecimal digits"));
+            let mistake = Diagnostic::new("invalid node ID", span, label);
+            self.reader.complain(mistake.hint("a node ID is 40 lowercase hexadecimal digits"));
             return None;
         };
         if let Some(first) = self.ids.insert(id, span.clone()) {
-            let mistake = Diagnostic::new("two nodes have the same id", span, "again here");
-            self.reader.complain(mistake.see(first, "first here"));
+            let mistake = Diagnostic::new("duplicate node ID", span, "used again here");
+            self.reader.complain(mistake.see(first, "first used here"));
         }
         Some(id)
     }
@@ -467,16 +467,16 @@ impl Builder<'_, '_> {
         let mut pids: Vec<&Located<u32>> = node.pid.iter().collect();
         if let Some(list) = &node.pids {
             if let Some(pid) = &node.pid {
-                let message = "`pid` and `pids` set the same thing";
+                let message = "`pid` and `pids` cannot be used together";
                 let mistake = Diagnostic::new(message, list.span.clone(), "use only one of them");
-                self.reader.complain(mistake.see(pid.span.clone(), "the other"));
+                self.reader.complain(mistake.see(pid.span.clone(), "`pid` is set here"));
             }
             pids.extend(&list.value);
         }
         for pid in &pids {
             if !(1..=PID_MAX).contains(&pid.value) {
-                let label = format!("not between 1 and {PID_MAX}");
-                let message = "a process id is out of range";
+                let label = format!("expected 1 to {PID_MAX}");
+                let message = "process ID out of range";
                 self.reader.complain(Diagnostic::new(message, pid.span.clone(), label));
             }
         }
@@ -490,9 +490,9 @@ impl Builder<'_, '_> {
                 "{id} :0@0 myself,master - 0 0 0 connected\nvars currentEpoch 0 lastVoteEpoch 0\n"
             )),
             (NodesConf::Exists(true), None) => {
-                let message = "the nodes.conf of an existing node holds its id";
-                let mistake = Diagnostic::new(message, conf.span.clone(), "which one?");
-                self.reader.complain(mistake.hint("give the node an `id`"));
+                let message = "`nodes-conf = true` requires an `id`";
+                let mistake = Diagnostic::new(message, conf.span.clone(), "the file must contain the node's ID");
+                self.reader.complain(mistake.hint("add an `id` to this node"));
                 None
             }
             (NodesConf::Text(text), id) => {
@@ -502,21 +502,21 @@ impl Builder<'_, '_> {
         }
     }
 
-    /// The id in the file is the one that counts; another one next to it is a mistake.
+    /// Checks that `id` matches the `myself` entry of the node's nodes.conf.
     fn check_myself(&mut self, text: &str, id: Option<NodeId>, span: &Bytes) {
         let myself = text.lines().find(|line| line.contains("myself"));
         let own = myself.and_then(|line| line.split(' ').next()?.parse::<NodeId>().ok());
         if let (Some(id), Some(own)) = (id, own)
             && id != own
         {
-            let message = "the node's `id` is not that of its nodes.conf";
-            let label = format!("in this text it is {own}");
+            let message = "`id` does not match the node's nodes.conf";
+            let label = format!("the `myself` entry has ID {own}");
             self.reader.complain(Diagnostic::new(message, span.clone(), label));
         }
     }
 }
 
-/// Why there cannot be a cluster of so many nodes, if there cannot.
+/// Returns an error if the cluster needs more slots, ports or nodes than are available.
 fn too_many(
     masters: u32,
     count: u64,
@@ -527,25 +527,24 @@ fn too_many(
     let room = u64::from(PORT_MAX) + 1 - u64::from(first);
     let (message, label) = if formed && masters > u32::from(SLOTS) {
         let message = format!("{masters} masters cannot share {SLOTS} slots");
-        (message, "each of them needs a slot".to_owned())
+        (message, "each master needs at least one slot".to_owned())
     } else if count > room {
-        let message = format!("there are not enough ports for {count} nodes");
-        (message, format!("ports {first} to {PORT_MAX} are enough for {room}"))
+        let message = format!("not enough ports for {count} nodes");
+        (message, format!("ports {first} to {PORT_MAX} only fit {room}"))
     } else if count > NODES_MAX {
-        (format!("{count} nodes are too many"), format!("{NODES_MAX} at most, replicas included"))
+        (format!("too many nodes: {count}"), format!("the maximum is {NODES_MAX}, including replicas"))
     } else {
         return None;
     };
     Some(Diagnostic::new(message, span.clone(), label))
 }
 
-/// Whether a zone or a host can be called so.
 fn is_group_name(name: &str) -> bool {
     let is_word = |c: char| c.is_alphanumeric() || matches!(c, '-' | '_' | '.');
     !name.is_empty() && name.chars().all(is_word)
 }
 
-/// `{port}` in a directive stands for the node's port.
+/// Replaces `{port}` in a directive's value with the node's port.
 fn for_port(value: &str, port: u16) -> String {
     value.replace("{port}", &port.to_string())
 }

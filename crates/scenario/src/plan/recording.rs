@@ -1,4 +1,4 @@
-//! What real clients and servers did in a session, as a scenario keeps it: a line for each connection, command and end.
+//! The text format of recorded `sim serve` sessions, with one line per connect, command or close.
 //!
 //! ```text
 //! +5.003210s 1 connects to 127.0.0.1:7000 from 50312
@@ -10,7 +10,8 @@
 //! +7.000140s link 1 closes
 //! ```
 //!
-//! A `link` is a connection of a real server. What it says there are packets of the cluster bus, or replies.
+//! A `link` is a connection to or from a real server. Its payload is cluster bus packets or
+//! replies.
 
 mod bytes;
 
@@ -26,7 +27,7 @@ use sim_engine::stage::external::{ClientAct, ExternalAct, RecordedAct};
 use sim_engine::world::remote::RemoteAct;
 use sim_store::time::Time;
 
-/// A recording, each line of which has to be right.
+/// Parses a recording, stopping at the first invalid line.
 pub(super) fn read(
     text: Option<&Located<String>>,
     reader: &mut ValueReader<'_>,
@@ -40,9 +41,9 @@ pub(super) fn read(
             match act(line.trim()).filter(|act| act.at >= last) {
                 Some(act) => acts.push(act),
                 None => {
-                    let label = "expected a later time, a client and what it does";
-                    let message = "this line of the recording is not understood";
-                    let hint = "for example `+5.003412s 1: SET key value`";
+                    let label = "expected a time (in order), a client number and an action";
+                    let message = "invalid line in the recording";
+                    let hint = "a valid line looks like `+5.003412s 1: SET key value`";
                     let mistake = Diagnostic::new(message, place(text, &(begin..end)), label);
                     reader.complain(mistake.hint(hint));
                     return acts;
@@ -63,7 +64,7 @@ fn act(line: &str) -> Option<RecordedAct> {
     Some(RecordedAct { at, act })
 }
 
-/// The time in front of a line, and the rest.
+/// Splits a line into its timestamp and the remainder.
 fn timed(line: &str) -> Option<(Time, &str)> {
     let (at, rest) = line.strip_prefix('+')?.split_once("s ")?;
     let (seconds, micros) = at.split_once('.')?;
@@ -99,7 +100,7 @@ fn act_of_client(rest: &str) -> Option<ExternalAct> {
         Some(command) => ClientAct::Send(Arc::new(split_args(command.as_bytes())?)),
         None if what == " closes" => ClientAct::Close,
         None => {
-            // Sessions that were saved by the first releases have no port of the client.
+            // Recordings from early releases do not include the client's port.
             let ends = what.strip_prefix(" connects to ")?;
             let (to, port) = match ends.split_once(" from ") {
                 Some((to, port)) => (to, Some(port.parse().ok()?)),
@@ -111,13 +112,14 @@ fn act_of_client(rest: &str) -> Option<ExternalAct> {
     Some(ExternalAct::Client(client.parse().ok()?, act))
 }
 
-/// Writes the line of something that a client or a server does. Each command of a session passes here.
+/// Appends one line to a recording. This is a hot path, since it runs for every command in a
+/// session.
 pub fn write_line(at: Time, act: &ExternalAct, text: &mut String) {
     let mut digits = itoa::Buffer::new();
     text.push('+');
     text.push_str(digits.format(at.0 / 1_000_000));
     text.push('.');
-    // With a digit in front that is left out, zeros stay.
+    // Zero-pad the microseconds by adding a leading 1 and slicing it off.
     text.push_str(&digits.format(1_000_000 + at.0 % 1_000_000)[1..]);
     text.push_str("s ");
     match act {
@@ -167,7 +169,8 @@ fn write_act_of_client(act: &ClientAct, text: &mut String) {
     }
 }
 
-/// A word of a command as one types it into redis-cli. It has no quote that would end a literal string of TOML.
+/// Appends an argument in redis-cli syntax. Single quotes are escaped, because they would end a
+/// TOML literal string.
 fn push_word(word: &[u8], line: &mut String) {
     let is_plain =
         |byte: &u8| byte.is_ascii_alphanumeric() || b"-_.:/,+*?@%=()[]{}~".contains(byte);

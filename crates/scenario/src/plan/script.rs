@@ -1,5 +1,5 @@
-//! The steps of a plan: each line read, repetitions written out, and what is typed put to the program
-//! that it is typed into.
+//! Parses the script: expands `repeat` blocks, and attaches `> ` input lines to the preceding
+//! redis-cli step.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -18,7 +18,7 @@ use crate::words::Line;
 use sim_engine::network::NodeNo;
 use sim_store::time::Wall;
 
-/// More steps than this are a slip.
+/// The maximum number of steps after expanding `repeat` blocks. More is probably a typo.
 const STEPS_MAX: u64 = 100_000;
 
 /// The steps that could be parsed.
@@ -50,8 +50,8 @@ pub(super) fn read(
     // Invalid entries have been removed. A script without a location is generated, and gets its steps later.
     if script.value.steps.is_empty() && !script.span.is_empty() && reader.mistakes.is_empty() {
         let mistake =
-            Diagnostic::new("the script has no steps", script.span.clone(), "nothing to do");
-        reader.complain(mistake.hint("for example steps = [\"start all\", \"wait 5s\"]"));
+            Diagnostic::new("the script has no steps", script.span.clone(), "expected at least one step");
+        reader.complain(mistake.hint("add steps, such as `steps = [\"start all\", \"wait 5s\"]`"));
     }
     Script { steps, gaps }
 }
@@ -59,9 +59,9 @@ pub(super) fn read(
 struct StepReader<'a, 's> {
     source: &'a Source,
     context: Context<'a>,
-    /// The names that steps have given so far, each with an example of what it was given to.
+    /// The names defined by `let` so far, each with a sample value.
     names: BTreeMap<String, Named>,
-    /// The names that any step gives.
+    /// The names defined anywhere in the script.
     all_names: BTreeSet<String>,
     /// The file offsets of invalid lines that might have changed the cluster.
     invalid: Vec<usize>,
@@ -71,7 +71,7 @@ struct StepReader<'a, 's> {
 impl StepReader<'_, '_> {
     fn read(&mut self, entries: &[Located<ScriptStep>], repeated: bool) -> Vec<PlannedStep> {
         let mut steps: Vec<PlannedStep> = Vec::new();
-        // A typed line behind a step that could not be read is no mistake of its own.
+        // Input lines that follow an invalid step are skipped, to avoid follow-on errors.
         let mut last_is_known = true;
         for entry in entries {
             let text = match &entry.value {
@@ -110,7 +110,8 @@ impl StepReader<'_, '_> {
             match parsed {
                 Ok(Entry::Step { at, after, lasts, begin, step }) => {
                     last_is_known = true;
-                    // A date has no braces, so the step begins at the same place in both.
+                    // The `at` prefix has no placeholders, so `begin` is the same offset before and
+                    // after expansion.
                     let text = line.text[begin..].trim_end().to_owned();
                     self.names.extend(defined_name(&step));
                     let step = PlannedStep::new(text, line.whole(), lasts, step);
@@ -148,8 +149,10 @@ impl StepReader<'_, '_> {
         }
     }
 
-    /// A line as it would have been typed. What stands behind a prompt of redis-cli is typed into the one of
-    /// the step before, if that can be there, else into another one that is started for it.
+    /// Strips shell and redis-cli prompts from a pasted line.
+    ///
+    /// Text after a redis-cli prompt becomes input for the previous step's session if that could be
+    /// connected to the same port. Otherwise a new redis-cli step is inserted.
     fn as_typed(&self, line: Line, steps: &mut Vec<PlannedStep>) -> Result<Line, Diagnostic> {
         let line = step::as_typed(line)?;
         let Some(prompted) = step::redis_prompt(&line.text) else { return Ok(line) };
@@ -175,21 +178,21 @@ impl StepReader<'_, '_> {
         Ok(typed)
     }
 
-    /// Writes a repetition out.
+    /// Expands a `repeat` block.
     fn repeat(&mut self, table: &RepeatTable, span: &Bytes, before: usize) -> Vec<PlannedStep> {
         let block = self.read(&table.steps, true);
         let rounds = table.repeat.value;
         let total = (block.len() as u64).saturating_mul(rounds).saturating_add(before as u64);
         if rounds == 0 || table.steps.is_empty() {
             let mistake =
-                Diagnostic::new("nothing is repeated here", span.clone(), "no step is done");
+                Diagnostic::new("empty `repeat` block", span.clone(), "expected at least one step and one repetition");
             self.invalid.push(span.start);
-            self.reader.complain(mistake.hint("for example { repeat = 3, steps = [\"wait 1s\"] }"));
+            self.reader.complain(mistake.hint("a valid block looks like `{ repeat = 3, steps = [\"wait 1s\"] }`"));
             return Vec::new();
         }
         if total > STEPS_MAX {
             let label = format!("{}, {rounds} times", several(block.len(), "step"));
-            let message = format!("these are more than {STEPS_MAX} steps");
+            let message = format!("the script has more than {STEPS_MAX} steps");
             self.reader.complain(Diagnostic::new(message, table.repeat.span.clone(), label));
             return block;
         }
@@ -201,7 +204,7 @@ impl StepReader<'_, '_> {
         (1..=rounds).flat_map(in_round).collect()
     }
 
-    /// Braces that stand for nothing and should.
+    /// Returns an error if the line contains an unknown placeholder.
     fn braces(&self, line: &Line, repeated: bool) -> Option<Diagnostic> {
         let (names, all_names) = (&self.names, &self.all_names);
         let braces = Braces { roster: self.context.roster, names, all_names, repeated };
@@ -211,7 +214,8 @@ impl StepReader<'_, '_> {
         }
     }
 
-    /// Something that braces could stand for, so that the step can be read before it is known.
+    /// Returns a sample value for a placeholder, so that the step can be validated before the real
+    /// value is known.
     fn example(&self, braces: &str, repeated: bool) -> Option<String> {
         let named = |name: &str| self.names.get(name).copied();
         let roster = self.context.roster;
@@ -239,7 +243,8 @@ pub fn defined_name(step: &Step) -> Option<(String, Named)> {
     Some((name.clone(), example))
 }
 
-/// Where a script moves nodes to. What is wrong with a step is told when that is read.
+/// Returns the addresses that the script moves nodes to. Invalid steps are ignored here and
+/// reported later.
 fn moved_to(
     entries: &[Located<ScriptStep>],
     source: &Source,
@@ -259,7 +264,7 @@ fn moved_to(
     addresses.collect()
 }
 
-/// All lines of a script, those that are repeated once.
+/// Returns all lines of a script, including those in `repeat` blocks, without expanding the blocks.
 fn lines(entries: &[Located<ScriptStep>]) -> Vec<&str> {
     let lines = entries.iter().flat_map(|entry| match &entry.value {
         ScriptStep::Line(text) => vec![text.as_str()],
@@ -268,12 +273,12 @@ fn lines(entries: &[Located<ScriptStep>]) -> Vec<&str> {
     lines.collect()
 }
 
-/// What is typed in a line that begins with `> `.
+/// Returns the input in a line that starts with `> `.
 fn typed(text: &str) -> String {
     text.strip_prefix("> ").unwrap_or_default().to_owned()
 }
 
-/// Puts a typed line to the program that reads it; gives it back if there is none.
+/// Attaches an input line to a redis-cli step. Returns the line as an error for any other step.
 fn type_into(
     step: Option<&mut PlannedStep>,
     typed: TypedLine,
@@ -295,10 +300,10 @@ fn type_into(
 
 fn not_read(typed: TypedLine, step: Option<&PlannedStep>) -> Diagnostic {
     let message = "no redis-cli is waiting for this input";
-    let mistake = Diagnostic::new(message, typed.span, "typed into nothing")
-        .hint("lines that begin with `> ` are typed into the redis-cli of the step before");
+    let mistake = Diagnostic::new(message, typed.span, "unexpected input line")
+        .hint("a line that starts with `> ` must follow a redis-cli step");
     match step {
-        Some(step) => mistake.see(step.span.clone(), "this step does not read lines"),
+        Some(step) => mistake.see(step.span.clone(), "this step does not read input"),
         None => mistake,
     }
 }

@@ -8,7 +8,8 @@ use crate::plan::ValueReader;
 /// A scenario's settings for `sim test`.
 #[derive(Debug, Clone, Default)]
 pub struct TestSettings {
-    /// The phrases that select the commands and steps of the snapshot. If empty, the snapshot is the whole transcript.
+    /// The phrases that select which commands and steps go into the snapshot. If empty, the
+    /// snapshot is the whole transcript.
     pub only: Vec<Located<String>>,
     /// The exit code that the run must have.
     pub exit_code: u8,

@@ -1,4 +1,4 @@
-//! How a formed cluster begins: `start` and `spread` in `[cluster]`.
+//! Validates `start` and `spread` in `[cluster]`, which control how a formed cluster starts.
 
 use crate::diagnostic::Diagnostic;
 use crate::file::ClusterTable;
@@ -8,13 +8,12 @@ use crate::units::{self, human};
 use sim_engine::world::Start;
 use sim_store::time::Span;
 
-/// So that the nodes' crons do not all run at once.
+/// The default `spread`, which keeps the nodes' cron timers from firing in lockstep.
 const SPREAD: Span = Span::secs(1);
 
 const NAMED: [(&str, Start); 2] = [("settled", Start::Settled), ("cold", Start::Cold)];
 
-/// How a cluster begins, and within which span its nodes are started if they are. A file that says how they are
-/// started wants them to be started.
+/// Returns the start mode and the spread. Setting `spread` without `start` implies a cold start.
 pub(super) fn of(
     table: &ClusterTable,
     formed: bool,
@@ -31,10 +30,10 @@ pub(super) fn of(
         (None, None) => Start::Settled,
     };
     if let (Some(given), Some(spread), Start::Settled) = (&table.start, &table.spread, start) {
-        let label = "the nodes of a settled cluster have been up for some time";
+        let label = "the nodes of a settled cluster are already running";
         let mistake = Diagnostic::new("`spread` has no effect", spread.span.clone(), label);
-        let hint = "say `start = \"cold\"`, or remove this line";
-        reader.complain(mistake.see(given.span.clone(), "how the cluster begins").hint(hint));
+        let hint = "set `start = \"cold\"`, or remove `spread`";
+        reader.complain(mistake.see(given.span.clone(), "the start mode is set here").hint(hint));
     }
     (start, spread(table.spread.as_ref(), header, reader))
 }
@@ -42,7 +41,7 @@ pub(super) fn of(
 fn has_no_effect(key: &str, given: Option<&Located<String>>, reader: &mut ValueReader<'_>) {
     if let Some(given) = given {
         let message = format!("`{key}` has no effect");
-        let label = "only nodes of a formed cluster start by themselves";
+        let label = "only applies to a formed cluster";
         let mistake = Diagnostic::new(message, given.span.clone(), label);
         reader.complain(mistake.hint("set `formed = true`, or remove this line"));
     }
@@ -53,7 +52,7 @@ fn named(given: &Located<String>, reader: &mut ValueReader<'_>) -> Start {
         return *start;
     }
     let span = reader.inside_quotes(&given.span);
-    let message = format!("a cluster cannot begin `{}`", given.value);
+    let message = format!("invalid start mode `{}`", given.value);
     let names = NAMED.map(|(name, _)| format!("`{name}`")).join(" or ");
     reader.complain(Diagnostic::new(message, span, format!("expected {names}")));
     Start::Settled
@@ -62,7 +61,7 @@ fn named(given: &Located<String>, reader: &mut ValueReader<'_>) -> Start {
 fn spread(given: Option<&Located<String>>, header: &Header, reader: &mut ValueReader<'_>) -> Span {
     let spread = reader.unit("a duration", given, SPREAD, units::duration);
     if let Some(text) = given.filter(|_| spread > header.limit) {
-        let label = format!("the limit of the run is {}", human(header.limit));
+        let label = format!("the time limit is {}", human(header.limit));
         let span = reader.inside_quotes(&text.span);
         let mistake = Diagnostic::new("some nodes would start after the time limit", span, label);
         reader.complain(mistake.hint("shorten `spread` or raise `limit`"));

@@ -1,7 +1,7 @@
 //! Handles a `[cluster]` without `formed`, whose nodes are stopped until the script starts them.
 //!
-//! Newcomers expect a running cluster. If the script uses the nodes before it starts any, the file is invalid as
-//! written, so it can be given that meaning without changing any valid scenario.
+//! New users expect a running cluster. A script that uses the nodes before starting any would be
+//! invalid, so `formed = true` can be inferred without changing the meaning of a valid scenario.
 
 use crate::diagnostic::{Diagnostic, Topic};
 use crate::file::ScenarioFile;
@@ -11,9 +11,8 @@ use crate::source::Source;
 use crate::step::{Command, ProcessAction, Step};
 use sim_engine::network::NodeNo;
 
-const ASSUMED: &str = "the script uses the nodes of `[cluster]` without starting them, so the cluster starts \
-    formed; `formed = true` makes that explicit";
-const NEVER_FORMED: &str = "the nodes of `[cluster]` begin stopped and empty, and the script never joins them; \
+const ASSUMED: &str = "assuming `formed = true`, because the script uses the nodes of `[cluster]` without starting them";
+const NEVER_FORMED: &str = "the nodes of `[cluster]` are initially stopped and empty, and the script never joins them; \
     set `formed = true` for a running cluster, or `formed = false` to silence this note";
 
 /// Writes an inferred `formed = true` into the tables, for callers that go on to change the script.
@@ -23,7 +22,7 @@ pub(crate) fn make_explicit(file: &mut ScenarioFile, source: Source) {
     }
 }
 
-/// Assembles a plan, and sets `formed = true` in the file if only that makes sense of the script.
+/// Assembles a plan, and sets `formed = true` in the file if the script only makes sense that way.
 pub(super) fn infer(
     file: &mut ScenarioFile,
     source: Source,
@@ -63,8 +62,8 @@ fn cluster_size(file: &ScenarioFile) -> Option<u64> {
     (cluster.formed.is_none() && cluster.nodes.is_none() && size > 0).then_some(size)
 }
 
-/// The nodes of `[cluster]` are the first `size` nodes of the roster. `restart` does not count: it starts a stopped
-/// node too, but its author expects a running one.
+/// Returns true if the step starts one of the `[cluster]` nodes, which are the first `size` in the
+/// roster. `restart` is excluded, because it implies that the node is expected to be running.
 fn starts_any(step: &PlannedStep, size: u64) -> bool {
     let is_member = |node: &NodeNo| u64::from(node.0) < size;
     match &step.step {

@@ -1,7 +1,8 @@
-//! What can be told of a script before it runs: steps that are too late, conditions that can never come true, answers
-//! that are not asked for.
+//! Static checks on a script: steps past the time limit, conditions that can never hold, and input
+//! that redis-cli never reads.
 //!
-//! Everything here is certain. What depends on how the run goes is left to the run.
+//! Only definite errors are reported. Anything that depends on the course of the run is checked at
+//! run time.
 
 mod faults;
 mod prompts;
@@ -24,10 +25,11 @@ use sim_engine::admin::split_args;
 use sim_engine::network::NodeNo;
 use sim_store::time::{Span, Time, Wall};
 
-/// Returns the errors in the sequence of the steps that could be parsed.
+/// Checks the sequence of steps, and returns the errors.
 ///
-/// `gaps` are the indices of the steps that follow an invalid line with unknown effects. From the first of them on,
-/// checks that could be wrong because of those effects are skipped. `knows_workloads` is false if some may be missing.
+/// `gaps` are the indices of the steps that follow an invalid line. After the first gap, checks
+/// that depend on earlier steps are skipped. `knows_workloads` is false if a workload definition
+/// was invalid.
 pub(super) fn check(
     plan: &Plan,
     gaps: &[usize],
@@ -81,13 +83,13 @@ pub(super) fn check(
     }
     let ScriptCheck { mut mistakes, places, .. } = check;
     mistakes.extend(places.into_mistakes());
-    // What is wrong in one round of a repetition is wrong in the others, too.
+    // An error inside a `repeat` block recurs in every iteration, so report it only once.
     let mut said = BTreeSet::new();
     mistakes.retain(|mistake| said.insert((mistake.span.start, mistake.message.clone())));
     mistakes
 }
 
-/// Returns true if the check of a step needs more of the earlier steps than the status of processes.
+/// Returns true if checking the step requires more history than the status of each process.
 fn depends_on_history(step: &Step) -> bool {
     step.is_about_workload()
         || matches!(
@@ -98,7 +100,8 @@ fn depends_on_history(step: &Step) -> bool {
 
 const RAISE_LIMIT: &str = "raise `limit` at the top of the file";
 
-/// When a step ends at the latest if it begins at this time, as far as it says so itself.
+/// Returns the latest time at which a step that starts at `begin` can end, based on its explicit
+/// durations.
 fn latest_end(step: &Step, begin: Time) -> Time {
     match step {
         Step::Wait(range) => begin + range.high,
@@ -111,17 +114,17 @@ fn latest_end(step: &Step, begin: Time) -> Time {
     }
 }
 
-/// What is certain of a process at some step.
+/// The statically known status of a process at a given step.
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum KnownStatus {
     NeverStarted,
-    /// It runs since this step, or since the beginning.
+    /// Running since the step at this span, or since the start of the run if `None`.
     Runs(Option<Bytes>),
-    /// It is stopped by SIGSTOP since this step.
+    /// Paused with SIGSTOP by the step at this span.
     Paused(Bytes),
-    /// It was ended by this step.
+    /// Terminated by the step at this span.
     Ended(Bytes),
-    /// A command may have ended it.
+    /// The status depends on the course of the run.
     Unclear,
 }
 
@@ -131,17 +134,17 @@ struct ScriptCheck<'a> {
     strict: bool,
     start: Wall,
     limit: Span,
-    /// The earliest time at which the step can begin.
+    /// The earliest time at which the current step can start.
     earliest: Time,
     status: Vec<KnownStatus>,
-    /// How many nodes make up a cluster from the beginning: the first ones.
+    /// The number of nodes in the initially formed cluster. They come first in the roster.
     formed: usize,
-    /// Nothing was done to the nodes but starting them: what they know and hold is certain.
+    /// True while no step has done more than start nodes, so their state is known exactly.
     is_untouched: bool,
     places: KnownAddresses,
     workloads: workloads::Workloads<'a>,
     somebody_listens: bool,
-    /// The redis-cli that works in the background, or was not waited for.
+    /// The background redis-cli step that has not been waited for yet.
     background: Option<Bytes>,
     broken: FaultsInForce,
     mistakes: Vec<Diagnostic>,
@@ -157,7 +160,7 @@ impl ScriptCheck<'_> {
         self.mistakes.push(Diagnostic::new(message, step.span.clone(), label));
     }
 
-    /// Drops what an invalid line may have changed.
+    /// Discards all state that an invalid line might have changed.
     fn forget(&mut self) {
         self.status.fill(KnownStatus::Unclear);
         self.is_untouched = false;
@@ -172,9 +175,9 @@ impl ScriptCheck<'_> {
             if at < self.earliest && was_in_time {
                 let late = human(Span(self.earliest.0));
                 self.complain(
-                    "the time of this step has passed",
+                    "this step is scheduled in the past",
                     step,
-                    format!("it cannot begin before +{late}"),
+                    format!("the script cannot reach it before +{late}"),
                 );
             }
             self.earliest = self.earliest.max(at);
@@ -185,8 +188,8 @@ impl ScriptCheck<'_> {
         }
         if let Step::Pattern(Pattern::Random(partitions)) = &step.step {
             if partitions.until <= self.earliest && was_in_time {
-                let label = format!("it is +{} by then", human(Span(self.earliest.0)));
-                self.complain("these partitions end before they begin", step, label);
+                let label = format!("the script cannot reach this step before +{}", human(Span(self.earliest.0)));
+                self.complain("the random partitions end before they start", step, label);
             }
             if step.after.is_none() {
                 self.earliest = self.earliest.max(partitions.until);
@@ -194,7 +197,7 @@ impl ScriptCheck<'_> {
         }
         if was_in_time && self.earliest > end {
             let label = format!(
-                "not before +{}, but the limit is {}",
+                "starts at +{} or later, but the limit is {}",
                 human(Span(self.earliest.0)),
                 human(self.limit)
             );
@@ -211,8 +214,8 @@ impl ScriptCheck<'_> {
 
     fn may_last_too_long(&mut self, step: &PlannedStep, latest: Time) {
         let (latest, limit) = (human(Span(latest.0)), human(self.limit));
-        let label = format!("up to +{latest}, but the limit is {limit}");
-        let message = "this step could last until after the time limit";
+        let label = format!("may run until +{latest}, but the limit is {limit}");
+        let message = "this step could run past the time limit";
         let mistake = Diagnostic::new(message, step.span.clone(), label);
         self.mistakes.push(mistake.hint(RAISE_LIMIT));
     }
@@ -221,7 +224,7 @@ impl ScriptCheck<'_> {
         if let Some(after) = step.after {
             return self.later(after, step);
         }
-        // Whether it does anything is seen when it is done.
+        // In a non-strict script, a fault may be skipped at run time, so its effect is unknown.
         let is_fault =
             matches!(step.step, Step::Process(..) | Step::RestartAt(..) | Step::Disturb(_));
         let may_fail = !self.strict && is_fault;
@@ -233,11 +236,11 @@ impl ScriptCheck<'_> {
         }
     }
 
-    /// A step that is done at some time while the script goes on.
+    /// Checks a step that is delayed with `after` while the script continues.
     fn later(&mut self, after: Span, step: &PlannedStep) {
         if self.earliest + after > Time::ZERO + self.limit {
             let (at, limit) = (human(Span((self.earliest + after).0)), human(self.limit));
-            let label = format!("not before +{at}, but the limit is {limit}");
+            let label = format!("starts at +{at} or later, but the limit is {limit}");
             self.complain("this step would run after the time limit", step, label);
         } else if latest_end(&step.step, Time::ZERO) > Time::ZERO + self.limit {
             self.may_last_too_long(step, latest_end(&step.step, self.earliest + after));
@@ -250,7 +253,8 @@ impl ScriptCheck<'_> {
         }
     }
 
-    /// What a step does or undoes at some time, nothing is certain of any more.
+    /// Marks the state that a step affects as unknown, because the step applies or is undone at an
+    /// unknown point.
     fn unclear(&mut self, step: &PlannedStep) {
         match &step.step {
             Step::Process(_, nodes) if !step.has_names => {
@@ -267,7 +271,7 @@ impl ScriptCheck<'_> {
 
     fn now(&mut self, step: &PlannedStep) {
         match &step.step {
-            // The nodes of these are not known yet.
+            // The target nodes are placeholders, which are only resolved at run time.
             Step::Process(..) | Step::RestartAt(..) | Step::Command(Command::Server(_))
                 if step.has_names =>
             {
@@ -303,9 +307,9 @@ impl ScriptCheck<'_> {
             Step::ExpectHeard(_) | Step::WaitHeard(..) => {
                 if !self.somebody_listens {
                     self.complain(
-                        "no client is listening",
+                        "no client is subscribed",
                         step,
-                        "there is no `listen` step before this one",
+                        "expected a `listen` step before this one",
                     );
                 }
             }
@@ -315,10 +319,10 @@ impl ScriptCheck<'_> {
             Step::Pattern(Pattern::Random(_)) => {
                 if self.roster.len() < 2 {
                     let label = "there is only one node";
-                    self.complain("these partitions change nothing", step, label);
+                    self.complain("random partitions need at least two nodes", step, label);
                 }
             }
-            // Of all nodes, those that were never started have nothing to show.
+            // `log all` skips nodes that were never started, so one started node is enough.
             Step::Log(nodes) if nodes.len() == self.roster.len() => {
                 self.somebody_must_have_run(step);
             }
@@ -332,12 +336,12 @@ impl ScriptCheck<'_> {
                     let message = "no redis-cli is running in the background";
                     let label = "there is nothing to wait for";
                     let mistake = Diagnostic::new(message, step.span.clone(), label);
-                    self.mistakes.push(mistake.hint("start one: `in background: redis-cli …`"));
+                    self.mistakes.push(mistake.hint("start one with `in background: redis-cli …`"));
                 }
             }
             Step::Disturb(faults) => self.faults(faults, step),
             Step::Let(_, Nameable::Number(node, _)) => {
-                self.must_be_member(*node, "it knows of no cluster", step);
+                self.must_be_member(*node, "expected a cluster node", step);
             }
             Step::Command(_)
             | Step::Wait(_)
@@ -352,9 +356,9 @@ impl ScriptCheck<'_> {
 
     fn nothing_is_left_behind(&mut self) {
         if let Some(span) = self.background.take() {
-            let message = "nothing waits for this redis-cli";
-            let mistake = Diagnostic::new(message, span, "the script may end before it does");
-            self.mistakes.push(mistake.hint("wait for it: `wait for redis-cli`"));
+            let message = "the script never waits for this background redis-cli";
+            let mistake = Diagnostic::new(message, span, "may still be running when the script ends");
+            self.mistakes.push(mistake.hint("add a `wait for redis-cli` step"));
         }
     }
 
@@ -362,7 +366,7 @@ impl ScriptCheck<'_> {
         let here = step.span.clone();
         if let Some((problem, because)) = impossible(action, &self.status[node.index()]) {
             let (message, label) =
-                (format!("node {} {problem}", self.roster.name(node)), "this cannot be done");
+                (format!("node {} {problem}", self.roster.name(node)), "this step would fail");
             let mut mistake = match self.status[node.index()] {
                 KnownStatus::NeverStarted => self.never_started(node, step, label),
                 _ => Diagnostic::new(message, here.clone(), label),
@@ -372,7 +376,7 @@ impl ScriptCheck<'_> {
         }
         let is_paused = matches!(self.status[node.index()], KnownStatus::Paused(_));
         self.status[node.index()] = match action {
-            // It takes the signal when it goes on.
+            // A paused process only handles SIGTERM once it is resumed.
             ProcessAction::Stop if is_paused => KnownStatus::Unclear,
             ProcessAction::Start | ProcessAction::Restart => KnownStatus::Runs(Some(here)),
             ProcessAction::Resume => KnownStatus::Runs(Some(here)),
@@ -405,15 +409,15 @@ impl ScriptCheck<'_> {
             && let Some(other) = self.background.replace(step.span.clone())
         {
             let message = "a redis-cli is already running in the background";
-            let mistake = Diagnostic::new(message, step.span.clone(), "this is the second");
-            let mistake = mistake.see(other, "this is the first");
-            self.mistakes.push(mistake.hint("wait for the first: `wait for redis-cli`"));
+            let mistake = Diagnostic::new(message, step.span.clone(), "second one started here");
+            let mistake = mistake.see(other, "first one started here");
+            self.mistakes.push(mistake.hint("add `wait for redis-cli` before starting another"));
         }
         let typed = cli.typed.iter().map(|line| &line.text);
         self.mind(cli.words.iter().chain(typed));
     }
 
-    /// Commands may end processes.
+    /// Marks running nodes as unknown if the command could terminate a server.
     fn mind(&mut self, mut words: impl Iterator<Item = impl AsRef<str>>) {
         let fatal = |text: &dyn AsRef<str>| {
             let text = text.as_ref().to_ascii_lowercase();
@@ -428,7 +432,7 @@ impl ScriptCheck<'_> {
         }
     }
 
-    /// Complains about a condition that is about a process which nothing has started.
+    /// Reports a condition that refers to a node that was never started or is not in cluster mode.
     fn condition(&mut self, condition: &Condition, step: &PlannedStep) {
         match condition {
             Condition::Not(inner) => self.condition(inner, step),
@@ -441,19 +445,19 @@ impl ScriptCheck<'_> {
             | Condition::SlotOwner(_, None) => self.somebody_must_have_run(step),
             Condition::All(parts) => parts.iter().for_each(|part| self.condition(part, step)),
             Condition::SlotOwner(_, Some(owner)) | Condition::RangeOwner(.., Some(owner)) => {
-                self.must_be_member(*owner, "it owns no slots", step);
+                self.must_be_member(*owner, "a standalone server cannot own slots", step);
                 self.somebody_must_have_run(step);
             }
             Condition::Running(_, false) | Condition::Output(_) => {}
             Condition::Sees(node, other, sight) => {
-                self.must_be_member(*node, "it knows of no cluster", step);
+                self.must_be_member(*node, "expected a cluster node", step);
                 if *sight != Sight::Unknown {
-                    self.must_be_member(*other, "no node of the cluster knows of it", step);
+                    self.must_be_member(*other, "a standalone server never appears in CLUSTER NODES", step);
                 }
                 self.must_have_run(*node, step);
             }
             Condition::State(node, _) | Condition::Knows(node, _) | Condition::Field(node, ..) => {
-                self.must_be_member(*node, "it knows of no cluster", step);
+                self.must_be_member(*node, "expected a cluster node", step);
                 self.must_have_run(*node, step);
             }
             Condition::Running(node, true) | Condition::Key(node, ..) => {
@@ -462,8 +466,8 @@ impl ScriptCheck<'_> {
         }
     }
 
-    /// Complains about commands for processes that nothing has started, and takes into account that
-    /// they may end processes.
+    /// Checks that the command's target nodes have been started, and tracks whether the command
+    /// could terminate them.
     fn inquiry(&mut self, inquiry: &Inquiry, step: &PlannedStep) {
         match &inquiry.asked {
             Asked::Running => self.somebody_must_have_run(step),
@@ -482,18 +486,18 @@ impl ScriptCheck<'_> {
 
     fn somebody_must_have_run(&mut self, step: &PlannedStep) {
         if self.status.iter().all(|status| *status == KnownStatus::NeverStarted) {
-            let message = "no node was started yet";
-            let mistake = Diagnostic::new(message, step.span.clone(), "no node can answer")
+            let message = "no node has been started yet";
+            let mistake = Diagnostic::new(message, step.span.clone(), "this step needs a running node")
                 .about(Topic::NeverStarted);
             self.mistakes.push(mistake.hint(
-                "start nodes first: `start all`; a `[cluster]` with `formed = true` runs from the beginning",
+                "add `start all` before this step, or set `formed = true` in `[cluster]`",
             ));
         }
     }
 
     fn must_have_run(&mut self, node: NodeNo, step: &PlannedStep) {
         if self.status[node.index()] == KnownStatus::NeverStarted {
-            self.mistakes.push(self.never_started(node, step, "it cannot answer"));
+            self.mistakes.push(self.never_started(node, step, "this step needs the node to be running"));
         }
     }
 
@@ -502,21 +506,22 @@ impl ScriptCheck<'_> {
         let message = format!("node {name} was never started");
         let hint = match self.formed {
             0 => format!(
-                "start it first: `start {name}`; a `[cluster]` with `formed = true` runs from the beginning"
+                "add `start {name}` before this step, or set `formed = true` in `[cluster]`"
             ),
-            _ => format!("start it first: `start {name}`"),
+            _ => format!("add `start {name}` before this step"),
         };
         Diagnostic::new(message, step.span.clone(), label).hint(hint).about(Topic::NeverStarted)
     }
 }
 
-/// Why something cannot be done to a process, and the step that it is because of.
+/// Returns why `action` is invalid for a process with this status, and the span of the step that
+/// caused the status.
 fn impossible(
     action: ProcessAction,
     status: &KnownStatus,
 ) -> Option<(&'static str, Option<Bytes>)> {
     match (action, status) {
-        // A machine can be started anew whatever has become of its server.
+        // Restarting and rebooting are valid in any state.
         (ProcessAction::Restart | ProcessAction::Reboot, _) | (_, KnownStatus::Unclear) => None,
         (ProcessAction::Start, KnownStatus::Runs(since)) => {
             Some(("is already running", since.clone()))

@@ -1,4 +1,4 @@
-//! Which servers nodes are: `version` and `rules` in `[cluster]` and `[[node]]`.
+//! Validates `version` and `rules` in `[cluster]` and `[[node]]`.
 
 use crate::diagnostic::Diagnostic;
 use crate::located::Located;
@@ -27,11 +27,12 @@ fn resolve(
 
 /// Reports an unknown version at a location.
 pub(crate) fn unknown(error: &UnknownVersion, span: Bytes) -> Diagnostic {
-    let label = "expected a release of Redis or Valkey";
+    let label = "expected a Redis or Valkey version";
     Diagnostic::new(error.to_string(), span, label).hint(error.hint())
 }
 
-/// The version of this name, with rules added or taken away: `+votes-are-not-spaced`, `-delays-are-short`.
+/// Resolves a version name, defaulting to `usual`, and applies rule overrides such as
+/// `+votes-are-not-spaced` or `-delays-are-short`.
 pub(super) fn read(
     usual: Version,
     name: Option<&Located<String>>,
@@ -46,30 +47,30 @@ pub(super) fn read(
         let place = reader.inside_quotes(&said.span);
         let signed = ['+', '-'].into_iter().find_map(|sign| said.value.strip_prefix(sign));
         let Some(name) = signed else {
-            let message = format!("`{}` begins with no sign", said.value);
-            let mistake = Diagnostic::new(message, place, "expected `+` or `-` and a rule");
-            reader.complain(mistake.hint("`+` adds a rule to the version, `-` takes it away"));
+            let message = format!("missing `+` or `-` before `{}`", said.value);
+            let mistake = Diagnostic::new(message, place, "expected `+RULE` or `-RULE`");
+            reader.complain(mistake.hint("`+` enables a version rule, and `-` disables it"));
             continue;
         };
         let Some(rule) = Rule::named(name) else {
-            let message = format!("there is no rule `{name}`");
-            let mistake = Diagnostic::new(message, place, "`sim versions` lists the rules");
+            let message = format!("unknown version rule `{name}`");
+            let mistake = Diagnostic::new(message, place, "not listed by `sim versions`");
             let names = Rule::ALL.iter().map(|rule| rule.name());
             reader.complain(mistake.maybe_hint(suggest::hint(name, names)));
             continue;
         };
         if let Some((_, first)) = seen.iter().find(|(other, _)| *other == rule) {
-            let message = format!("rule `{name}` is named twice");
-            let mistake = Diagnostic::new(message, said.span.clone(), "again here");
-            reader.complain(mistake.see(first.span.clone(), "first here"));
+            let message = format!("duplicate version rule `{name}`");
+            let mistake = Diagnostic::new(message, said.span.clone(), "listed again here");
+            reader.complain(mistake.see(first.span.clone(), "first listed here"));
             continue;
         }
         seen.push((rule, said));
         let adds = said.value.starts_with('+');
         if version.has(rule) == adds {
-            let message = format!("`{}` changes nothing", said.value);
+            let message = format!("`{}` has no effect", said.value);
             let label = match adds {
-                true => format!("{} has this rule", version.title()),
+                true => format!("{} already has this rule", version.title()),
                 false => format!("{} does not have this rule", version.title()),
             };
             reader.complain(Diagnostic::new(message, place, label));
@@ -78,10 +79,10 @@ pub(super) fn read(
         version = if adds { version.with(rule) } else { version.without(rule) };
     }
     if let (Some((one, other)), Some(rules)) = (version.contradiction(), rules) {
-        let message = format!("`{}` and `{}` exclude each other", one.name(), other.name());
-        let label = format!("{} would have both", version.product());
+        let message = format!("`{}` and `{}` are mutually exclusive", one.name(), other.name());
+        let label = format!("{} would have both rules", version.product());
         let mistake = Diagnostic::new(message, rules.span.clone(), label);
-        reader.complain(mistake.hint("take one of them away with `-`"));
+        reader.complain(mistake.hint("disable one of them with `-`"));
     }
     version
 }

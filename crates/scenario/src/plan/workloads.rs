@@ -1,4 +1,4 @@
-//! The workloads of a plan: `[[workload]]`.
+//! Validates the `[[workload]]` tables.
 
 use std::collections::BTreeMap;
 
@@ -14,12 +14,12 @@ use sim_engine::network::Site;
 use sim_engine::workload::{Library, Pace, Quorum, Settings, Write};
 use sim_store::time::Span;
 
-/// A client's clock counts microseconds.
+/// The maximum rate per client, since virtual time has microsecond resolution.
 const RATE_MAX: u32 = 1_000_000;
-/// More pages than this fill the memory of the machine.
+/// The maximum number of keys across all clients, which bounds memory use.
 const KEYS_MAX: u64 = 10_000_000;
 const PIPELINE_MAX: u32 = 10_000;
-/// How long a node waits for replicas if nothing is said.
+/// The default timeout of the WAIT command.
 const WAIT_LIMIT: Span = Span::millis(100);
 
 pub(super) fn read(
@@ -35,7 +35,7 @@ pub(super) fn read(
         let settings = settings(table, roster, reader);
         let started = table.started.as_ref().is_some_and(|started| started.value);
         let span = reader.inside_quotes(&table.name.span);
-        once(&mut names, &settings.name, &span, "two workloads have this name", reader);
+        once(&mut names, &settings.name, &span, "duplicate workload name", reader);
         let prefix = table.prefix.as_ref().unwrap_or(&table.name);
         let place = reader.inside_quotes(&prefix.span);
         if !workloads.iter().any(|other: &WorkloadPlan| other.settings.name == settings.name) {
@@ -55,8 +55,8 @@ fn once(
     reader: &mut ValueReader<'_>,
 ) {
     if let Some(before) = known.insert(text.to_owned(), span.clone()) {
-        let mistake = Diagnostic::new(message, span.clone(), "again here");
-        reader.complain(mistake.see(before, "first here"));
+        let mistake = Diagnostic::new(message, span.clone(), "used again here");
+        reader.complain(mistake.see(before, "first used here"));
     }
 }
 
@@ -68,12 +68,12 @@ fn settings(table: &WorkloadTable, roster: &Roster, reader: &mut ValueReader<'_>
         let span =
             table.keys.as_ref().or(table.clients.as_ref()).map_or(0..0, |at| at.span.clone());
         let label = format!("{clients} clients with {keys} keys each");
-        reader.complain(Diagnostic::new(format!("more than {KEYS_MAX} keys"), span, label));
+        reader.complain(Diagnostic::new(format!("too many keys: the maximum is {KEYS_MAX}"), span, label));
     }
     let mut settings = Settings {
         clients,
         keys,
-        pipeline: at_least_one(table.pipeline.as_ref(), default.pipeline, "commands", reader),
+        pipeline: at_least_one(table.pipeline.as_ref(), default.pipeline, "pipeline", reader),
         pace: pace(table, default.pace, reader),
         redirections: table.redirections.as_ref().map_or(default.redirections, |at| at.value),
         retries: table.retries.as_ref().map_or(default.retries, |at| at.value),
@@ -88,14 +88,14 @@ fn settings(table: &WorkloadTable, roster: &Roster, reader: &mut ValueReader<'_>
         settings.prefix.clone_from(&prefix.value);
     }
     settings.reads_per_mille =
-        reader.unit("a share, such as `10%`", table.reads.as_ref(), 0, units::per_mille);
+        reader.unit("a percentage such as `10%`", table.reads.as_ref(), 0, units::per_mille);
     if let (Some(reads), Some(checks)) = (&table.reads, &table.checks)
         && settings.checks
         && settings.reads_per_mille > 0
     {
-        let message = "a workload that checks decides by itself when it reads";
-        let mistake = Diagnostic::new(message, reads.span.clone(), "this cannot be chosen");
-        let mistake = mistake.see(checks.span.clone(), "it reads each key before it writes to it");
+        let message = "`reads` cannot be used with `checks = true`";
+        let mistake = Diagnostic::new(message, reads.span.clone(), "remove this key");
+        let mistake = mistake.see(checks.span.clone(), "this already reads each key before writing it");
         reader.complain(mistake);
     }
     let back_off = table.back_off.as_ref();
@@ -104,16 +104,16 @@ fn settings(table: &WorkloadTable, roster: &Roster, reader: &mut ValueReader<'_>
     settings.timeout = reader.unit("a duration", timeout, settings.timeout, units::duration);
     if settings.timeout == Span::ZERO {
         let span = timeout.map_or(0..0, |at| reader.inside_quotes(&at.span));
-        let message = "a timeout of zero";
+        let message = "`timeout` must not be zero";
         reader.complain(Diagnostic::new(message, span, "expected more than `0s`"));
     }
     if let Some(pipeline) = &table.pipeline
         && pipeline.value > keys.min(PIPELINE_MAX)
     {
-        let message = "more commands under way than keys";
-        let label = format!("at most {}", keys.min(PIPELINE_MAX));
+        let message = "`pipeline` is too large";
+        let label = format!("expected at most {}", keys.min(PIPELINE_MAX));
         let mistake = Diagnostic::new(message, pipeline.span.clone(), label);
-        reader.complain(mistake.hint("a key has one command under way at a time"));
+        reader.complain(mistake.hint("each key can have only one command in flight; raise `keys` or lower `pipeline`"));
     }
     settings
 }
@@ -123,7 +123,7 @@ fn command(table: &WorkloadTable, reader: &mut ValueReader<'_>) -> Write {
     match Write::NAMED.iter().find(|(name, _)| given.value.eq_ignore_ascii_case(name)) {
         Some((_, write)) => *write,
         None => {
-            let message = format!("no workload writes with `{}`", given.value);
+            let message = format!("unsupported workload command `{}`", given.value);
             let names = Write::NAMED.map(|(name, _)| format!("`{name}`")).join(" or ");
             let span = reader.inside_quotes(&given.span);
             reader.complain(Diagnostic::new(message, span, format!("expected {names}")));
@@ -136,7 +136,7 @@ fn library(table: &WorkloadTable, reader: &mut ValueReader<'_>) -> Library {
     let Some(given) = &table.library else { return Library::Usual };
     let span = reader.inside_quotes(&given.span);
     let Some((_, library)) = Library::NAMED.iter().find(|(name, _)| *name == given.value) else {
-        let message = format!("no client library is known as `{}`", given.value);
+        let message = format!("unknown client library `{}`", given.value);
         let names = Library::NAMED.map(|(name, _)| format!("`{name}`")).join(", ");
         reader.complain(Diagnostic::new(message, span, format!("expected {names}")));
         return Library::Usual;
@@ -145,19 +145,19 @@ fn library(table: &WorkloadTable, reader: &mut ValueReader<'_>) -> Library {
         [&table.redirections, &table.retries].map(|given| given.as_ref().map(|at| &at.span));
     let back_off = table.back_off.as_ref().map(|at| &at.span);
     if let Some(other) = numbers.into_iter().chain([back_off]).flatten().next() {
-        let message = format!("`{}` decides by itself when to try again", given.value);
-        let mistake = Diagnostic::new(message, other.clone(), "this cannot be chosen");
-        reader.complain(mistake.see(span, "the library"));
+        let message = format!("`{}` has its own retry policy", given.value);
+        let mistake = Diagnostic::new(message, other.clone(), "cannot be used with `library`");
+        reader.complain(mistake.see(span, "the library is set here"));
     }
     *library
 }
 
-/// A word that steps can say.
+/// Validates a workload name, which must be a single word so that steps can refer to it.
 fn name(name: &Located<String>, reader: &mut ValueReader<'_>) -> String {
     let is_name = |c: char| c.is_ascii_alphanumeric() || c == '-' || c == '_';
     if name.value.is_empty() || !name.value.chars().all(is_name) {
-        let message = format!("`{}` cannot be a name", name.value);
-        let label = "expected a word of letters and digits";
+        let message = format!("invalid workload name `{}`", name.value);
+        let label = "expected letters, digits, `-` and `_`";
         reader.complain(Diagnostic::new(message, reader.inside_quotes(&name.span), label));
     }
     name.value.clone()
@@ -171,8 +171,8 @@ fn at_least_one(
 ) -> u32 {
     let Some(given) = given else { return default };
     if given.value == 0 {
-        let message = format!("a workload needs {what}");
-        reader.complain(Diagnostic::new(message, given.span.clone(), "at least 1"));
+        let message = format!("`{what}` must not be zero");
+        reader.complain(Diagnostic::new(message, given.span.clone(), "expected at least 1"));
     }
     given.value.max(1)
 }
@@ -183,9 +183,9 @@ fn pace(table: &WorkloadTable, default: Pace, reader: &mut ValueReader<'_>) -> P
         (None, None) => default,
         (None, Some(_)) => Pace::Unbounded,
         (Some(rate), Some(unbounded)) => {
-            let message = "a workload has a rate or is unbounded";
-            let mistake = Diagnostic::new(message, unbounded.span.clone(), "not both");
-            reader.complain(mistake.see(rate.span.clone(), "its rate"));
+            let message = "`rate` cannot be used with `unbounded = true`";
+            let mistake = Diagnostic::new(message, unbounded.span.clone(), "remove one of the two keys");
+            reader.complain(mistake.see(rate.span.clone(), "`rate` is set here"));
             default
         }
         (Some(rate), None) if (1..=RATE_MAX).contains(&rate.value) => {
@@ -193,9 +193,9 @@ fn pace(table: &WorkloadTable, default: Pace, reader: &mut ValueReader<'_>) -> P
         }
         (Some(rate), None) => {
             let message = "`rate` is out of range";
-            let label = format!("not between 1 and {RATE_MAX} per second");
+            let label = format!("expected 1 to {RATE_MAX} commands per second");
             let mistake = Diagnostic::new(message, rate.span.clone(), label);
-            reader.complain(mistake.hint("`unbounded = true` is as fast as replies come"));
+            reader.complain(mistake.hint("use `unbounded = true` to send commands as fast as the replies arrive"));
             default
         }
     }
@@ -219,21 +219,21 @@ fn quorum(table: &WorkloadTable, reader: &mut ValueReader<'_>) -> Option<Quorum>
     let span = reader.unit("a duration", limit, WAIT_LIMIT, units::duration);
     let Some(wait) = &table.wait else {
         if let Some(limit) = limit {
-            let message = "nothing is waited for";
-            let mistake = Diagnostic::new(message, limit.span.clone(), "a limit without `wait`");
-            reader.complain(mistake.hint("`wait = 1` waits for one replica"));
+            let message = "`wait-limit` requires `wait`";
+            let mistake = Diagnostic::new(message, limit.span.clone(), "has no effect without `wait`");
+            reader.complain(mistake.hint("add `wait = 1` to wait for one replica"));
         }
         return None;
     };
     if wait.value == 0 {
         let message = "`wait` needs at least one replica";
-        reader.complain(Diagnostic::new(message, wait.span.clone(), "at least 1"));
+        reader.complain(Diagnostic::new(message, wait.span.clone(), "expected at least 1"));
     }
-    // WAIT counts milliseconds, and takes none for ever.
+    // WAIT takes its timeout in milliseconds, and 0 would block forever.
     if span.as_millis() == 0 {
         let at = limit.map_or(0..0, |at| reader.inside_quotes(&at.span));
-        let message = "WAIT counts whole milliseconds";
-        reader.complain(Diagnostic::new(message, at, "at least `1ms`"));
+        let message = "`wait-limit` is too short";
+        reader.complain(Diagnostic::new(message, at, "expected at least `1ms`"));
     }
     Some(Quorum { replicas: wait.value, limit: span })
 }

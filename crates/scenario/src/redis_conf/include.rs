@@ -1,16 +1,16 @@
-//! `include conf.d/*.conf`: the files that a pattern names, as since Redis 7.0.
+//! Expands glob patterns such as `include conf.d/*.conf`, which Redis supports since 7.0.
 
 use sim_store::text::glob;
 
 /// Lists a directory, as described for [`Files`](crate::Files).
 type ListDirectory<'a> = &'a mut dyn FnMut(&str) -> Result<Vec<u8>, String>;
 
-/// Whether a name is a pattern.
+/// Returns true if `name` contains glob characters.
 pub(super) fn is_pattern(name: &str) -> bool {
     name.contains(['*', '?', '['])
 }
 
-/// The files that fit a pattern, by name. That there are none is no mistake.
+/// Returns the files that match `pattern`, sorted by name. The result may be empty.
 pub(super) fn matching(pattern: &str, files: ListDirectory<'_>) -> Result<Vec<String>, String> {
     let mut parts = pattern.split('/').peekable();
     let mut folders = vec![String::new()];
@@ -36,7 +36,7 @@ pub(super) fn matching(pattern: &str, files: ListDirectory<'_>) -> Result<Vec<St
     Ok(folders)
 }
 
-/// What is in a folder, by name.
+/// Returns the entries of a directory, sorted by name.
 fn entries(folder: &str, files: ListDirectory<'_>) -> Result<Vec<String>, String> {
     let listed = files(if folder.is_empty() { "./" } else { folder })?;
     let mut names: Vec<String> =
@@ -45,7 +45,7 @@ fn entries(folder: &str, files: ListDirectory<'_>) -> Result<Vec<String>, String
     Ok(names)
 }
 
-/// Whether a name fits a pattern as a shell sees it, which does not find hidden files with `*`.
+/// Matches a name against a shell glob. As in a shell, `*` does not match hidden files.
 fn fits(pattern: &str, name: &str) -> bool {
     let is_shown = !name.starts_with('.') || pattern.starts_with('.');
     is_shown && glob::matches(pattern.replace("[!", "[^").as_bytes(), name.as_bytes())
@@ -62,7 +62,7 @@ mod tests {
             "more.d/" => Ok(b"30-c.conf\n".to_vec()),
             "/etc/redis/" => Ok(b"a.conf\n".to_vec()),
             "nowhere/" => Ok(Vec::new()),
-            _ => Err(format!("{name} was not asked for")),
+            _ => Err(format!("unexpected read of {name}")),
         };
         matching(pattern, &mut files).unwrap()
     }

@@ -1,13 +1,14 @@
-//! Lines of a redis.conf that say nothing to virtual nodes, and how they are told from slips.
+//! Identifies redis.conf lines that the simulator ignores, and distinguishes them from typos.
 //!
-//! Each version of Redis and Valkey has new directives, and modules have their own. No list can know them all,
-//! so an unknown name is one of those, unless it is nearly a known one.
+//! Every Redis and Valkey release adds directives, and modules define their own, so no list can be
+//! complete. An unknown name is therefore assumed to be valid unless it closely resembles a known
+//! one.
 
 use crate::suggest;
 use sim_node::config::setting::SettingKind;
 use sim_node::config::{self, Directive};
 
-/// What concerns one node's own addresses and files.
+/// Directives for a single node's addresses and files.
 pub(super) const OF_ONE_NODE: [&str; 24] = [
     "bind",
     "bind-source-addr",
@@ -35,25 +36,25 @@ pub(super) const OF_ONE_NODE: [&str; 24] = [
     "unixsocketperm",
 ];
 
-/// Virtual clients know no passwords.
+/// Authentication directives, which are ignored because simulated clients do not authenticate.
 pub(super) const OF_SECRETS: [&str; 3] = ["masterauth", "masteruser", "requirepass"];
 
-/// Values of later versions, of directives that virtual nodes act on.
+/// Values that later versions added to directives that the simulator implements.
 const LATER_VALUES: [(&str, &str); 3] = [
     ("loglevel", "nothing"),
     ("repl-diskless-load", "flush-before-load"),
     ("repl-diskless-load", "flushdb"),
 ];
 
-/// Whether this can be the name of a directive, of whatever version or module.
+/// Returns true if `word` is syntactically valid as a directive name.
 pub(super) fn is_name(word: &str) -> bool {
     word.starts_with(|first: char| first.is_ascii_alphabetic())
         && word.chars().all(|c| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.'))
 }
 
-/// The known directive that an unknown name is a slip of.
+/// Returns the known directive that `name` is probably a typo of.
 pub(super) fn slip_of(name: &str) -> Option<&'static str> {
-    /// No known name is nearly as long.
+    /// Longer than any known directive name.
     const LETTERS_MAX: usize = 50;
     if name.len() > LETTERS_MAX || config::later(name).is_some() {
         return None;
@@ -69,15 +70,16 @@ fn is_near(word: &str, known: &str) -> bool {
     word == known || suggest::nearest(word, [known]).is_some()
 }
 
-/// Whether each word of a name is nearly that of the other. `hash-min-entries` is no slip of `hash-max-entries`.
-/// Names of unlike numbers of words may be slips of each other: a hyphen was forgotten.
+/// Compares two names word by word, so that `hash-min-entries` is not considered a typo of
+/// `hash-max-entries`. Names with different word counts pass, since a hyphen may be missing.
 fn is_same_word_by_word(name: &str, known: &str) -> bool {
     let words = |name: &str| name.split('-').count();
     words(name) != words(known)
         || name.split('-').zip(known.split('-')).all(|(word, known)| is_near(word, known))
 }
 
-/// Whether a value that Redis 6.2 refuses may be that of a later version, and makes no difference here.
+/// Returns true if a value that Redis 6.2 rejects could be valid in a later version and is safe to
+/// ignore.
 pub(super) fn is_of_later_version(directive: &Directive, value: &str) -> bool {
     let is_word = !value.is_empty() && !value.contains(char::is_whitespace);
     let is_listed = LATER_VALUES

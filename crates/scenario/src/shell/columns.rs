@@ -1,4 +1,4 @@
-//! `cut`, and the one thing that `awk` is mostly used for: to print columns.
+//! `cut`, and the subset of `awk` that prints columns.
 
 use regex_automata::meta::Regex;
 
@@ -14,12 +14,12 @@ const CUT: [KnownOption; 5] = [
     flag('s', "only-delimited"),
 ];
 
-/// A `cut`, ready to read.
+/// A parsed `cut` command.
 #[derive(Debug, Clone)]
 pub(super) struct CutFields {
-    /// What parts fields; nothing if bytes are counted.
+    /// The field delimiter, or `None` to select bytes.
     delimiter: Option<u8>,
-    /// Numbers from 1, both ends included.
+    /// The selected ranges, which are inclusive and start at 1.
     ranges: Vec<(usize, usize)>,
     only_delimited: bool,
 }
@@ -35,8 +35,8 @@ impl CutFields {
                     _ => {
                         return Err(RefusedCommand::new(
                             at,
-                            "a delimiter is one character",
-                            "not one",
+                            "invalid delimiter",
+                            "expected a single character",
                         ));
                     }
                 },
@@ -48,8 +48,8 @@ impl CutFields {
         let Some((ranges, is_fields)) = list else {
             return Err(RefusedCommand::new(
                 0,
-                "`cut` has to know what to cut",
-                "say `-f` or `-c`",
+                "`cut` needs a list of fields or characters",
+                "expected `-f` or `-c`",
             ));
         };
         Ok(CutFields { delimiter: is_fields.then_some(delimiter), ranges, only_delimited })
@@ -85,7 +85,7 @@ impl CutFields {
     }
 }
 
-/// `1`, `1-3`, `2-`, `-3`, several with commas in between.
+/// Parses a comma-separated list of ranges such as `1`, `1-3`, `2-` or `-3`.
 fn ranges(at: usize, text: &str) -> Result<Vec<(usize, usize)>, RefusedCommand> {
     let end = |text: &str, open: usize| match text {
         "" => Some(open),
@@ -98,18 +98,18 @@ fn ranges(at: usize, text: &str) -> Result<Vec<(usize, usize)>, RefusedCommand> 
     };
     let ranges: Option<Vec<_>> = text.split(',').map(range).collect();
     ranges.ok_or_else(|| {
-        RefusedCommand::new(at, format!("`{text}` is no list of numbers"), "from 1 on")
+        RefusedCommand::new(at, format!("invalid list `{text}`"), "expected numbers or ranges, starting at 1")
     })
 }
 
 const AWK: [KnownOption; 1] = [value('F', "field-separator")];
 
-/// An `awk '{print $1, $2}'`, ready to read.
+/// A parsed `awk` program of the form `/PATTERN/ {print $1, $2}`.
 #[derive(Debug, Clone)]
 pub(super) struct Awk {
-    /// Only lines like this.
+    /// The pattern that selects lines, if any.
     lines: Option<Regex>,
-    /// What parts columns, if not blanks.
+    /// The field separator, or `None` for whitespace.
     separator: Option<u8>,
     columns: Vec<FieldRef>,
 }
@@ -134,8 +134,8 @@ impl Awk {
                     _ => {
                         return Err(RefusedCommand::new(
                             at,
-                            "columns are parted by one character",
-                            "",
+                            "invalid field separator",
+                            "expected a single character",
                         ));
                     }
                 },
@@ -144,11 +144,11 @@ impl Awk {
             }
         }
         let Some((at, text)) = program else {
-            return Err(RefusedCommand::new(0, "`awk` needs a program", "none follows"));
+            return Err(RefusedCommand::new(0, "`awk` needs a program", "expected a program such as `'{print $1}'`"));
         };
         let (lines, columns) = read_program(text).ok_or_else(|| {
-            let label = "only `{print $1, $2}` is, and `/PATTERN/` before it";
-            RefusedCommand::new(at, "this program of awk is not simulated", label)
+            let label = "expected `{print $1, $2}`, optionally after `/PATTERN/`";
+            RefusedCommand::new(at, "unsupported awk program", label)
         })?;
         Ok(Awk { lines, separator, columns })
     }
@@ -173,14 +173,14 @@ impl Awk {
         let column = |column: &FieldRef| match column {
             FieldRef::Whole => line,
             FieldRef::Number(number) => fields.get(number - 1).copied().unwrap_or_default(),
-            // Without any, `$NF` is `$0`.
+            // On a line without fields, `$NF` is `$0`.
             FieldRef::Last => fields.last().copied().unwrap_or(line),
         };
         self.columns.iter().map(column).collect::<Vec<_>>().join(&b' ')
     }
 }
 
-/// `/PATTERN/ {print $1, $NF}`, either of them alone, too.
+/// Parses `/PATTERN/ {print $1, $NF}`. Either part may be omitted.
 fn read_program(text: &str) -> Option<(Option<Regex>, Vec<FieldRef>)> {
     let mut rest = text.trim();
     let mut lines = None;

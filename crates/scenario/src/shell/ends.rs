@@ -1,4 +1,4 @@
-//! `head`, `tail` and `wc`: how a text begins, how it ends, how long it is.
+//! `head`, `tail` and `wc`.
 
 use super::RefusedCommand;
 use super::options::{self, Given, KnownOption, NUMBER, flag, number, value};
@@ -11,23 +11,24 @@ const ENDS: [KnownOption; 5] = [
     flag(' ', NUMBER),
 ];
 
-/// How many lines are shown if nothing is said.
+/// The default number of lines for `head` and `tail`.
 const USUAL: usize = 10;
 
-/// A part of a text, counted in lines or bytes.
+/// The count argument of `head` or `tail`, in lines or bytes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct TextPart {
     count: usize,
     in_bytes: bool,
-    /// `head -n -5` leaves out the last five, and `tail -n +5` begins with the fifth.
+    /// Whether the count has a sign: `head -n -5` omits the last five lines, and `tail -n +5`
+    /// starts at the fifth.
     is_signed: bool,
 }
 
-/// A `head`, ready to read.
+/// A parsed `head` command.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct HeadOf(TextPart);
 
-/// A `tail`, ready to read.
+/// A parsed `tail` command.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Tail(TextPart);
 
@@ -51,8 +52,8 @@ impl Tail {
         if let Some(at) = words.iter().position(is_follow) {
             return Err(RefusedCommand::new(
                 at,
-                "`tail` would never end",
-                "nothing more comes here",
+                "`tail` cannot follow its input",
+                "the input of a pipeline is already complete",
             ));
         }
         Ok(Tail(part(words, '+')?))
@@ -75,7 +76,7 @@ fn part(words: &[String], sign: char) -> Result<TextPart, RefusedCommand> {
             Given::Option("lines" | NUMBER, text) => (text, false),
             Given::Option("bytes", text) => (text, true),
             Given::Option(..) => continue,
-            // `tail +5`
+            // The obsolete form `tail +5`.
             Given::Operand(word) if sign == '+' && word.starts_with('+') => (word, false),
             Given::Operand(_) => return Err(RefusedCommand::file(at)),
         };
@@ -90,7 +91,7 @@ fn total(input: &[u8], in_bytes: bool) -> usize {
     if in_bytes { input.len() } else { super::lines(input).len() }
 }
 
-/// Where what comes behind so many lines or bytes begins.
+/// Returns the byte offset after the first `count` lines or bytes.
 fn offset(input: &[u8], in_bytes: bool, count: usize) -> usize {
     if in_bytes || count == 0 {
         return count.min(input.len());
@@ -107,10 +108,10 @@ const COUNTS: [KnownOption; 5] = [
     flag('L', "max-line-length"),
 ];
 
-/// How wide a column is if there are several.
+/// The column width when `wc` prints more than one count.
 const COLUMN: usize = 7;
 
-/// A `wc`, ready to read: whether each of its options was given.
+/// A parsed `wc` command, with a flag for each entry of `COUNTS`.
 #[derive(Debug, Clone)]
 pub(super) struct WordCount([bool; COUNTS.len()]);
 

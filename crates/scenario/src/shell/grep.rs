@@ -1,4 +1,4 @@
-//! `grep`, as GNU's does it in a UTF-8 locale.
+//! `grep`, matching the behaviour of GNU grep in a UTF-8 locale.
 
 use std::io::Write as _;
 
@@ -30,7 +30,7 @@ const OPTIONS: [KnownOption; 23] = [
     value('B', "before-context"),
     value('C', "context"),
     flag(' ', NUMBER),
-    // Nothing comes of these: there are no files, and a pipe gets no colours.
+    // These options are accepted but have no effect, since there are no files and no terminal.
     flag('h', "no-filename"),
     flag('s', "no-messages"),
     flag('a', "text"),
@@ -38,20 +38,20 @@ const OPTIONS: [KnownOption; 23] = [
     KnownOption { letter: ' ', name: "color", takes: OptionValue::AttachedValue },
 ];
 
-/// More memory than this is not spent on a pattern.
+/// The memory limit for a compiled pattern.
 const PATTERN_BYTES_MAX: usize = 10 << 20;
 
-/// A `grep`, ready to read.
+/// A parsed `grep` command.
 #[derive(Debug, Clone)]
 pub(super) struct Grep {
-    /// Finds where a match begins.
+    /// Finds the start of the leftmost match.
     first: Regex,
-    /// Finds the longest match that begins at a place.
+    /// Finds the longest match at a given start, as POSIX requires.
     longest: Regex,
     style: Style,
 }
 
-/// What is searched for, and how it is shown.
+/// The matching and output options of `grep`.
 #[derive(Debug, Clone, Default)]
 struct Style {
     syntax: Syntax,
@@ -69,7 +69,7 @@ struct Style {
 }
 
 impl Grep {
-    /// The words, the program's name being the first. `grep`, `egrep` or `fgrep`.
+    /// Parses a command line that starts with `grep`, `egrep` or `fgrep`.
     pub(super) fn parse(words: &[String]) -> Result<Grep, RefusedCommand> {
         let syntax = match words[0].as_str() {
             "egrep" => Syntax::Extended,
@@ -82,8 +82,8 @@ impl Grep {
             match given {
                 Given::Option("regexp", pattern) => patterns.push((at, pattern)),
                 Given::Option("color", "always") => {
-                    let problem = "colours are not simulated behind a pipe";
-                    return Err(RefusedCommand::new(at, problem, "leave it out"));
+                    let problem = "coloured output is not supported in a pipeline";
+                    return Err(RefusedCommand::new(at, problem, "remove this option"));
                 }
                 Given::Option(name, value) => style.set(at, name, value)?,
                 Given::Operand(word) => operands.push((at, word)),
@@ -91,7 +91,7 @@ impl Grep {
         }
         if patterns.is_empty() {
             if operands.is_empty() {
-                return Err(RefusedCommand::new(0, "`grep` needs a pattern", "none follows"));
+                return Err(RefusedCommand::new(0, "`grep` needs a pattern", "expected a pattern after the options"));
             }
             patterns.push(operands.remove(0));
         }
@@ -102,10 +102,10 @@ impl Grep {
         for &(at, pattern) in &patterns {
             let translated = pattern::translate(pattern, style.syntax);
             let wrong = |problem: &str| {
-                RefusedCommand::new(at, "this pattern is none that grep could use here", problem)
+                RefusedCommand::new(at, "invalid or unsupported pattern", problem)
             };
             let translated = format!("(?:{})", translated.map_err(wrong)?);
-            regex(&translated, MatchKind::All).map_err(|_| wrong("it is too large, or wrong"))?;
+            regex(&translated, MatchKind::All).map_err(|_| wrong("the pattern is malformed or too large"))?;
             either.push(translated);
         }
         let mut all = either.join("|");
@@ -117,13 +117,12 @@ impl Grep {
         if style.ignore_case {
             all = format!("(?i:{all})");
         }
-        let too_large = |_| RefusedCommand::new(0, "these patterns are too large together", "");
+        let too_large = |_| RefusedCommand::new(0, "the combined patterns are too large", "");
         let first = regex(&all, MatchKind::LeftmostFirst).map_err(too_large)?;
         let longest = regex(&all, MatchKind::All).map_err(too_large)?;
         Ok(Grep { first, longest, style })
     }
 
-    /// Reads everything and ends.
     pub(super) fn run(&self, input: &[u8]) -> Ended {
         let style = &self.style;
         let mut page = GrepOutput { style, out: Vec::new(), shown: 0 };
@@ -132,7 +131,7 @@ impl Grep {
         for (at, line) in lines.iter().enumerate() {
             let is_selected = self.first.is_match(*line) != style.invert;
             if style.most.is_some_and(|most| selected >= most) {
-                // What follows the last one is still shown.
+                // Trailing context is still printed after the last match that `-m` allows.
                 if pending == 0 {
                     break;
                 }
@@ -208,16 +207,16 @@ impl Style {
     }
 }
 
-/// What is printed.
 struct GrepOutput<'a> {
     style: &'a Style,
     out: Vec<u8>,
-    /// How many lines of the input are shown or behind what is.
+    /// The index just past the last input line that was printed.
     shown: usize,
 }
 
 impl GrepOutput<'_> {
-    /// The lines before one that was found, and what parts them from those that were found before.
+    /// Prints the context before a match, preceded by `--` if it is not adjacent to the previous
+    /// output.
     fn before(&mut self, lines: &[&[u8]], at: usize) {
         let first = at.saturating_sub(self.style.before.unwrap_or(0)).max(self.shown);
         let has_context = self.style.before.is_some() || self.style.after.is_some();
@@ -239,7 +238,7 @@ impl GrepOutput<'_> {
     fn line(&mut self, at: usize, mark: u8, line: &[u8]) {
         self.shown = at + 1;
         if self.style.numbers {
-            // A vector takes everything.
+            // Writing to a `Vec` cannot fail.
             let _ = write!(self.out, "{}{}", at + 1, char::from(mark));
         }
         self.out.extend(line);

@@ -1,8 +1,8 @@
-//! Programs behind a pipe: what a shell gives the output of `redis-cli` to.
+//! Simulates the programs that redis-cli output can be piped to, such as `grep`, `head` and `wc`.
 //!
-//! `grep`, `head`, `tail`, `wc` and a few more, with their usual options and the output of GNU's programs
-//! in a UTF-8 locale, to the byte. They read standard input only, and nothing before it has ended. What is
-//! not simulated is refused when a command line is read, never while it runs.
+//! The common options are supported, and the output matches the GNU tools in a UTF-8 locale byte
+//! for byte. The programs only read standard input, and start once it is complete. Unsupported
+//! usage is rejected when the step is parsed, never at run time.
 
 mod columns;
 mod ends;
@@ -21,11 +21,11 @@ use translate::Translate;
 
 use sim_engine::admin::ExitCode;
 
-/// The programs that there are.
+/// The supported programs.
 pub const PROGRAMS: [&str; 12] =
     ["grep", "egrep", "fgrep", "head", "tail", "wc", "sort", "uniq", "cut", "tr", "awk", "cat"];
 
-/// A program that reads what the one before it prints.
+/// A program in a pipeline.
 #[derive(Debug, Clone)]
 pub struct Filter {
     words: Vec<String>,
@@ -43,27 +43,23 @@ enum FilterProgram {
     Cut(CutFields),
     Translate(Translate),
     Columns(Awk),
-    /// `cat`
     Nothing,
 }
 
-/// What a program has left behind.
+/// The output and exit code of a program.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Ended {
-    /// What it has printed.
     pub output: Vec<u8>,
-    /// How it has ended.
     pub code: ExitCode,
 }
 
-/// A command line that cannot be simulated.
+/// The error for a command line that is invalid or not supported.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RefusedCommand {
-    /// The number of the word that is in the way; 0 is the program.
+    /// The index of the offending word, where 0 is the program name.
     pub word: usize,
-    /// What is wrong.
     pub problem: String,
-    /// What stands under the word.
+    /// The label to show under the word.
     pub label: String,
 }
 
@@ -72,13 +68,13 @@ impl RefusedCommand {
         RefusedCommand { word, problem: problem.into(), label: label.into() }
     }
 
-    /// There are no files for it.
+    /// Returns the error for a file operand.
     fn file(word: usize) -> RefusedCommand {
-        RefusedCommand::new(word, "behind a pipe no files are read", "this would be a file")
+        RefusedCommand::new(word, "piped programs cannot read files", "unexpected file name")
     }
 }
 
-/// Two are equal if they were called with the same words.
+/// Filters are compared by their command lines.
 impl PartialEq for Filter {
     fn eq(&self, other: &Filter) -> bool {
         self.words == other.words
@@ -88,10 +84,10 @@ impl PartialEq for Filter {
 impl Eq for Filter {}
 
 impl Filter {
-    /// Reads a command line. The first word is the program.
+    /// Parses a command line whose first word is the program name.
     ///
     /// # Errors
-    /// If there is no such program here, or it is called with something that is not simulated.
+    /// Fails if the program or one of its arguments is not supported.
     pub fn parse(words: Vec<String>) -> Result<Filter, RefusedCommand> {
         let program = match words.first().map_or("", String::as_str) {
             "grep" | "egrep" | "fgrep" => FilterProgram::Grep(Box::new(Grep::parse(&words)?)),
@@ -111,20 +107,20 @@ impl Filter {
                 }
             }
             other => {
-                let problem = format!("`{other}` is not simulated behind a pipe");
-                return Err(RefusedCommand::new(0, problem, "no such program here"));
+                let problem = format!("unsupported program `{other}` in a pipeline");
+                return Err(RefusedCommand::new(0, problem, "not simulated"));
             }
         };
         Ok(Filter { words, program })
     }
 
-    /// The words that it was called with. The first one is the program.
+    /// Returns the command line, starting with the program name.
     #[must_use]
     pub fn words(&self) -> &[String] {
         &self.words
     }
 
-    /// Lets it read everything and end.
+    /// Runs the program on the complete input.
     #[must_use]
     pub fn run(&self, input: &[u8]) -> Ended {
         let output = match &self.program {
@@ -143,14 +139,14 @@ impl Filter {
     }
 }
 
-/// The lines of a text, without their ends. The last one need not have one.
+/// Splits `text` into lines without their newlines. The final newline is optional.
 fn lines(text: &[u8]) -> Vec<&[u8]> {
     let mut lines: Vec<&[u8]> = text.split(|&byte| byte == b'\n').collect();
     lines.pop_if(|last| last.is_empty());
     lines
 }
 
-/// Lines, each with its end.
+/// Joins lines, ending each with a newline.
 fn joined<'l>(lines: impl IntoIterator<Item = &'l [u8]>) -> Vec<u8> {
     lines.into_iter().flat_map(|line| line.iter().copied().chain([b'\n'])).collect()
 }

@@ -1,34 +1,34 @@
-//! Options of the programs behind a pipe, read as GNU's `getopt_long` does: letters together, values
-//! attached or in the next word, options behind operands, and long names that need not be complete.
+//! Option parsing in the style of GNU `getopt_long`: combined short options, attached or separate
+//! values, options after operands, and abbreviated long names.
 
 use super::RefusedCommand;
 
-/// An option that a program knows.
+/// An option that a program accepts.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct KnownOption {
-    /// Its letter, or a space.
+    /// The short option, or a space if there is none.
     pub(super) letter: char,
-    /// Its long name, by which it is told.
+    /// The long name, which also identifies the option.
     pub(super) name: &'static str,
     pub(super) takes: OptionValue,
 }
 
-/// Whether an option has a value.
+/// Whether an option takes a value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum OptionValue {
     Nothing,
     Value,
-    /// Only one that is attached to it.
+    /// An optional value that must be attached, as in `--color=never`.
     AttachedValue,
 }
 
-/// The name of an option that is a number alone, as in `head -5`.
+/// The name of the pseudo-option for a bare number, as in `head -5`.
 pub(super) const NUMBER: &str = "a number";
 
-/// A word of a command line, or a part of one.
+/// A parsed option or operand.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Given<'w> {
-    /// An option by its long name, and its value; empty if it has none.
+    /// An option's long name and its value, which is empty for a flag.
     Option(&'static str, &'w str),
     Operand(&'w str),
 }
@@ -41,11 +41,11 @@ pub(super) const fn value(letter: char, name: &'static str) -> KnownOption {
     KnownOption { letter, name, takes: OptionValue::Value }
 }
 
-/// Reads the words behind a program's name. Each thing found comes with the number of its word, the
-/// program's being 0.
+/// Parses the arguments after the program name. Each result includes the index of its word, where 0
+/// is the program.
 ///
 /// # Errors
-/// If the program has no such option, or it is not simulated.
+/// Fails if an option is unknown or lacks its value.
 pub(super) fn read<'w>(
     words: &'w [String],
     known: &[KnownOption],
@@ -56,7 +56,7 @@ pub(super) fn read<'w>(
     while let Some((at, word)) = rest.next() {
         let mut next_word = || match rest.next() {
             Some((_, value)) => Ok(value),
-            None => Err(RefusedCommand::new(at, format!("`{word}` needs a value"), "none follows")),
+            None => Err(RefusedCommand::new(at, format!("`{word}` needs a value"), "expected a value after this option")),
         };
         if only_operands || word == "-" || !word.starts_with('-') {
             found.push((at, Given::Operand(word)));
@@ -96,7 +96,7 @@ pub(super) fn read<'w>(
     Ok(found)
 }
 
-/// The option of this name, or the only one that begins so.
+/// Finds an option by its exact name or by an unambiguous prefix.
 fn long_option(known: &[KnownOption], name: &str) -> Option<KnownOption> {
     let mut near = known.iter().filter(|option| option.name.starts_with(name));
     let exact = known.iter().find(|option| option.name == name);
@@ -104,17 +104,14 @@ fn long_option(known: &[KnownOption], name: &str) -> Option<KnownOption> {
 }
 
 fn unknown(at: usize, option: &str) -> RefusedCommand {
-    let label = if option == "-P" { "`-E` has most of it" } else { "not known here" };
-    RefusedCommand::new(at, format!("the option `{option}` is not simulated"), label)
+    let label = if option == "-P" { "use `-E` instead" } else { "not simulated" };
+    RefusedCommand::new(at, format!("unsupported option `{option}`"), label)
 }
 
-/// A number that an option has for a value.
-///
-/// # Errors
-/// If it is none.
+/// Parses the numeric value of an option.
 pub(super) fn number(at: usize, text: &str) -> Result<usize, RefusedCommand> {
     text.parse()
-        .map_err(|_| RefusedCommand::new(at, format!("`{text}` is not a number"), "expected one"))
+        .map_err(|_| RefusedCommand::new(at, format!("invalid number `{text}`"), "expected a non-negative integer"))
 }
 
 #[cfg(test)]

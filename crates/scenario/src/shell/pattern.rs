@@ -1,36 +1,36 @@
-//! Regular expressions as grep reads them, basic and extended, in the syntax of `regex_automata`.
+//! Translates POSIX basic and extended regular expressions to `regex_automata` syntax.
 //!
-//! They differ in what a backslash does (`a\|b` against `a|b`), in where `^`, `$` and `*` stand for
-//! themselves, and in brackets, where POSIX has no escapes.
+//! The dialects differ in which operators need a backslash (`a\|b` or `a|b`), in where `^`, `$` and
+//! `*` are literals, and in bracket expressions, which have no escapes in POSIX.
 
 use std::iter::Peekable;
 use std::str::Chars;
 
-/// Which characters are operators.
+/// The dialect of a pattern.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(super) enum Syntax {
-    /// `\(`, `\|`, `\+`: those with a backslash.
+    /// Operators such as `\(`, `\|` and `\+` need a backslash.
     #[default]
     Basic,
-    /// `(`, `|`, `+`: those without one.
+    /// Operators such as `(`, `|` and `+` have no backslash.
     Extended,
-    /// None at all.
+    /// Every character is a literal.
     Fixed,
 }
 
-/// A character that is an operator in one syntax or the other, and whether it is one here.
+/// A token of a pattern, classified according to the dialect.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Token {
     Operator(char),
     Literal(char),
-    /// A backslash and a letter that means something.
+    /// An escape such as `\w` or `\b`, with its translation.
     Class(&'static str),
 }
 
-/// Translates a pattern.
+/// Translates a pattern to `regex_automata` syntax.
 ///
 /// # Errors
-/// If it is none, or cannot be simulated: what is wrong with it.
+/// Returns a description if the pattern is invalid or unsupported.
 pub(super) fn translate(pattern: &str, syntax: Syntax) -> Result<String, &'static str> {
     let mut translator = Translator {
         syntax,
@@ -44,7 +44,7 @@ pub(super) fn translate(pattern: &str, syntax: Syntax) -> Result<String, &'stati
     }
     match translator.groups.is_empty() {
         true => Ok(translator.out),
-        false => Err("a parenthesis is not closed"),
+        false => Err("unclosed parenthesis"),
     }
 }
 
@@ -52,26 +52,26 @@ struct Translator<'p> {
     syntax: Syntax,
     chars: Peekable<Chars<'p>>,
     out: String,
-    /// Where the open groups begin in what was written.
+    /// The offsets in `out` of the open groups.
     groups: Vec<usize>,
-    /// Where that begins which an operator such as `*` would repeat; none at the beginning of an
-    /// expression.
+    /// The offset in `out` of the last atom, which a repetition operator would apply to. `None` at
+    /// the start of an expression.
     atom: Option<usize>,
 }
 
 impl Translator<'_> {
-    /// The next character, with the one behind it if it is a backslash.
+    /// Reads the next character or backslash escape.
     fn token(&mut self) -> Result<Option<Token>, &'static str> {
         let Some(c) = self.chars.next() else { return Ok(None) };
         let is_extended = self.syntax == Syntax::Extended;
         Ok(Some(match c {
             _ if self.syntax == Syntax::Fixed => Token::Literal(c),
             '\\' => match self.chars.next() {
-                None => return Err("a backslash stands at its end"),
+                None => return Err("trailing backslash"),
                 Some(c @ ('(' | ')' | '{' | '}' | '|' | '+' | '?')) if !is_extended => {
                     Token::Operator(c)
                 }
-                Some('1'..='9') => return Err("references to groups are not simulated"),
+                Some('1'..='9') => return Err("backreferences are not supported"),
                 Some('<') => Token::Class(r"\b{start}"),
                 Some('>') => Token::Class(r"\b{end}"),
                 Some('b') => Token::Class(r"\b"),
@@ -111,21 +111,21 @@ impl Translator<'_> {
                     self.atom = Some(begin);
                 }
                 None if is_extended => self.literal(')'),
-                None => return Err("a parenthesis was never opened"),
+                None => return Err("unmatched closing parenthesis"),
             },
             Token::Operator('|') => {
                 self.out.push('|');
                 self.atom = None;
             }
             Token::Operator('^') if is_extended || self.atom.is_none() => {
-                // A star behind it stands for itself in a basic expression: there is no atom yet.
+                // `atom` stays unset, so a following `*` is a literal in a basic expression.
                 self.out.push('^');
             }
             Token::Operator('$') if is_extended || self.ends_here() => self.out.push('$'),
             Token::Operator('{') => self.interval()?,
             Token::Operator(c @ ('*' | '+' | '?')) => match self.atom {
                 Some(_) => self.repeat(&c.to_string()),
-                None if is_extended => return Err("nothing stands before it that it could repeat"),
+                None if is_extended => return Err("repetition operator without an expression"),
                 None => self.literal(c),
             },
             Token::Operator(c) => self.literal(c),
@@ -143,13 +143,15 @@ impl Translator<'_> {
         push_escaped(&mut self.out, c);
     }
 
-    /// Whether a basic expression ends behind a `$`: only there it is no character of the text.
+    /// Returns true at the end of a basic expression or group, the only places where `$` is an
+    /// anchor.
     fn ends_here(&self) -> bool {
         let rest: String = self.chars.clone().take(2).collect();
         rest.is_empty() || rest == "\\)" || rest == "\\|"
     }
 
-    /// Repeats the last atom. It gets parentheses, because `a+?` would mean something else.
+    /// Applies a repetition to the last atom. The atom is wrapped in a group, because `a+?` would
+    /// otherwise become a lazy match.
     fn repeat(&mut self, how_often: &str) {
         let begin = self.atom.unwrap_or(self.out.len());
         self.out.insert_str(begin, "(?:");
@@ -157,9 +159,10 @@ impl Translator<'_> {
         self.out.push_str(how_often);
     }
 
-    /// `{2}`, `{2,}`, `{,3}` or `{2,3}`. What is none of these stands for itself in an extended expression.
+    /// Translates `{2}`, `{2,}`, `{,3}` or `{2,3}`. In an extended expression, any other `{` is a
+    /// literal.
     fn interval(&mut self) -> Result<(), &'static str> {
-        const WRONG: &str = "what is in its braces is no number of times";
+        const WRONG: &str = "invalid repetition count";
         let rest: String = self.chars.clone().collect();
         let close = if self.syntax == Syntax::Extended { "}" } else { "\\}" };
         let inner = rest.split_once(close).map_or("", |(inner, _)| inner);
@@ -175,7 +178,7 @@ impl Translator<'_> {
             };
         }
         if self.atom.is_none() {
-            return Err("nothing stands before it that it could repeat");
+            return Err("repetition operator without an expression");
         }
         let least = if low.is_empty() { "0" } else { low };
         let range = if inner.contains(',') {
@@ -189,9 +192,9 @@ impl Translator<'_> {
         Ok(())
     }
 
-    /// A set of characters, behind its opening bracket.
+    /// Translates a bracket expression, starting after the `[`.
     fn bracket(&mut self) -> Result<String, &'static str> {
-        const OPEN: &str = "a bracket is not closed";
+        const OPEN: &str = "unclosed bracket";
         let mut class = String::from("[");
         if self.chars.next_if_eq(&'^').is_some() {
             class.push('^');
@@ -204,7 +207,7 @@ impl Translator<'_> {
                     class.push_str(self.named_class()?)
                 }
                 '[' if matches!(self.chars.peek(), Some('.' | '=')) => {
-                    return Err("classes such as `[=a=]` are not simulated");
+                    return Err("classes such as `[=a=]` are not supported");
                 }
                 low => {
                     push_escaped(&mut class, low);
@@ -213,7 +216,7 @@ impl Translator<'_> {
                         self.chars.next();
                         let high = self.chars.next().ok_or(OPEN)?;
                         if high < low {
-                            return Err("a range in its brackets runs backwards");
+                            return Err("invalid character range: the end is before the start");
                         }
                         class.push('-');
                         push_escaped(&mut class, high);
@@ -226,7 +229,7 @@ impl Translator<'_> {
         Ok(class)
     }
 
-    /// `[:alpha:]` and the like, behind the bracket.
+    /// Translates a named class such as `[:alpha:]`, starting after its `[`.
     fn named_class(&mut self) -> Result<&'static str, &'static str> {
         const CLASSES: [(&str, &str); 12] = [
             ("alpha", r"\p{Alphabetic}"),
@@ -243,15 +246,16 @@ impl Translator<'_> {
             ("print", "[:print:]"),
         ];
         let rest: String = self.chars.clone().skip(1).take_while(|&c| c != ']').collect();
-        let name = rest.strip_suffix(':').ok_or("a class in its brackets is not closed")?;
+        let name = rest.strip_suffix(':').ok_or("unclosed character class")?;
         let class = CLASSES.iter().find(|(known, _)| *known == name);
-        let (_, class) = class.ok_or("there is no class of characters of this name")?;
+        let (_, class) = class.ok_or("unknown character class")?;
         self.chars.by_ref().take(name.len() + 3).for_each(drop);
         Ok(class)
     }
 }
 
-/// Everything that could be an operator gets a backslash. (`\<` would be one.)
+/// Appends `c`, escaping any punctuation. `<` and `>` are not escaped, because `\<` and `\>` are
+/// operators.
 fn push_escaped(out: &mut String, c: char) {
     if c.is_ascii_punctuation() && c != '<' && c != '>' {
         out.push('\\');
@@ -289,7 +293,7 @@ mod tests {
         assert_eq!(basic(r"^*\(^a$\)"), r"^\*(?:^a$)");
         assert_eq!(extended("a{x}{,2}"), r"a\{x(?:\}){0,2}");
         assert_eq!(extended("a)"), r"a\)");
-        assert_eq!(extended(r"\d"), "d", "a digit is a class of Perl's only");
+        assert_eq!(extended(r"\d"), "d", "`\\d` is a class only in Perl syntax");
     }
 
     #[test]

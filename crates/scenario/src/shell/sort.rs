@@ -14,10 +14,10 @@ const SORT: [KnownOption; 5] = [
     value('t', "field-separator"),
 ];
 
-/// A `sort`, ready to read.
+/// A parsed `sort` command.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Sort {
-    /// What parts fields, if not the beginning of blanks.
+    /// The field separator. If `None`, each run of blanks starts a new field.
     separator: Option<u8>,
     keys: Vec<SortKey>,
     numeric: bool,
@@ -25,10 +25,10 @@ pub(super) struct Sort {
     unique: bool,
 }
 
-/// A part of a line that is compared.
+/// A sort key, as given by `-k`.
 #[derive(Debug, Clone, Copy)]
 struct SortKey {
-    /// Its first and its last field, from 1.
+    /// The first field of the key, counted from 1.
     first: usize,
     last: Option<usize>,
     numeric: bool,
@@ -46,8 +46,8 @@ impl Sort {
                 Given::Option("key", text) => sort.keys.push(key(text).ok_or_else(|| {
                     RefusedCommand::new(
                         at,
-                        format!("the key `{text}` is not simulated"),
-                        "not `2` or `2,3nr`",
+                        format!("unsupported sort key `{text}`"),
+                        "expected a key such as `2` or `2,3nr`",
                     )
                 })?),
                 Given::Option(_, text) => match text.as_bytes() {
@@ -55,15 +55,15 @@ impl Sort {
                     _ => {
                         return Err(RefusedCommand::new(
                             at,
-                            "fields are parted by one character",
-                            "",
+                            "invalid field separator",
+                            "expected a single character",
                         ));
                     }
                 },
                 Given::Operand(_) => return Err(RefusedCommand::file(at)),
             }
         }
-        // What is said of all keys counts for those that say nothing of themselves.
+        // Global flags apply only to keys that have no flags of their own.
         let Sort { numeric, reverse, .. } = sort;
         for key in sort.keys.iter_mut().filter(|key| !key.numeric && !key.reverse) {
             (key.numeric, key.reverse) = (numeric, reverse);
@@ -96,16 +96,16 @@ impl Sort {
         reversed(key.reverse, order)
     }
 
-    /// The text from the first field of a key to the end of its last one.
+    /// Returns the part of `line` that `key` selects.
     fn part<'l>(&self, key: SortKey, line: &'l [u8]) -> &'l [u8] {
         let begin = self.fields_end(line, key.first - 1);
         let end = key.last.map_or(line.len(), |last| self.fields_end(line, last));
-        // A separator stands before a field, and does not belong to it; blanks do.
+        // An explicit separator is not part of the following field, but leading blanks are.
         let behind = usize::from(self.separator.is_some() && begin > 0 && begin < line.len());
         line.get(begin + behind..end).unwrap_or_default()
     }
 
-    /// Where so many fields end.
+    /// Returns the offset at which the first `fields` fields end.
     fn fields_end(&self, line: &[u8], fields: usize) -> usize {
         let is_blank = |byte: &u8| matches!(byte, b' ' | b'\t');
         let mut at = 0;
@@ -127,7 +127,7 @@ impl Sort {
     }
 }
 
-/// `2`, `2,3`, `2,2nr`
+/// Parses a key such as `2`, `2,3` or `2,2nr`.
 fn key(text: &str) -> Option<SortKey> {
     let numbers = text.trim_end_matches(['n', 'r']);
     let letters = &text[numbers.len()..];
@@ -141,7 +141,7 @@ fn key(text: &str) -> Option<SortKey> {
     Some(SortKey { first, last, numeric: has('n'), reverse: has('r') })
 }
 
-/// Compares the numbers that two texts begin with; what begins with none counts as 0.
+/// Compares two strings by their leading numbers. A string without a number counts as 0.
 fn compare_numbers(a: &[u8], b: &[u8]) -> Ordering {
     let (a, b) = (Decimal::of(a), Decimal::of(b));
     match (a.is_negative, b.is_negative) {
@@ -152,7 +152,7 @@ fn compare_numbers(a: &[u8], b: &[u8]) -> Ordering {
     }
 }
 
-/// A number of any length.
+/// A decimal number of arbitrary length.
 struct Decimal<'t> {
     is_negative: bool,
     whole: &'t [u8],
@@ -173,7 +173,7 @@ impl Decimal<'_> {
         Decimal { is_negative, whole: &whole[zeros..], fraction }
     }
 
-    /// Ordered like the number without its sign.
+    /// Returns a key that orders numbers by absolute value.
     fn size(&self) -> (usize, &[u8], &[u8]) {
         let zeros = self.fraction.iter().rev().take_while(|&&digit| digit == b'0').count();
         (self.whole.len(), self.whole, &self.fraction[..self.fraction.len() - zeros])
@@ -186,13 +186,13 @@ fn reversed(is_reversed: bool, order: Ordering) -> Ordering {
 
 const UNIQUE: [KnownOption; 3] = [flag('c', "count"), flag('d', "repeated"), flag('u', "unique")];
 
-/// A `uniq`, ready to read.
+/// A parsed `uniq` command.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct Unique {
     count: bool,
-    /// Only lines that come more than once.
+    /// Prints only duplicated lines (`-d`).
     repeated: bool,
-    /// Only lines that do not.
+    /// Prints only lines that are not duplicated (`-u`).
     single: bool,
 }
 
@@ -218,7 +218,7 @@ impl Unique {
                 continue;
             }
             if self.count {
-                // A vector takes everything.
+                // Writing to a `Vec` cannot fail.
                 let _ = write!(out, "{:7} ", same.len());
             }
             out.extend(same[0]);

@@ -1,13 +1,15 @@
-//! What the real programs print: GNU grep 3.8, coreutils 9.1 and mawk 1.3.4 with `LC_ALL=C.UTF-8`.
+//! Compares the simulated programs with output recorded from GNU grep 3.8, coreutils 9.1 and mawk
+//! 1.3.4 under `LC_ALL=C.UTF-8`.
 
 use super::*;
 
 const NODES: &str = include_str!("../../tests/data/filters/nodes.txt");
 
-/// `$` and a command line that read [`NODES`], what it printed, and `=` and its exit code.
+/// The recorded cases. Each has `$` and a command line that reads [`NODES`], then the output, then
+/// `=` and the exit code.
 const RECORDED: &str = include_str!("../../tests/data/filters/recorded.txt");
 
-/// The programs of a line. Single quotes are all the quoting there is in it.
+/// Parses a pipeline. Only single quotes are supported.
 fn programs(line: &str) -> Vec<Filter> {
     let mut programs: Vec<Vec<String>> = vec![Vec::new()];
     let mut word: Option<String> = None;
@@ -44,7 +46,7 @@ fn every_program_prints_what_the_real_one_does() {
         assert_eq!(ended.code.0.to_string(), code, "{line}");
         count += 1;
     }
-    assert!(count > 100, "the recordings are there");
+    assert!(count > 100, "expected more than 100 recorded cases");
 }
 
 #[test]
@@ -83,7 +85,7 @@ fn what_is_not_simulated_is_refused_at_its_word() {
 #[test]
 fn lines_that_end_with_a_carriage_return_keep_it() {
     let run = |line| programs(line).pop().unwrap().run(b"cluster_state:ok\r\n").output;
-    assert_eq!(run("grep ok$"), b"", "as many have found out");
+    assert_eq!(run("grep ok$"), b"", "`$` does not match before a carriage return");
     assert_eq!(run("tr -d '\\r'"), b"cluster_state:ok\n");
     assert_eq!(run("grep -c state:ok"), b"1\n");
 }

@@ -1,15 +1,15 @@
-//! `tr`: characters for others, or away with them. As GNU's, it knows bytes only.
+//! `tr`, which operates on bytes as the GNU version does.
 
 use super::RefusedCommand;
 use super::options::{self, Given, KnownOption, flag};
 
 const OPTIONS: [KnownOption; 2] = [flag('d', "delete"), flag('s', "squeeze-repeats")];
 
-/// A `tr`, ready to read: what becomes of each byte.
+/// A parsed `tr` command, with the replacement for each byte.
 #[derive(Debug, Clone)]
 pub(super) struct Translate {
     to: Vec<Option<u8>>,
-    /// Of those that follow one another one is left.
+    /// The bytes whose repeats are collapsed (`-s`).
     squeezed: Vec<u8>,
 }
 
@@ -32,7 +32,7 @@ impl Translate {
             }
             ([set], false, true) => set.clone(),
             ([from, into], false, _) if !into.is_empty() => {
-                // A short set goes on with its last character.
+                // A shorter second set is padded with its last character.
                 let last = into.last().copied().unwrap_or_default();
                 let into_all = into.iter().copied().chain(std::iter::repeat(last));
                 for (&byte, into) in from.iter().zip(into_all) {
@@ -41,8 +41,8 @@ impl Translate {
                 if squeeze { into.clone() } else { Vec::new() }
             }
             _ => {
-                let label = "two sets of characters, or `-d` or `-s` and one";
-                return Err(RefusedCommand::new(0, "`tr` does not know what to do", label));
+                let label = "expected two sets, or one set with `-d` or `-s`";
+                return Err(RefusedCommand::new(0, "invalid arguments for `tr`", label));
             }
         };
         Ok(Translate { to, squeezed })
@@ -59,10 +59,10 @@ impl Translate {
     }
 }
 
-/// Characters one after another, ranges, and classes.
+/// Expands a set of characters, ranges or a class into bytes.
 fn set(at: usize, text: &str) -> Result<Vec<u8>, RefusedCommand> {
     let refused =
-        |problem: &str| RefusedCommand::new(at, format!("`{text}`: {problem}"), "not simulated");
+        |problem: &str| RefusedCommand::new(at, format!("unsupported set `{text}`: {problem}"), "not simulated");
     let range = |low: u8, high: u8| (low..=high).collect::<Vec<u8>>();
     match text {
         "[:upper:]" => return Ok(range(b'A', b'Z')),
@@ -71,9 +71,9 @@ fn set(at: usize, text: &str) -> Result<Vec<u8>, RefusedCommand> {
         "[:space:]" => return Ok(b"\t\n\x0b\x0c\r ".to_vec()),
         "[:blank:]" => return Ok(b"\t ".to_vec()),
         _ if text.contains("[:") || text.contains("[=") || text.contains("*]") => {
-            return Err(refused("such sets have to stand alone"));
+            return Err(refused("a class must be the whole set"));
         }
-        _ if !text.is_ascii() => return Err(refused("`tr` knows characters of one byte only")),
+        _ if !text.is_ascii() => return Err(refused("`tr` only handles single-byte characters")),
         _ => {}
     }
     let mut bytes = text.bytes();
@@ -98,7 +98,7 @@ fn set(at: usize, text: &str) -> Result<Vec<u8>, RefusedCommand> {
                 set.extend(first..=*last);
                 rest = behind;
             }
-            [b'-', _, ..] => return Err(refused("a range runs backwards")),
+            [b'-', _, ..] => return Err(refused("the end of a range is before its start")),
             _ => set.push(first),
         }
     }

@@ -48,25 +48,25 @@ impl From<RedisCli> for Step {
 }
 
 impl Step {
-    /// `STEP for 5s`
+    /// Builds `STEP for 5s`.
     #[must_use]
     pub fn lasting(self, span: Span) -> TimedStep {
         TimedStep { lasts: Some(span), ..self.into() }
     }
 
-    /// `wait 5s`
+    /// Builds `wait 5s`.
     #[must_use]
     pub const fn wait(span: Span) -> Step {
         Step::Wait(SpanRange { low: span, high: span })
     }
 
-    /// `wait until CONDITION within 1m`
+    /// Builds `wait until CONDITION within 1m`.
     #[must_use]
     pub const fn wait_until(condition: Condition, within: Span) -> Step {
         Step::WaitUntil(condition, Some(within))
     }
 
-    /// `wait until NODE info FIELD = VALUE within 1m`
+    /// Builds `wait until NODE info FIELD = VALUE within 1m`.
     #[must_use]
     pub fn wait_for_info(node: NodeNo, field: &str, value: &str, within: Span) -> Step {
         let (field, test) = (Some(field.to_owned()), Test::Equal(Counted::plain(value.to_owned())));
@@ -76,14 +76,14 @@ impl Step {
 }
 
 impl RedisCli {
-    /// `redis-cli -h IP -p PORT COMMAND…`
+    /// Builds `redis-cli -h IP -p PORT COMMAND…`.
     #[must_use]
     pub fn to(address: SocketAddr, command: Vec<String>) -> RedisCli {
         let options = argv!["-h", address.ip(), "-p", address.port()];
         RedisCli::new([options, command].concat(), Manner::Whole)
     }
 
-    /// `redis-cli --cluster COMMAND…`
+    /// Builds `redis-cli --cluster COMMAND…`.
     #[must_use]
     pub fn cluster_manager(command: Vec<String>) -> RedisCli {
         RedisCli::new([argv!["--cluster"], command].concat(), Manner::Whole)

@@ -6,12 +6,13 @@ use crate::phrases::parse_condition;
 use crate::step::Step;
 use crate::words::{Cursor, Line, Word};
 
-/// Each conjunction costs one more attempt to parse the line.
+/// The maximum number of `and` or `or` words to try, since each one requires another parse attempt.
 const CONJUNCTIONS_MAX: usize = 32;
 
 type ParseStep = fn(&mut Cursor<'_>) -> Result<Step, Diagnostic>;
 
-/// Parses the rest of the line as one condition, or else as several that are tested at the same instant.
+/// Parses the rest of the line as one condition, or else as several that are checked at the same
+/// instant.
 ///
 /// `and` also separates the nodes of a list, so a part ends at the first `and` that follows a complete condition.
 pub(super) fn parse(cursor: &mut Cursor<'_>, parse: ParseStep) -> Result<Step, Diagnostic> {
@@ -38,9 +39,9 @@ pub(super) fn parse(cursor: &mut Cursor<'_>, parse: ParseStep) -> Result<Step, D
             let error = Diagnostic::new(
                 "`and` and `or` cannot be mixed",
                 pair[0].span.clone(),
-                "ambiguous",
+                "ambiguous precedence",
             );
-            return Err(error.hint("split the step"));
+            return Err(error.hint("split the condition into separate steps"));
         }
         start = pair[1].at;
     }
@@ -63,7 +64,7 @@ pub(super) fn parse(cursor: &mut Cursor<'_>, parse: ParseStep) -> Result<Step, D
 }
 
 fn cannot_combine(part: &Line) -> Diagnostic {
-    let label = "it sends a command, or has its own time limit";
+    let label = "sends a command or has its own timeout";
     Diagnostic::new("this condition cannot be combined with another", part.whole(), label)
         .hint("write a step for each condition")
 }

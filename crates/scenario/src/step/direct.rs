@@ -22,26 +22,26 @@ pub(crate) fn is_redis_command(word: &str) -> bool {
     command::spec_of(&args([word])).is_some() || command::later(&[word]).is_some()
 }
 
-/// `on NODE COMMAND…`
+/// Parses `on NODE COMMAND…`.
 pub(super) fn on_node(cursor: &mut Cursor<'_>, on: &Word) -> Result<Step, Diagnostic> {
     let is_all = cursor.take_if("all").is_some();
     let nodes = if is_all { Vec::new() } else { cursor.node_list()? };
     let &[node] = nodes.as_slice() else {
         let error =
-            Diagnostic::new("redis-cli connects to one node", cursor.last_span(), "several nodes");
-        let hint = "write a step for each node, or `send on 7000 7001 COMMAND` if the replies need not be printed";
+            Diagnostic::new("redis-cli can only connect to one node", cursor.last_span(), "expected a single node");
+        let hint = "write a step for each node, or use `send on 7000 7001 COMMAND`, which does not print the replies";
         return Err(error.hint(hint));
     };
     let name = cursor.peek().ok_or_else(|| cursor.missing("a Redis command"))?;
     if !is_redis_command(&name.text) {
-        let message = format!("Redis has no command `{}`", name.text);
+        let message = format!("unknown command `{}`", name.text);
         let error = Diagnostic::new(message, name.span.clone(), "expected a Redis command");
-        return Err(error.hint(format!("for example `{} 7000 cluster nodes`", on.text)));
+        return Err(error.hint(format!("try `{} 7000 cluster nodes`", on.text)));
     }
     redis_cli(cursor, name, Some(node), &[])
 }
 
-/// `COMMAND…`, for commands that any node can answer or redirect.
+/// Parses a bare Redis command. Only commands that any node can answer or redirect are accepted.
 pub(super) fn on_any_node(cursor: &mut Cursor<'_>, name: &Word) -> Result<Step, Diagnostic> {
     let words = args(cursor.ahead().iter().map(|word| &word.text));
     let has_keys = command::spec_of(&words)
@@ -57,7 +57,7 @@ pub(super) fn on_any_node(cursor: &mut Cursor<'_>, name: &Word) -> Result<Step, 
         let hint = match subcommand.and_then(|word| suggest::nearest(&word.text, ["info", "nodes"]))
         {
             Some(near) => format!("did you mean `cluster {near}`?"),
-            None => format!("for example `on {first} {command}`"),
+            None => format!("name the node, as in `on {first} {command}`"),
         };
         return Err(error.hint(hint));
     }

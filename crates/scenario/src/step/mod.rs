@@ -1,9 +1,23 @@
-//! The steps of a script: what each line means.
+//! Script steps: the [`Step`] type, its parser and its writer.
 //!
-//! One file for each family of steps. A family is a list of verbs and a function that reads the words
-//! behind one of them; nothing else has to know it. A step only *says* what is to be done:
-//! whether it can be is checked in [`plan`](crate::plan), and the
-//! `sim_runner` does it.
+//! A step is plain data. Its first word, the verb, selects a parser from the `VERBS` table, and
+//! each family of steps has its own submodule.
+//!
+//! # Adding a step
+//!
+//! 1. **Parser.** Add a variant to [`Step`], a parse function in the submodule of its family, and a
+//!    row in `VERBS`. A new fault needs no variant: parse it to `Step::Disturb` with a new `Fault`
+//!    from `sim_engine`. If the step accepts `after` or `for`, allow that in `step/timing.rs`.
+//!    Alternative phrasings go in `phrases/steps.rs`.
+//! 2. **Writer.** In `step/text.rs`, write the step as a line that parses back to the same step.
+//!    Tools use the writer to save generated scenarios.
+//! 3. **Validation.** In `ScriptCheck::now` (`plan/validate.rs`), reject uses of the step that are
+//!    certain to fail.
+//! 4. **Interpreter.** Execute the step in `crates/runner/src/runner/interpreter`.
+//! 5. **Manual.** Document the step in `docs/scenario.md`.
+//!
+//! The matches in the writer, the validator and the interpreter are exhaustive, so the compiler
+//! points out any that lack the new variant.
 
 mod build;
 mod client;
@@ -54,61 +68,60 @@ use sim_engine::world::points::DeathKind;
 use sim_store::rules::Version;
 use sim_store::time::{Span, Time, Wall};
 
-/// What a step does.
+/// A step of a script.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Step {
-    /// Runs a program at the terminal.
+    /// Runs a program such as redis-cli in the simulated terminal.
     Command(Command),
-    /// Does something to processes.
+    /// Starts, stops or signals the servers of these nodes.
     Process(ProcessAction, Vec<NodeNo>),
-    /// Ends a process in order and starts it again at another address.
+    /// Shuts a node down cleanly and restarts it at another address.
     RestartAt(NodeNo, SocketAddr),
-    /// Does something to the network or to machines, all at once.
+    /// Injects or removes faults, all at the same instant.
     Disturb(Vec<Fault>),
-    /// Lets partitions come and go, until it is over.
+    /// Applies a time-varying fault pattern, such as a flapping link.
     Pattern(Pattern),
-    /// Lets time pass: so long, or as long as chance has it between two spans.
+    /// Advances virtual time by a duration drawn from this range.
     Wait(SpanRange),
-    /// Lets time pass until something is so, but not longer than a limit.
+    /// Waits until the condition holds, with an optional timeout.
     WaitUntil(Condition, Option<Span>),
-    /// Lets time pass until redis-cli in the background has ended, but not longer than a limit.
+    /// Waits until the background redis-cli exits, with an optional timeout.
     WaitForTool(Option<Span>),
-    /// Ends the run unless something is so.
+    /// Fails the run unless the condition holds.
     Expect(Condition),
-    /// Sends a command; the run ends if the reply is an error.
+    /// Sends a command, and fails the run if the reply is an error.
     Send(Inquiry),
-    /// Ends the run unless the reply to a command is as it should be.
+    /// Sends a command, and fails the run unless the reply passes the assertion.
     ExpectReply(Inquiry),
-    /// Asks again and again until the reply is as it should be, but not longer than a limit.
+    /// Repeats a command until the reply passes the assertion, with an optional timeout.
     WaitReply(Inquiry, Option<Span>),
-    /// Clients send a command and stay to hear what comes.
+    /// Connects subscribers that stay connected and collect messages.
     Listen(Inquiry),
-    /// Ends the run unless all listeners have heard a text.
+    /// Fails the run unless all subscribers have received this text.
     ExpectHeard(String),
-    /// Lets time pass until they have, but not longer than a limit.
+    /// Waits until all subscribers have received this text, with an optional timeout.
     WaitHeard(String, Option<Span>),
-    /// The clients of a workload begin.
     StartWorkload(String),
-    /// They stop, and what became of their writes is said.
+    /// Stops a workload and reports which of its writes survived.
     StopWorkload(String),
-    /// Ends the run unless a number of a workload is as it should be.
+    /// Fails the run unless a workload counter passes the comparison.
     ExpectWorkload(String, WorkloadQuestion),
-    /// Ends the run unless these invariants have held until now.
+    /// Fails the run if any of these invariants has been violated so far.
     ExpectInvariants(Vec<Invariant>),
-    /// These nodes are another version from their next start on.
+    /// Changes the version that these nodes run after their next start.
     Upgrade(Vec<NodeNo>, Version),
-    /// Gives a name to a node or a number.
+    /// Binds a name to a node, a number or a node ID.
     Let(String, Nameable),
-    /// Prints what a node has written to its log since the last time.
+    /// Prints the lines that these nodes have logged since the previous `log` step.
     Log(Vec<NodeNo>),
-    /// Prints a remark.
+    /// Prints a comment.
     Note(String),
-    /// Asks the question of the lesson.
+    /// Pauses a lesson to ask its question.
     Ask,
 }
 
 impl Step {
-    /// The nodes that get other addresses, and which.
+    /// Returns the nodes that this step moves, with their new addresses.
     pub fn moves(&self) -> impl Iterator<Item = (NodeNo, SocketAddr)> + '_ {
         let (restarted, faults) = match self {
             Step::RestartAt(node, to) => (Some((*node, *to)), &[][..]),
@@ -122,7 +135,8 @@ impl Step {
         restarted.into_iter().chain(moved)
     }
 
-    /// The faults that it brings about, but for those of restarts and reboots, which come one after another.
+    /// Returns the faults that this step injects. Restarts and reboots are excluded, because they
+    /// consist of several faults in sequence.
     pub fn faults(&self) -> Vec<Fault> {
         match self {
             Step::Process(action, nodes) => {
@@ -139,7 +153,7 @@ impl Step {
         matches!(self, Step::StartWorkload(_) | Step::StopWorkload(_) | Step::ExpectWorkload(..))
     }
 
-    /// Whether it only asks whether something is so, or waits until it is.
+    /// Returns true if the step is an assertion, a wait for a condition, or `ask`.
     #[must_use]
     pub fn is_question(&self) -> bool {
         let is_expected = matches!(
@@ -156,30 +170,28 @@ impl Step {
     }
 }
 
-/// A line of the script.
+/// A parsed line of a script.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Entry {
-    /// A step.
     Step {
-        /// When it is due, if it says so.
+        /// The time given by `at TIME`.
         at: Option<Time>,
-        /// How much later it is done, while the script goes on, if it says so.
+        /// The delay given by `after DURATION`. The script continues in the meantime.
         after: Option<Span>,
-        /// After which time it is undone, if it says so.
+        /// The time after which the fault is undone, given by `for DURATION`.
         lasts: Option<Span>,
-        /// Where it begins in the line, behind those times.
+        /// The offset in the line at which the step starts, after any `at` and `after`.
         begin: usize,
-        /// What it does.
         step: Step,
     },
-    /// What is typed into the program of the step before.
+    /// A `> ` line, which is input for the previous step's program.
     Typed(String),
 }
 
-/// Reads the words behind a verb.
+/// Parses the words that follow a verb.
 type Parse = fn(&mut Cursor<'_>, &Word) -> Result<Step, Diagnostic>;
 
-/// Every verb and its parser.
+/// The parser for each step verb.
 const VERBS: [(&str, Parse); 50] = [
     ("redis-cli", typed::redis_cli),
     ("on", direct::on_node),
@@ -233,24 +245,22 @@ const VERBS: [(&str, Parse); 50] = [
     ("after", nested_at),
 ];
 
-/// The words that a step can begin with.
+/// Returns the words that a step can start with.
 pub fn verbs() -> impl Iterator<Item = &'static str> {
     VERBS.iter().map(|(verb, _)| *verb)
 }
 
-/// What a reader of steps has to know of the scenario.
+/// The parts of a scenario that are needed to parse its steps.
 #[derive(Debug, Clone, Copy)]
 pub struct Context<'a> {
-    /// The nodes.
     pub roster: &'a Roster,
-    /// When the run starts.
     pub start: Wall,
 }
 
-/// Reads a line of the script.
+/// Parses a line of a script.
 ///
 /// # Errors
-/// If it means nothing.
+/// Fails if the line is not a valid step or input line.
 pub fn parse(line: &Line, context: Context<'_>) -> Result<Entry, Diagnostic> {
     parse_with_note(line, context).map(|(entry, _)| entry)
 }
@@ -262,7 +272,7 @@ pub(crate) fn parse_with_note(
 ) -> Result<(Entry, Option<String>), Diagnostic> {
     if let Some(newline) = line.text.find(['\n', '\r']) {
         let span = line.place(newline..newline + 1);
-        return Err(Diagnostic::new("a step is one line", span, "a new line begins here"));
+        return Err(Diagnostic::new("a step must be a single line", span, "unexpected line break"));
     }
     if line.text == ">" {
         return Ok((Entry::Typed(String::new()), None));
@@ -283,7 +293,7 @@ pub(crate) fn parse_with_note(
     };
     let after = match cursor.take_if("after") {
         None => None,
-        Some(_) => Some(cursor.value("a duration, such as `5s`", units::positive)?),
+        Some(_) => Some(cursor.value("a duration such as `5s`", units::positive)?),
     };
     let begin = cursor.peek().map_or(0, |word| word.at);
     let verb = cursor.peek();
@@ -296,7 +306,7 @@ pub(crate) fn parse_with_note(
     Ok((Entry::Step { at, after, lasts, begin, step }, note))
 }
 
-/// Whether a line is typed at the prompt of a shell, and what is in it is the shell's first.
+/// Returns true if the line is a shell command, so that pipes and other shell syntax apply.
 fn is_for_a_shell(line: &Line) -> bool {
     const VERBS: [&str; 8] =
         ["redis-cli", "redis-server", "cat", "vi", "abort", "in", "beside", "on"];
@@ -308,14 +318,14 @@ fn is_direct(word: &str) -> bool {
     !verbs().any(|verb| verb == word) && shell::instead_of(word).is_none() && is_redis_command(word)
 }
 
-/// Whether a line is a remark, maybe one that is due at some time.
+/// Returns true if the line is a comment step, ignoring any `at` or `after` prefix.
 #[must_use]
 pub fn is_remark(line: &Line) -> bool {
     let verb = from_verb(&line.text).next();
     verb.is_some_and(|verb| verb == "note" || verb.starts_with('#'))
 }
 
-/// The words of a line from its verb on, which may stand behind the times at which the step is due.
+/// Returns the words of a line, skipping any `at TIME` and `after DURATION` prefix.
 pub fn from_verb(line: &str) -> impl Iterator<Item = &str> {
     let mut words = line.split_whitespace().peekable();
     for time in ["at", "after"] {
@@ -334,8 +344,8 @@ pub fn canonical_verb(text: &str) -> Option<String> {
     Some(if verb == "on" || is_direct(verb) { "redis-cli" } else { verb }.to_owned())
 }
 
-/// A remark is one word and its text: quotes mean nothing in it. The times at which it is due are words as
-/// anywhere.
+/// Splits a comment step into its time prefix, its verb and one word of raw text, in which quotes
+/// are not special. Returns `None` for other steps.
 fn remark(line: &Line) -> Option<Vec<Word>> {
     let mut rest = line.text.trim_start();
     let mut words = Vec::new();
@@ -382,25 +392,25 @@ fn parse_step(cursor: &mut Cursor<'_>) -> Result<Step, Diagnostic> {
 fn unknown_verb(verb: &Word) -> Diagnostic {
     let message = format!("unknown step `{}`", verb.text);
     let hint = match verb.text.as_str() {
-        text if text.starts_with('>') => Some("a typed line begins with `> `".to_owned()),
+        text if text.starts_with('>') => Some("an input line must start with `> `, including the space".to_owned()),
         text if shell::instead_of(text).is_some() => shell::instead_of(text).map(str::to_owned),
         text => Some(match suggest::nearest(text, verbs().chain(["cluster"])) {
             Some(near) => format!("did you mean `{near}`?"),
             None => {
-                "a step is a fault such as `kill 7000`, `wait …`, `expect …` or a Redis command; \
-                `sim help steps` lists them all"
+                "a step is a fault such as `kill 7000`, `wait …`, `expect …` or a Redis \
+                    command; see `sim help steps` for the full list"
                     .to_owned()
             }
         }),
     };
-    Diagnostic::new(message, verb.span.clone(), "no step begins with this word").maybe_hint(hint)
+    Diagnostic::new(message, verb.span.clone(), "expected a step").maybe_hint(hint)
 }
 
-/// `note TEXT`, `# TEXT`
+/// Parses `note TEXT` or `# TEXT`.
 fn note(cursor: &mut Cursor<'_>, _: &Word) -> Result<Step, Diagnostic> {
     Ok(Step::Note(cursor.rest().to_owned()))
 }
 
 fn nested_at(_: &mut Cursor<'_>, verb: &Word) -> Result<Step, Diagnostic> {
-    Err(Diagnostic::new("a step can have only one time", verb.span.clone(), "a second one"))
+    Err(Diagnostic::new("a step can have only one time prefix", verb.span.clone(), "unexpected second prefix"))
 }

@@ -1,5 +1,5 @@
-//! Giving a name to what is found out while the scenario runs: to a node, `let victim = any master`, or
-//! to a number, `let epoch = cluster_my_epoch of 7000`.
+//! The `let` step, which binds a name to a value found at run time: `let victim = any master` or
+//! `let epoch = cluster_my_epoch of 7000`.
 
 use crate::condition::{self, Field};
 use crate::diagnostic::Diagnostic;
@@ -10,31 +10,30 @@ use sim_engine::network::NodeNo;
 use sim_store::id::NodeId;
 use sim_store::slot::{SLOTS, Slot};
 
-/// What gets a name.
+/// The value that a `let` step binds.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Nameable {
-    /// A node.
     Node(Selector),
-    /// A number of a node's CLUSTER INFO, as it is now.
+    /// The current value of a field in the node's CLUSTER INFO.
     Number(NodeNo, Field),
     /// A node ID, usually written as `{7000.id}`.
     Id(NodeId),
 }
 
-/// Which node is meant.
+/// Selects a node at run time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Selector {
-    /// One that runs, by lot.
+    /// A random running node.
     AnyNode,
-    /// A master with slots, by lot.
+    /// A random master that owns slots.
     AnyMaster,
-    /// A replica, by lot.
+    /// A random replica.
     AnyReplica,
-    /// The master that says of itself that it owns a slot.
+    /// The master that claims this slot in its own view.
     OwnerOf(Slot),
-    /// A node that says of itself that it replicates this one, by lot.
+    /// A random node that reports this node as its master.
     ReplicaOf(NodeNo),
-    /// The one of which a node says that it replicates it.
+    /// The master that this node reports as its own.
     MasterOf(NodeNo),
 }
 
@@ -44,14 +43,14 @@ const ANY: [(&str, Selector); 3] = [
     ("replica", Selector::AnyReplica),
 ];
 
-/// `let NAME = SELECTOR`, `let NAME = FIELD of NODE`, `let NAME = ID`
+/// Parses `let NAME = SELECTOR`, `let NAME = FIELD of NODE` or `let NAME = ID`.
 pub(super) fn parse(cursor: &mut Cursor<'_>, _: &Word) -> Result<Step, Diagnostic> {
     let name = cursor.take("a name")?;
     let is_name = name.text.starts_with(|c: char| c.is_ascii_alphabetic())
         && name.text.chars().all(|c| c.is_ascii_alphanumeric() || c == '-' || c == '_');
     if !is_name || name.text == "round" || name.text == "n" {
-        let label = "expected a word of letters and digits that means nothing else";
-        let message = format!("`{}` cannot be a name", name.text);
+        let label = "expected a letter followed by letters, digits, `-` or `_`; `n` and `round` are reserved";
+        let message = format!("invalid name `{}`", name.text);
         return Err(Diagnostic::new(message, name.span.clone(), label));
     }
     cursor.keyword("=")?;
@@ -74,7 +73,7 @@ fn number(cursor: &mut Cursor<'_>) -> Result<Nameable, Diagnostic> {
 }
 
 fn selector(cursor: &mut Cursor<'_>) -> Result<Selector, Diagnostic> {
-    let what = "which node, or a number of CLUSTER INFO";
+    let what = "a node selector or a CLUSTER INFO field";
     match cursor.one_of(what, &["any", "owner", "replica", "master"].map(|word| (word, word)))? {
         "any" => cursor.one_of("`node`, `master` or `replica`", &ANY),
         "owner" => {

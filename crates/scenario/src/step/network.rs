@@ -1,4 +1,4 @@
-//! Steps about the network: `partition 7000 7001 | 7002`, `cut 7000 -> 7001`, `heal`.
+//! Network fault steps, such as `partition 7000 7001 | 7002`, `cut 7000 -> 7001` and `heal`.
 
 use sim_engine::network::graph::Delay;
 use std::collections::BTreeSet;
@@ -13,7 +13,7 @@ use crate::words::{Cursor, Word};
 use sim_engine::network::{NodeNo, Site};
 use sim_engine::world::Fault;
 
-/// `VERB NODE…`
+/// Parses a list of nodes and applies `fault` to each.
 pub(super) fn on_nodes(
     cursor: &mut Cursor<'_>,
     fault: fn(NodeNo) -> Fault,
@@ -21,12 +21,12 @@ pub(super) fn on_nodes(
     Ok(each(&cursor.nodes(&[])?, fault))
 }
 
-/// The same fault for each of these nodes.
+/// Builds a step that applies `fault` to each of `nodes`.
 pub(super) fn each(nodes: &[NodeNo], fault: impl Fn(NodeNo) -> Fault) -> Step {
     Step::Disturb(nodes.iter().map(|&node| fault(node)).collect())
 }
 
-/// The same for each path from one of the first to one of the second.
+/// Builds a step that applies `fault` to every path from a node in `from` to a node in `to`.
 pub(super) fn each_way<T: From<NodeNo>>(
     from: &[NodeNo],
     to: &[NodeNo],
@@ -36,12 +36,12 @@ pub(super) fn each_way<T: From<NodeNo>>(
     Step::Disturb(pairs.map(|(from, to)| fault(from.into(), to.into())).collect())
 }
 
-/// `partition NODE… | NODE… [| …]`; `rest` stands for all nodes that are not named.
+/// Parses `partition NODE… | NODE… [| …]`, where `rest` means all nodes that are not listed.
 pub(super) fn partition(cursor: &mut Cursor<'_>, _: &Word) -> Result<Step, Diagnostic> {
     Ok(Step::Disturb(vec![Fault::Partition(groups(cursor, "partition", |_| false)?)]))
 }
 
-/// `NODE… | NODE… [| …]` up to the end of the line or to a word that stops them.
+/// Parses `NODE… | NODE… [| …]`, up to the end of the line or a stop word.
 pub(super) fn groups(
     cursor: &mut Cursor<'_>,
     verb: &str,
@@ -54,8 +54,8 @@ pub(super) fn groups(
         if let Some(rest) = cursor.take_if("rest") {
             let here = (groups.len(), rest.span.clone());
             if rest_group.replace(here).is_some() {
-                let message = "`rest` can be in only one group";
-                return Err(Diagnostic::new(message, rest.span.clone(), "a second `rest`"));
+                let message = "`rest` can only be used once";
+                return Err(Diagnostic::new(message, rest.span.clone(), "second `rest`"));
             }
             groups.push(Vec::new());
         } else {
@@ -68,20 +68,20 @@ pub(super) fn groups(
     if groups.len() < 2 {
         return Err(cursor
             .missing("`|` and another group of nodes")
-            .hint(format!("for example `{verb} 7000 7001 | rest`")));
+            .hint(format!("separate the groups with `|`, as in `{verb} 7000 7001 | rest`")));
     }
     if let Some((group, span)) = rest_group {
         let is_named = |node: &NodeNo| named.iter().any(|(other, _)| other == node);
         groups[group] = cursor.roster().all().filter(|node| !is_named(node)).collect();
         if groups[group].is_empty() {
-            let message = "no node is left for `rest`";
+            let message = "`rest` matches no nodes";
             return Err(Diagnostic::new(message, span, "all nodes are in other groups"));
         }
     }
     Ok(groups)
 }
 
-/// The nodes up to a word that stops them, none of which may be in a group already.
+/// Parses nodes up to a stop word, rejecting any that are already in `named`.
 fn group(
     cursor: &mut Cursor<'_>,
     named: &mut Vec<(NodeNo, Bytes)>,
@@ -97,7 +97,7 @@ fn group(
     Ok(group)
 }
 
-/// `NODE… -> NODE…` up to the end of the line or to a word that stops them.
+/// Parses `NODE… -> NODE…`, up to the end of the line or a stop word.
 pub(super) fn ends(
     cursor: &mut Cursor<'_>,
     stop: impl Fn(&str) -> bool,
@@ -109,12 +109,12 @@ pub(super) fn ends(
     let both = from.iter().find(|node| to.contains(node));
     if let Some(&both) = both.filter(|_| !cursor.is_example()) {
         let message = format!("node {} is on both sides", cursor.roster().name(both));
-        return Err(Diagnostic::new(message, arrow.span.clone(), "from a node to itself"));
+        return Err(Diagnostic::new(message, arrow.span.clone(), "a node has no network path to itself"));
     }
     Ok((from, to))
 }
 
-/// `clients`, or nodes up to a word that stops them.
+/// Parses `clients`, or nodes up to a stop word.
 fn sites(
     cursor: &mut Cursor<'_>,
     named: &mut Vec<(NodeNo, Bytes)>,
@@ -126,7 +126,7 @@ fn sites(
     Ok(group(cursor, named, stop)?.into_iter().map(Site::Node).collect())
 }
 
-/// What a site is called in a mistake.
+/// Returns the name of a site for error messages.
 fn called(cursor: &Cursor<'_>, site: Site) -> String {
     match site {
         Site::Node(node) | Site::Beside(node) => cursor.roster().name(node),
@@ -134,7 +134,7 @@ fn called(cursor: &Cursor<'_>, site: Site) -> String {
     }
 }
 
-/// `NODE… -> NODE…`, or `<->` for both directions. On one side there may be `clients`.
+/// Parses `NODE… -> NODE…`, or `<->` for both directions. One side may be `clients`.
 fn way(cursor: &mut Cursor<'_>) -> Result<Vec<(Site, Site)>, Diagnostic> {
     const BOTH: &str = "<->";
     let from = sites(cursor, &mut Vec::new(), &|word| word == "->" || word == BOTH)?;
@@ -145,10 +145,10 @@ fn way(cursor: &mut Cursor<'_>) -> Result<Vec<(Site, Site)>, Diagnostic> {
     {
         let (message, label) = match both {
             Site::Clients => {
-                ("clients are on both sides".to_owned(), "between clients nothing passes")
+                ("clients are on both sides".to_owned(), "there is no traffic between clients")
             }
             _ => {
-                (format!("node {} is on both sides", called(cursor, both)), "from a node to itself")
+                (format!("node {} is on both sides", called(cursor, both)), "a node has no network path to itself")
             }
         };
         return Err(Diagnostic::new(message, arrow, label));
@@ -163,7 +163,7 @@ fn way(cursor: &mut Cursor<'_>) -> Result<Vec<(Site, Site)>, Diagnostic> {
     Ok(ways)
 }
 
-/// `NODE… -> NODE… [and NODE… -> NODE…]`
+/// Parses `NODE… -> NODE… [and NODE… -> NODE…]`.
 fn ways(cursor: &mut Cursor<'_>) -> Result<Vec<(Site, Site)>, Diagnostic> {
     let mut ways: Vec<(Site, Site)> = Vec::new();
     loop {
@@ -172,8 +172,8 @@ fn ways(cursor: &mut Cursor<'_>) -> Result<Vec<(Site, Site)>, Diagnostic> {
         let twice = more.iter().find(|way| known.contains(way));
         if let Some(&(from, to)) = twice.filter(|_| !cursor.is_example()) {
             let [from, to] = [from, to].map(|site| called(cursor, site));
-            let message = format!("the path {from} -> {to} is named twice");
-            return Err(Diagnostic::new(message, cursor.last_span(), "again here"));
+            let message = format!("duplicate path {from} -> {to}");
+            return Err(Diagnostic::new(message, cursor.last_span(), "listed again here"));
         }
         ways.extend(more);
         if cursor.take_if("and").is_none() {
@@ -182,12 +182,12 @@ fn ways(cursor: &mut Cursor<'_>) -> Result<Vec<(Site, Site)>, Diagnostic> {
     }
 }
 
-/// `cut NODE… -> NODE… [and NODE… -> NODE…]`, `cut clients <-> NODE…`
+/// Parses `cut NODE… -> NODE… [and NODE… -> NODE…]` or `cut clients <-> NODE…`.
 pub(super) fn cut(cursor: &mut Cursor<'_>, _: &Word) -> Result<Step, Diagnostic> {
     Ok(Step::Disturb(vec![Fault::Cut(ways(cursor)?)]))
 }
 
-/// `heal`, or `heal NODE… -> NODE… [and NODE… -> NODE…]` for some paths
+/// Parses `heal`, which restores all paths, or `heal NODE… -> NODE…`, which restores only some.
 pub(super) fn heal(cursor: &mut Cursor<'_>, _: &Word) -> Result<Step, Diagnostic> {
     if cursor.peek().is_none() {
         return Ok(Step::Disturb(vec![Fault::Heal]));
@@ -195,8 +195,8 @@ pub(super) fn heal(cursor: &mut Cursor<'_>, _: &Word) -> Result<Step, Diagnostic
     Ok(Step::Disturb(vec![Fault::Mend(ways(cursor)?)]))
 }
 
-/// What stands at the end of a line, if it begins like a number and names no node: a value behind
-/// nodes, or a node that does not exist.
+/// Returns the last word of the line if it starts with a digit and is not a node. It is either the
+/// value after a node list or an unknown node.
 pub(super) fn number_at_end<'a>(cursor: &Cursor<'a>) -> Option<&'a str> {
     let last = cursor.ahead().last()?.text.as_str();
     let is_number = last.starts_with(|c: char| c.is_ascii_digit()) && !last.contains(':');
@@ -204,8 +204,8 @@ pub(super) fn number_at_end<'a>(cursor: &Cursor<'a>) -> Option<&'a str> {
     (is_number && is_unknown).then_some(last)
 }
 
-/// Takes the value that stands behind nodes. A number alone may be a value without its unit as well as
-/// a misspelt node without a value behind it.
+/// Parses the value after a list of nodes. A bare number that resembles a port gets a special
+/// error, since it could be a value without a unit or a misspelt node.
 pub(super) fn value_behind_nodes<T>(
     cursor: &mut Cursor<'_>,
     what: &str,
@@ -216,30 +216,31 @@ pub(super) fn value_behind_nodes<T>(
     if let Some(word) = cursor.peek().filter(is_bare)
         && names.iter().any(|name| suggest::nearest(&word.text, [name.as_str()]).is_some())
     {
-        let label = "no node is called this, and a value needs a unit";
+        let label = "neither a known node nor a value with a unit";
         return Err(Diagnostic::new(format!("expected {what}"), word.span.clone(), label)
-            .hint("write the nodes, and then the value with its unit")
+            .hint("list the nodes first, then the value with its unit")
             .about(Topic::UnknownNode));
     }
     cursor.value(what, read)
 }
 
-/// `delay NODE… -> NODE… 50ms..80ms`
+/// Parses `delay NODE… -> NODE… 50ms..80ms`.
 pub(super) fn delay(cursor: &mut Cursor<'_>, _: &Word) -> Result<Step, Diagnostic> {
     let last = number_at_end(cursor);
     let is_delay = |word: &str| word.contains(char::is_alphabetic) || last == Some(word);
     let (from, to) = ends(cursor, is_delay)?;
-    let range = value_behind_nodes(cursor, "a delay, such as `50ms..80ms`", units::span_range)?;
+    let range = value_behind_nodes(cursor, "a delay such as `50ms..80ms`", units::span_range)?;
     let delay = Delay { low: range.low, high: range.high };
     Ok(each_way(&from, &to, |from, to| Fault::Delay(from, to, delay)))
 }
 
-/// `drop 10% NODE… -> NODE…`; the share may stand at the end as well. `drop 2 FAIL NODE… -> NODE…`
+/// Parses `drop 10% NODE… -> NODE…`, where the percentage may also come last, or
+/// `drop 2 FAIL NODE… -> NODE…`.
 pub(super) fn drop(cursor: &mut Cursor<'_>, _: &Word) -> Result<Step, Diagnostic> {
     if sabotage::is_about_messages(cursor) {
         return sabotage::drop_next(cursor);
     }
-    const SHARE: &str = "a share, such as `10%`";
+    const SHARE: &str = "a percentage such as `10%`";
     if cursor.peek().is_some_and(|word| word.text.ends_with('%')) {
         let share = cursor.value(SHARE, units::per_mille)?;
         let (from, to) = ends(cursor, |_| false)?;
@@ -251,19 +252,19 @@ pub(super) fn drop(cursor: &mut Cursor<'_>, _: &Word) -> Result<Step, Diagnostic
     Ok(each_way(&from, &to, |from, to| Fault::Loss(from, to, share)))
 }
 
-/// `clock NODE… +30s`, `clock NODE… drift -50ppm`
+/// Parses `clock NODE… +30s` or `clock NODE… drift -50ppm`.
 pub(super) fn clock(cursor: &mut Cursor<'_>, _: &Word) -> Result<Step, Diagnostic> {
     let stop = |word: &str| word == "drift" || word.starts_with(['+', '-']);
     let nodes = group(cursor, &mut Vec::new(), &stop)?;
     if cursor.take_if("drift").is_some() {
-        let drift = cursor.value("a drift, such as `50ppm`", units::drift)?;
+        let drift = cursor.value("a drift such as `50ppm`", units::drift)?;
         return Ok(each(&nodes, |node| Fault::Drift(node, drift)));
     }
-    let what = "a jump, such as `+30s` or `-5s`, or `drift 50ppm`";
+    let what = "a jump such as `+30s` or `-5s`, or `drift 50ppm`";
     let by = cursor.value(what, units::signed_duration)?;
     if by == 0 {
-        let label = "no time at all";
-        return Err(Diagnostic::new("this changes nothing", cursor.last_span(), label));
+        let label = "expected a nonzero duration";
+        return Err(Diagnostic::new("this clock jump has no effect", cursor.last_span(), label));
     }
     Ok(each(&nodes, |node| Fault::ClockJump(node, by)))
 }

@@ -1,6 +1,6 @@
-//! Lines as people paste them: behind the prompt of a shell or of redis-cli, with the dashes, quotes and
-//! arrows of a word processor. Where those can only mean the plain ones, they are read as such, and shown as
-//! such when the step is done.
+//! Normalises pasted steps: strips shell and redis-cli prompts, and replaces typographic dashes,
+//! quotes and arrows wherever the ASCII meaning is unambiguous. The transcript shows the normalised
+//! line.
 
 use crate::characters::{DOUBLE_QUOTES, SINGLE_QUOTES, is_dash};
 use crate::diagnostic::Diagnostic;
@@ -10,33 +10,33 @@ use crate::spelling::plain_quote;
 use crate::step::{from_verb, is_remark, typed, verbs};
 use crate::words::Line;
 
-/// Programs that are typed behind the prompt of a shell.
+/// Programs that are recognised after a shell prompt.
 const TYPED: [&str; 6] = ["redis-cli", "redis-server", "cat", "vi", "mkdir", "cd"];
 
-/// What a step about paths and clocks begins with. There are no texts in it.
+/// Verbs of steps that contain no free text, so their dashes and arrows can be normalised safely.
 const PLAIN: [&str; 8] = ["cut", "delay", "drop", "hold", "release", "heal", "clock", "power-off"];
 
-/// A line with the prompt of redis-cli before it: `127.0.0.1:7000> get key`.
+/// A line that starts with a redis-cli prompt, such as `127.0.0.1:7000> get key`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Prompted {
-    /// Where the server is to which it is said; none if the prompt does not tell.
+    /// The server's address, or `None` if the prompt does not show it.
     pub address: Option<(String, u16)>,
-    /// Where the address stands in the line.
+    /// The range of the prompt within the line.
     pub prompt: Bytes,
-    /// Where in the line begins what was typed.
+    /// The offset in the line at which the input starts.
     pub typed: usize,
 }
 
-/// The line as it would have been typed, in the canonical wording of its step.
+/// Normalises a pasted line and rewrites it to the canonical wording of its step.
 ///
 /// # Errors
-/// If it has a typographic quote without a second one.
+/// Fails if a typographic quote is not closed.
 pub fn as_typed(mut line: Line) -> Result<Line, Diagnostic> {
     join_lines(&mut line);
     if let Some(end) = shell_prompt(&line.text) {
         line = line.part(end..line.text.len());
     }
-    // What is typed into a program is a text as it is in a remark, but for its quotes.
+    // Comments are free text, so they are left unchanged.
     if !is_remark(&line) {
         straighten_quotes(&mut line)?;
         straighten_verb(&mut line);
@@ -46,7 +46,7 @@ pub fn as_typed(mut line: Line) -> Result<Line, Diagnostic> {
     Ok(line)
 }
 
-/// A backslash at the end of a line continues it.
+/// Joins lines that are continued with a trailing backslash.
 fn join_lines(line: &mut Line) {
     for end in ["\\\r\n", "\\\n"] {
         while let Some(at) = line.text.find(end) {
@@ -55,7 +55,7 @@ fn join_lines(line: &mut Line) {
     }
 }
 
-/// Where the prompt of a shell ends that a line begins with.
+/// Returns the offset just past a leading shell prompt, if there is one.
 fn shell_prompt(text: &str) -> Option<usize> {
     let begin = text.len() - text.trim_start().len();
     let first = text.split_whitespace().next()?;
@@ -67,7 +67,7 @@ fn shell_prompt(text: &str) -> Option<usize> {
     if is_step || redis_prompt(text).is_some() {
         return None;
     }
-    // `user@host:~$ redis-cli …`, `[root@host ~]# redis-cli …`, `PS C:\> redis-cli …`
+    // Matches prompts such as `user@host:~$`, `[root@host ~]#` and `PS C:\>`.
     let ends = text.match_indices(['$', '#', '%', '>']).map(|(at, _)| at + 1);
     ends.into_iter().find_map(|end| {
         let command = text[end..].trim_start();
@@ -79,7 +79,7 @@ fn shell_prompt(text: &str) -> Option<usize> {
     })
 }
 
-/// The prompt of redis-cli that a line begins with, if it does.
+/// Parses a redis-cli prompt at the start of `text`.
 #[must_use]
 pub fn redis_prompt(text: &str) -> Option<Prompted> {
     let begin = text.len() - text.trim_start().len();
@@ -92,7 +92,7 @@ pub fn redis_prompt(text: &str) -> Option<Prompted> {
     if matches!(prompt, "not connected" | "redis") {
         return Some(Prompted { address: None, prompt: begin..end, typed });
     }
-    // `(TX)` stands behind it in a transaction, and `[1]` in another database.
+    // The prompt ends with `(TX)` in a transaction, and with `[1]` in a database other than 0.
     let address = prompt.strip_suffix("(TX)").unwrap_or(prompt);
     let database = address.strip_suffix(']').and_then(|address| address.rsplit_once('['));
     let database = database.filter(|(_, number)| number.parse::<u32>().is_ok());
@@ -104,7 +104,8 @@ pub fn redis_prompt(text: &str) -> Option<Prompted> {
     Some(Prompted { address: Some((host.to_owned(), port)), prompt: begin..end, typed })
 }
 
-/// Typographic quotes around words are plain ones. Within plain quotes, and within a word, they are text.
+/// Replaces typographic quotes around words with ASCII quotes. Those inside a word or inside ASCII
+/// quotes are left as text.
 fn straighten_quotes(line: &mut Line) -> Result<(), Diagnostic> {
     let mut at = 0;
     let mut quote = None;
@@ -121,9 +122,9 @@ fn straighten_quotes(line: &mut Line) -> Result<(), Diagnostic> {
             (Some(open), _) if open == c => quote = None,
             (None, _) if before.is_whitespace() && DOUBLE_QUOTES.contains(&c) => {
                 let Some(end) = closing(&line.text, next, &DOUBLE_QUOTES) else {
-                    let message = "this quote is not closed";
+                    let message = "unclosed quote";
                     return Err(Diagnostic::new(message, line.place(at..next), "opened here")
-                        .hint(format!("`{c}` stands for `\"` here; in plain quotes it is text")));
+                        .hint(format!("`{c}` is treated as `\"`; close it, or enclose it in ASCII quotes to use it as text")));
                 };
                 at = enclose(line, at..next, end);
                 before = '"';
@@ -144,7 +145,7 @@ fn straighten_quotes(line: &mut Line) -> Result<(), Diagnostic> {
     Ok(())
 }
 
-/// The quote that ends a word, from an offset on.
+/// Finds the first quote after `from` that ends a word.
 fn closing(text: &str, from: usize, quotes: &[char]) -> Option<Bytes> {
     let mut found = text[from..].char_indices().filter(|(_, c)| quotes.contains(c));
     found.find_map(|(at, c)| {
@@ -154,7 +155,8 @@ fn closing(text: &str, from: usize, quotes: &[char]) -> Option<Bytes> {
     })
 }
 
-/// Puts plain quotes in the place of two others. Returns where the text behind them begins.
+/// Replaces a pair of typographic quotes with ASCII quotes, and returns the offset after the
+/// closing one.
 fn enclose(line: &mut Line, opening: Bytes, closing: Bytes) -> usize {
     let inner = &line.text[opening.end..closing.start];
     let quotes: &[char] = if line.text[opening.clone()].starts_with(SINGLE_QUOTES) {
@@ -170,7 +172,8 @@ fn enclose(line: &mut Line, opening: Bytes, closing: Bytes) -> usize {
     begin + length + 2
 }
 
-/// `power–off` is `power-off`, and `./src/redis-cli` is redis-cli.
+/// Normalises the verb, so that `power–off` becomes `power-off` and `./src/redis-cli` becomes
+/// `redis-cli`.
 fn straighten_verb(line: &mut Line) {
     let Some(verb) = from_verb(&line.text).next() else { return };
     let mut plain = with_hyphens(verb);
@@ -190,7 +193,7 @@ fn straighten_words(line: &mut Line) {
     let mut changes: Vec<(Bytes, String)> = Vec::new();
     let text = line.text.as_str();
     let mut change = |at: usize, word: &str, plain: String| {
-        // Where something is escaped, the word is not as it stands in the line.
+        // Skip words with escapes, whose parsed text differs from the text in the line.
         if plain != word && text[at..].starts_with(word) {
             changes.push((at..at + word.len(), plain));
         }
@@ -216,7 +219,7 @@ fn straighten_words(line: &mut Line) {
             }
         }
     }
-    // From the last one on, so that no place moves before its turn.
+    // Apply the changes in reverse, so that earlier offsets stay valid.
     for (place, plain) in changes.into_iter().rev() {
         line.replace(place, &plain);
     }
@@ -226,7 +229,7 @@ fn with_hyphens(word: &str) -> String {
     word.chars().map(|c| if is_dash(c) { '-' } else { c }).collect()
 }
 
-/// An option of redis-cli as it is typed. Word processors make one dash of two: `—cluster`.
+/// Restores the hyphens of a redis-cli option. Word processors turn `--cluster` into `—cluster`.
 fn plain_option(word: &str) -> String {
     let name = word.trim_start_matches(|c| c == '-' || is_dash(c));
     let dashes = &word[..word.len() - name.len()];
@@ -284,7 +287,7 @@ mod tests {
             "redis-cli -a –x –",
             "expect output contains –p",
         ] {
-            let same = if line.ends_with('“') { "this quote is not closed" } else { line };
+            let same = if line.ends_with('“') { "unclosed quote" } else { line };
             assert_eq!(typed(line), same);
         }
     }

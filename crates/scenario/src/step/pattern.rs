@@ -1,5 +1,5 @@
-//! Partitions that come and go: `random partitions every 20s for 0s..20s until 24h`, and what `flap` and
-//! `swizzle` mean.
+//! Time-varying partitions: `flap`, `swizzle` and `random partitions every 20s for 0s..20s until
+//! 24h`.
 
 use crate::diagnostic::Diagnostic;
 use crate::step::Step;
@@ -9,40 +9,38 @@ use sim_engine::network::NodeNo;
 use sim_engine::world::schedule::RandomPartitions;
 use sim_store::time::{Span, Time};
 
-/// Partitions that come and go while the step lasts.
+/// A sequence of partitions that a single step generates.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Pattern {
-    /// Groups are partitioned and healed in turn.
+    /// Alternately partitions and heals the groups.
     Flap {
-        /// The groups.
         groups: Vec<Vec<NodeNo>>,
-        /// After this long it changes.
+        /// The interval between changes.
         every: Span,
-        /// How long all of it lasts.
+        /// The total duration.
         lasts: Span,
     },
-    /// Nodes are cut off one by one, and come back one by one in another order.
+    /// Isolates the nodes one at a time, then reconnects them one at a time in a different order.
     Swizzle {
-        /// The nodes.
         nodes: Vec<NodeNo>,
-        /// The pause between two of them.
+        /// The interval between changes.
         every: Span,
     },
-    /// Nodes block others at random.
+    /// Blocks paths between randomly chosen nodes.
     Random(RandomPartitions),
 }
 
-/// `random partitions every 20s for 0s..20s until 24h`
+/// Parses `random partitions every 20s for 0s..20s until 24h`.
 pub(super) fn parse(cursor: &mut Cursor<'_>, _: &Word) -> Result<Step, Diagnostic> {
     cursor.keyword("partitions")?;
     cursor.keyword("every")?;
     let every = cursor.value("a duration", units::positive)?;
     cursor.keyword("for")?;
-    let lasts = cursor.value("a duration or a range of them", units::some_span_range)?;
+    let lasts = cursor.value("a duration or a range", units::some_span_range)?;
     cursor.keyword("until")?;
-    // It is an offset in any case, with its sign or without.
+    // The end time is always relative to the start of the run, so the `+` is optional.
     let read = |text: &str| units::duration(text.strip_prefix('+').unwrap_or(text));
-    let until = cursor.value("how long after the start, such as `24h`", read)?;
+    let until = cursor.value("an end time such as `24h`", read)?;
     let (lasts, until) = ((lasts.low, lasts.high), Time::ZERO + until);
     Ok(Step::Pattern(Pattern::Random(RandomPartitions { every, lasts, until })))
 }

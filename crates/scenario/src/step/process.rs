@@ -1,4 +1,4 @@
-//! Steps about processes: `start 7000 7001`, `kill 7002`, `pause 7001`.
+//! Process steps, such as `start 7000 7001`, `kill 7002` and `pause 7001`.
 
 use crate::diagnostic::Diagnostic;
 use crate::step::{Step, sabotage, workload};
@@ -8,34 +8,34 @@ use sim_engine::world::Fault;
 use sim_engine::world::points::DeathKind;
 use sim_store::time::Span;
 
-/// What is done to a process.
+/// An action on a server process or its machine.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ProcessAction {
-    /// The server is started and accepts clients when the step ends.
+    /// Starts the server and waits until it accepts clients.
     Start,
-    /// SIGTERM: it saves and exits.
+    /// Sends SIGTERM, so the server saves and exits.
     Stop,
-    /// SIGKILL.
+    /// Sends SIGKILL.
     Kill,
-    /// SIGSEGV: it writes its report and dies.
+    /// Sends SIGSEGV, so the server writes a crash report and dies.
     Segfault,
-    /// It is started again; one that still runs is stopped first.
+    /// Starts the server, stopping it first if it is running.
     Restart,
-    /// SIGSTOP.
+    /// Sends SIGSTOP.
     Pause,
-    /// SIGCONT.
+    /// Sends SIGCONT.
     Resume,
-    /// The power of its machine fails.
+    /// Cuts the power to the server's machine.
     PowerOff,
-    /// Its machine is shut down in order, and is up again some time later.
+    /// Shuts the machine down cleanly and brings it back later.
     Reboot,
 }
 
-/// How long a machine is away that reboots: most servers need some minutes for their hardware tests.
+/// The default downtime of a reboot. Most servers spend a few minutes on hardware checks.
 const REBOOT_TAKES: Span = Span::secs(180);
 
 impl ProcessAction {
-    /// Every action and its verb.
+    /// All actions with their verbs.
     pub const ALL: [(&'static str, ProcessAction); 9] = [
         ("start", ProcessAction::Start),
         ("stop", ProcessAction::Stop),
@@ -48,14 +48,15 @@ impl ProcessAction {
         ("reboot", ProcessAction::Reboot),
     ];
 
-    /// How long it lasts where a step does not say so; forever, if nothing is given.
+    /// Returns the duration to use if the step has no `for`. `None` means that the action is
+    /// permanent.
     #[must_use]
     pub fn usually_lasts(self) -> Option<Span> {
         (self == ProcessAction::Reboot).then_some(REBOOT_TAKES)
     }
 
-    /// The fault that it is. A step that starts or stops a process waits until that has happened, too; to restart one
-    /// and to reboot a machine takes more than one fault.
+    /// Returns the fault that implements this action, or `None` for restarts and reboots, which
+    /// take several faults. Unlike the fault, a `start` or `stop` step also waits for completion.
     #[must_use]
     pub fn fault(self, node: NodeNo) -> Option<Fault> {
         Some(match self {
@@ -70,7 +71,7 @@ impl ProcessAction {
         })
     }
 
-    /// The action that a fault is, and the node to which it is done.
+    /// Returns the action and node that correspond to `fault`, if any.
     pub(super) fn of(fault: &Fault) -> Option<(ProcessAction, NodeNo)> {
         let node = *fault.nodes().first()?;
         let mut actions = ProcessAction::ALL.into_iter().map(|(_, action)| action);
@@ -78,19 +79,19 @@ impl ProcessAction {
     }
 }
 
-/// `VERB NODE…`, or `VERB all`
+/// Parses `VERB NODE…` or `VERB all`.
 pub(super) fn parse(cursor: &mut Cursor<'_>, verb: &Word) -> Result<Step, Diagnostic> {
     let action = ProcessAction::ALL.iter().find(|(name, _)| *name == verb.text);
     if cursor.peek_is("workload") {
         return workload::parse(cursor, verb);
     }
     let Some(&(_, action)) = action else {
-        return Err(unknown(verb, "what is done to a process", &ProcessAction::ALL));
+        return Err(unknown(verb, "a process action", &ProcessAction::ALL));
     };
     Ok(Step::Process(action, nodes_or_all(cursor)?))
 }
 
-/// `restart NODE…`, or `restart NODE at ADDRESS`
+/// Parses `restart NODE…` or `restart NODE at ADDRESS`.
 pub(super) fn restart(cursor: &mut Cursor<'_>, verb: &Word) -> Result<Step, Diagnostic> {
     let names_address = cursor.ahead().iter().any(|word| word.text == "at" && !word.quoted);
     if !names_address {
@@ -101,7 +102,7 @@ pub(super) fn restart(cursor: &mut Cursor<'_>, verb: &Word) -> Result<Step, Diag
     Ok(Step::RestartAt(node, sabotage::address_of(cursor, node)?))
 }
 
-/// `NODE…`, or `all`
+/// Parses a list of nodes, or `all`.
 pub(super) fn nodes_or_all(cursor: &mut Cursor<'_>) -> Result<Vec<NodeNo>, Diagnostic> {
     match cursor.take_if("all") {
         Some(_) => Ok(cursor.roster().all().collect()),
@@ -109,7 +110,7 @@ pub(super) fn nodes_or_all(cursor: &mut Cursor<'_>) -> Result<Vec<NodeNo>, Diagn
     }
 }
 
-/// `power-off NODE…`, or `power-off NODE before fsync`
+/// Parses `power-off NODE…` or `power-off NODE before fsync`.
 pub(super) fn power_off(cursor: &mut Cursor<'_>, verb: &Word) -> Result<Step, Diagnostic> {
     match cursor.ahead().get(1).map(|word| word.text.as_str()) {
         Some("before" | "after" | "at") => sabotage::arm(cursor, DeathKind::PowerOff),

@@ -1,5 +1,5 @@
-//! Steps about single messages, moments and files: `drop 2 FAIL 7001 -> 7003`, `crash 7001 before
-//! fsync`, `tear nodes.conf 7002`, `swizzle 7000 7001 every 1s`.
+//! Targeted fault steps for messages, crash points and disks, such as `drop 2 FAIL 7001 -> 7003`,
+//! `crash 7001 before fsync` and `tear nodes.conf 7002`.
 
 use std::net::SocketAddr;
 
@@ -19,10 +19,10 @@ use sim_node::wire::packet::MessageType;
 use sim_store::rules::Version;
 use sim_store::time::Span;
 
-/// More single messages than these are a slip.
+/// The maximum count in `drop COUNT TYPE`. A larger one is probably a typo.
 const MESSAGES_MAX: u64 = 1_000_000;
 
-/// The messages of the bus by the names that CLUSTER INFO counts them under.
+/// The bus message types, named as in the CLUSTER INFO counters.
 pub(super) const MESSAGES: [(&str, MessageType); 9] = [
     ("PING", MessageType::Ping),
     ("PONG", MessageType::Pong),
@@ -35,7 +35,7 @@ pub(super) const MESSAGES: [(&str, MessageType); 9] = [
     ("MFSTART", MessageType::MfStart),
 ];
 
-/// Whether `drop` is about single messages: a number and a word that is no part of a path.
+/// Returns true for the `drop COUNT TYPE` form, as opposed to `drop 10%`.
 pub(super) fn is_about_messages(cursor: &Cursor<'_>) -> bool {
     let [first, second, ..] = cursor.ahead() else { return false };
     let is_number = first.text.bytes().all(|byte| byte.is_ascii_digit());
@@ -43,21 +43,21 @@ pub(super) fn is_about_messages(cursor: &Cursor<'_>) -> bool {
     is_number && is_name && !["zone", "host"].contains(&second.text.as_str())
 }
 
-/// What stands for all messages between a master and its replica.
+/// The keyword that matches all replication traffic between a master and its replica.
 pub(super) const REPLICATION: &str = "REPLICATION";
 
 fn message(cursor: &mut Cursor<'_>) -> Result<MessageType, Diagnostic> {
-    let word = cursor.take("a type of messages, such as `FAIL`")?;
+    let word = cursor.take("a message type, such as `FAIL`")?;
     let found = MESSAGES.iter().find(|(name, _)| *name == word.text);
     found.map(|(_, kind)| *kind).ok_or_else(|| {
         let message = format!("unknown message type `{}`", word.text);
         let hint = suggest::hint(&word.text, MESSAGES.map(|(name, _)| name));
-        Diagnostic::new(message, word.span.clone(), "no message of the bus is called this")
+        Diagnostic::new(message, word.span.clone(), "expected a cluster bus message type")
             .maybe_hint(hint)
     })
 }
 
-/// `drop COUNT TYPE NODE… -> NODE…`
+/// Parses `drop COUNT TYPE NODE… -> NODE…`.
 pub(super) fn drop_next(cursor: &mut Cursor<'_>) -> Result<Step, Diagnostic> {
     let count = |text: &str| units::count(text, 1, MESSAGES_MAX);
     let count = cursor.value("a number of messages", count)? as u32;
@@ -66,7 +66,7 @@ pub(super) fn drop_next(cursor: &mut Cursor<'_>) -> Result<Step, Diagnostic> {
     Ok(each_way(&from, &to, |from, to| Fault::Trap((from, to, kind.into()), Trap::Lose(count))))
 }
 
-/// `hold TYPE NODE… -> NODE…`
+/// Parses `hold TYPE NODE… -> NODE…`.
 pub(super) fn hold(cursor: &mut Cursor<'_>, _: &Word) -> Result<Step, Diagnostic> {
     let messages = match cursor.take_if(REPLICATION) {
         Some(_) => MessageMatch::Replication,
@@ -76,62 +76,63 @@ pub(super) fn hold(cursor: &mut Cursor<'_>, _: &Word) -> Result<Step, Diagnostic
     Ok(each_way(&from, &to, |from, to| Fault::Trap((from, to, messages), Trap::Hold)))
 }
 
-/// `release NODE… -> NODE…`
+/// Parses `release NODE… -> NODE…`.
 pub(super) fn release(cursor: &mut Cursor<'_>, _: &Word) -> Result<Step, Diagnostic> {
     let (from, to) = ends(cursor, |_| false)?;
     Ok(each_way(&from, &to, Fault::Release))
 }
 
-/// `every 2s`
+/// Parses an interval such as `every 2s`.
 fn every(cursor: &mut Cursor<'_>) -> Result<Span, Diagnostic> {
     cursor.keyword("every")?;
     cursor.value("a duration", units::positive)
 }
 
-/// `flap NODE… | NODE… every 2s for 30s`
+/// Parses `flap NODE… | NODE… every 2s for 30s`.
 pub(super) fn flap(cursor: &mut Cursor<'_>, _: &Word) -> Result<Step, Diagnostic> {
     let groups = groups(cursor, "flap", |word| word == "every")?;
     let every = every(cursor)?;
     cursor.keyword("for")?;
     let lasts = cursor.value("a duration", units::positive)?;
     if lasts < every {
-        let message = "this ends before it changes for the first time";
-        let label = format!("shorter than {every}");
+        let message = "the flapping ends before its first change";
+        let label = format!("expected at least {every}");
         return Err(Diagnostic::new(message, cursor.last_span(), label));
     }
     Ok(Step::Pattern(Pattern::Flap { groups, every, lasts }))
 }
 
-/// `swizzle NODE… every 1s`
+/// Parses `swizzle NODE… every 1s`.
 pub(super) fn swizzle(cursor: &mut Cursor<'_>, _: &Word) -> Result<Step, Diagnostic> {
     let nodes = cursor.nodes(&["every"])?;
     Ok(Step::Pattern(Pattern::Swizzle { nodes, every: every(cursor)? }))
 }
 
-/// `NODE before fsync`, `NODE after vote` or `NODE before send FAIL`, after `crash` or `power-off`.
+/// Parses the crash point after `crash` or `power-off`: `NODE before fsync`, `NODE after vote` or
+/// `NODE before send FAIL`.
 pub(super) fn arm(cursor: &mut Cursor<'_>, blow: DeathKind) -> Result<Step, Diagnostic> {
     let node = cursor.node()?;
     Ok(Fault::Arm(node, Armed { point: point(cursor)?, blow }).into())
 }
 
 fn point(cursor: &mut Cursor<'_>) -> Result<Point, Diagnostic> {
-    const WHEN: &str = "`before`, `after`, or `at` and a state of a slot migration";
+    const WHEN: &str = "`before`, `after` or `at`";
     let when = cursor.one_of(WHEN, &[("before", "before"), ("after", "after"), ("at", "at")])?;
     if when == "at" {
         let states: Vec<_> =
             Milestone::all().into_iter().map(|state| (state.name(), Point::At(state))).collect();
-        return cursor.one_of("a state of a slot migration, such as `handoff`", &states);
+        return cursor.one_of("a slot migration state, such as `handoff`", &states);
     }
     if when == "after" {
         let points = [("vote", Point::AfterVote), ("save", Point::AfterSave)];
-        return cursor.one_of("what it has just done: `vote` or `save`", &points);
+        return cursor.one_of("`vote` or `save`", &points);
     }
     let points = [
         ("save", Point::BeforeSave),
         ("fsync", Point::BeforeFsync),
         ("send", Point::BeforeSend(None)),
     ];
-    match cursor.one_of("what it is about to do: `save`, `fsync` or `send`", &points)? {
+    match cursor.one_of("`save`, `fsync` or `send`", &points)? {
         Point::BeforeSend(_) if cursor.peek().is_some() => {
             Ok(Point::BeforeSend(Some(message(cursor)?)))
         }
@@ -139,9 +140,9 @@ fn point(cursor: &mut Cursor<'_>) -> Result<Point, Diagnostic> {
     }
 }
 
-/// `slow disk NODE… 200ms`
+/// Parses `slow disk NODE… 200ms`.
 pub(super) fn slow(cursor: &mut Cursor<'_>, _: &Word) -> Result<Step, Diagnostic> {
-    const TIME: &str = "how long a sync takes, such as `200ms`";
+    const TIME: &str = "an fsync time such as `200ms`";
     cursor.keyword("disk")?;
     let mut nodes: Vec<NodeNo> = Vec::new();
     while nodes.is_empty() || !ends_in_duration(cursor) {
@@ -154,14 +155,14 @@ pub(super) fn slow(cursor: &mut Cursor<'_>, _: &Word) -> Result<Step, Diagnostic
     Ok(each(&nodes, |node| Fault::SlowDisk(node, takes)))
 }
 
-/// Whether a duration is all that is left, maybe one whose unit is missing.
+/// Returns true if the next word is a duration, or a final number that lacks its unit.
 fn ends_in_duration(cursor: &Cursor<'_>) -> bool {
     let Some(Word { text, .. }) = cursor.peek() else { return false };
     let begins = text.starts_with(|c: char| c.is_ascii_digit());
     (begins && text.ends_with('s')) || number_at_end(cursor) == Some(text)
 }
 
-/// `lose nodes.conf NODE…`, `lose disk NODE…`
+/// Parses `lose nodes.conf NODE…` or `lose disk NODE…`.
 pub(super) fn lose(cursor: &mut Cursor<'_>, _: &Word) -> Result<Step, Diagnostic> {
     let whole =
         cursor.one_of("`nodes.conf` or `disk`", &[("nodes.conf", false), ("disk", true)])?;
@@ -169,13 +170,13 @@ pub(super) fn lose(cursor: &mut Cursor<'_>, _: &Word) -> Result<Step, Diagnostic
     Ok(each(&nodes, if whole { Fault::LoseDisk } else { Fault::LoseConfig }))
 }
 
-/// `tear nodes.conf NODE…`
+/// Parses `tear nodes.conf NODE…`.
 pub(super) fn tear(cursor: &mut Cursor<'_>, _: &Word) -> Result<Step, Diagnostic> {
     cursor.keyword("nodes.conf")?;
     Ok(each(&cursor.nodes(&[])?, Fault::TearConfig))
 }
 
-/// `move NODE to 10.0.0.9`, `move NODE to 10.0.0.9:7005`
+/// Parses `move NODE to 10.0.0.9` or `move NODE to 10.0.0.9:7005`.
 pub(super) fn relocate(cursor: &mut Cursor<'_>, _: &Word) -> Result<Step, Diagnostic> {
     let node = cursor.node()?;
     cursor.keyword("to")?;
@@ -183,7 +184,7 @@ pub(super) fn relocate(cursor: &mut Cursor<'_>, _: &Word) -> Result<Step, Diagno
     Ok(Step::Disturb(vec![Fault::Move(node, to)]))
 }
 
-/// `upgrade NODE… to valkey-9.1`
+/// Parses `upgrade NODE… to valkey-9.1`.
 pub(super) fn upgrade(cursor: &mut Cursor<'_>, _: &Word) -> Result<Step, Diagnostic> {
     let nodes = match cursor.take_if("all") {
         Some(_) => cursor.roster().all().collect(),
@@ -197,14 +198,14 @@ pub(super) fn upgrade(cursor: &mut Cursor<'_>, _: &Word) -> Result<Step, Diagnos
     Ok(Step::Upgrade(nodes, resolved.version))
 }
 
-/// An address that a node gets. Without a port, it keeps its own.
+/// Parses a node's new address. If the port is omitted, the node keeps its current one.
 pub(super) fn address_of(cursor: &mut Cursor<'_>, node: NodeNo) -> Result<SocketAddr, Diagnostic> {
     let own_port = cursor.roster().address(node).port();
-    cursor.value("an address, such as `10.0.0.9`", |text| address(text, own_port))
+    cursor.value("an address such as `10.0.0.9`", |text| address(text, own_port))
 }
 
 fn address(text: &str, port: u16) -> Result<SocketAddr, BadUnit> {
-    /// The bus port is 10000 higher (§1.1).
+    /// The highest port that leaves room for the bus port, which is 10000 higher (§1.1).
     const PORT_MAX: u16 = u16::MAX - 10_000;
     let (ip, port) = match text.parse::<SocketAddr>() {
         Ok(address) => (units::address(&address.ip().to_string())?, address.port()),
@@ -213,5 +214,5 @@ fn address(text: &str, port: u16) -> Result<SocketAddr, BadUnit> {
     if (1..=PORT_MAX).contains(&port) {
         return Ok(SocketAddr::new(ip, port));
     }
-    Err(BadUnit { problem: format!("the port is not between 1 and {PORT_MAX}"), hint: None })
+    Err(BadUnit { problem: format!("the port must be between 1 and {PORT_MAX}"), hint: None })
 }

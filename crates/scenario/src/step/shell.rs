@@ -1,9 +1,9 @@
-//! What a shell makes of a command line: a pipe to `grep` and its like is simulated, everything else that
-//! only a shell can do is refused.
+//! Shell syntax in steps. Pipes to programs such as `grep` are simulated, and all other shell
+//! features are rejected with a hint.
 //!
-//! A character such as `|` or `;` amid a word is a part of the word here, because keys have such characters.
-//! One that stands at the beginning or end of a word, or before a program, is the shell's, as is every `$NAME`
-//! that no quotes protect.
+//! Keys often contain characters such as `|` and `;`, so these are literal inside a word. They are
+//! operators at the start or end of a word and before a program name. An unquoted `$NAME` is always
+//! a variable.
 
 use crate::diagnostic::Diagnostic;
 use crate::shell::{Filter, PROGRAMS, RefusedCommand};
@@ -11,14 +11,15 @@ use crate::source::Bytes;
 use crate::suggest;
 use crate::words::{Line, Word};
 
-/// A command line, and the programs that its output goes through.
+/// A command and the programs that its output is piped through.
 #[derive(Debug)]
 pub(super) struct Pipeline {
     pub(super) command: Line,
     pub(super) filters: Vec<Filter>,
 }
 
-/// Programs that people write behind a command, simulated or not.
+/// Other programs that commonly follow a shell operator. They are recognised but not simulated as
+/// filters.
 const OTHERS: [&str; 18] = [
     "redis-cli",
     "redis-server",
@@ -40,64 +41,63 @@ const OTHERS: [&str; 18] = [
     "rev",
 ];
 
-/// What only a shell can do, and what to write in its place.
+/// Unsupported shell operators, each with the label and the hint of its error.
 const REFUSED: [(&str, &str, &str); 10] = [
-    ("&&", "a shell would run the next command if this one succeeds", SEPARATE),
-    ("||", "a shell would run the next command if this one fails", SEPARATE),
-    (";", "a shell would run another command behind it", SEPARATE),
-    ("&", "a shell would run it in the background", "write `in background: redis-cli …`"),
-    (">", "a shell would write its output to a file", PRINTED),
+    ("&&", "command lists are not supported", SEPARATE),
+    ("||", "command lists are not supported", SEPARATE),
+    (";", "command lists are not supported", SEPARATE),
+    ("&", "background jobs are not supported", "write `in background: redis-cli …`"),
+    (">", "output redirection is not supported", PRINTED),
     (
         "<",
-        "a shell would read a file here",
-        "what is typed stands in steps of their own, behind `> `",
+        "input redirection is not supported",
+        "provide the input in separate steps that start with `> `",
     ),
-    ("$(", "a shell would put another command's output here", NAMES),
-    ("`", "a shell would put another command's output here", NAMES),
-    ("$", "a shell would put the value of a variable here", NAMES),
-    ("|", "a program is missing behind the pipe", "for example `| grep master`"),
+    ("$(", "command substitution is not supported", NAMES),
+    ("`", "command substitution is not supported", NAMES),
+    ("$", "variables are not supported", NAMES),
+    ("|", "expected a program after `|`", "add a program, as in `| grep master`"),
 ];
-const SEPARATE: &str = "write each command as a step of its own";
-const PRINTED: &str = "leave it out: output is printed, and `expect output contains …` looks at it";
-const NAMES: &str = "write the value itself, or a name that `let` gave, such as `{victim.port}`; \
-    in single quotes it is text";
+const SEPARATE: &str = "write each command as a separate step";
+const PRINTED: &str = "remove the redirection; output is printed, and `expect output contains …` can check it";
+const NAMES: &str = "write the value, or use a `let` name such as `{victim.port}`; for literal text, use single quotes";
 
-/// Words that a line of a shell can begin with, and what to write here.
+/// Shell commands and keywords that are not steps, each with a hint.
 const VERBS: [(&str, &str); 21] = [
-    ("sudo", "leave it out: everything may be done here"),
-    ("watch", "`wait until …` looks again and again; `{ repeat = 3, steps = […] }` repeats steps"),
+    ("sudo", "remove `sudo`; steps need no privileges"),
+    ("watch", "use `wait until …` to poll, or `{ repeat = 3, steps = […] }` to repeat steps"),
     ("for", LOOP),
     ("while", LOOP),
     ("until", LOOP),
-    ("if", "`expect …` ends the run unless something is so"),
-    ("xargs", "write each command as a step of its own"),
-    ("echo", "`# TEXT` prints a remark; what is typed into redis-cli stands behind `> `"),
-    ("printf", "`# TEXT` prints a remark; what is typed into redis-cli stands behind `> `"),
-    ("time", "leave it out: how long a step takes is printed behind it"),
-    ("timeout", "leave it out: `within 30s` limits what is waited for"),
-    ("nohup", "`in background: redis-cli …` goes on by itself"),
+    ("if", "use `expect …` to fail the run unless a condition holds"),
+    ("xargs", "write each command as a separate step"),
+    ("echo", "use `# TEXT` to print a comment, or `> TEXT` to send input to redis-cli"),
+    ("printf", "use `# TEXT` to print a comment, or `> TEXT` to send input to redis-cli"),
+    ("time", "remove `time`; the transcript shows how long each step takes"),
+    ("timeout", "remove `timeout`; use `within 30s` to limit a wait"),
+    ("nohup", "use `in background: redis-cli …`"),
     ("grep", FILES),
     ("tail", FILES),
     ("head", FILES),
     ("less", FILES),
     ("more", FILES),
-    ("ssh", "leave it out: redis-cli reaches every node"),
-    ("docker", "write what is run in the container: `redis-cli …`"),
-    ("kubectl", "write what is run in the container: `redis-cli …`"),
+    ("ssh", "remove `ssh`; redis-cli can reach every node"),
+    ("docker", "write only the command that runs in the container: `redis-cli …`"),
+    ("kubectl", "write only the command that runs in the container: `redis-cli …`"),
     ("export", VALUE),
 ];
-/// What to write in the place of a variable that is set for one command.
+/// Environment variables of redis-cli, each with a hint.
 const VARIABLES: [(&str, &str); 2] = [
-    ("REDISCLI_AUTH", "say `-a PASSWORD` instead"),
-    ("REDISCLI_CLUSTER_YES", "leave it out, and give redis-cli the option `--cluster-yes`"),
+    ("REDISCLI_AUTH", "use `-a PASSWORD` instead"),
+    ("REDISCLI_CLUSTER_YES", "use the `--cluster-yes` option instead"),
 ];
-const VALUE: &str = "write the value itself where it is used";
+const VALUE: &str = "variables are not supported; write the value where it is used";
 const LOOP: &str =
-    "`{ repeat = 3, steps = […] }` repeats steps; `{0..99}` stands for numbers in a command";
+    "use `{ repeat = 3, steps = […] }` to repeat steps, or `{0..99}` for a range of numbers in a command";
 const FILES: &str =
-    "`cat 7000/redis.log | grep fail` looks into a file of a node, `log 7000` prints its log";
+    "use `cat 7000/redis.log | grep fail` to search a node's file, or `log 7000` to print its log";
 
-/// What to write in the place of a word that only a shell knows.
+/// Returns a hint if `verb` is a shell command, a shell keyword or a variable assignment.
 pub(super) fn instead_of(verb: &str) -> Option<&'static str> {
     let known = VERBS.iter().find(|(known, _)| *known == verb).map(|(_, hint)| *hint);
     known.or_else(|| {
@@ -108,16 +108,16 @@ pub(super) fn instead_of(verb: &str) -> Option<&'static str> {
     })
 }
 
-/// Cuts a line that is typed at a terminal into its command and the programs behind it.
+/// Splits a command line into the command and the programs that it is piped to.
 ///
 /// # Errors
-/// If it has something that only a shell could do.
+/// Fails if the line uses an unsupported shell feature.
 pub(super) fn read(line: &Line) -> Result<Pipeline, Diagnostic> {
     let (mut ends, mut end) = (Vec::new(), line.text.len());
     for (at, sign) in signs(&line.text) {
         match sign {
             "|" if !line.text[at + 1..].trim().is_empty() => ends.push(at),
-            // The rest is a comment.
+            // The rest of the line is a comment.
             "#" => {
                 end = at;
                 break;
@@ -146,7 +146,7 @@ fn not_simulated(part: &Line, words: &[Word], refused: RefusedCommand) -> Diagno
     let program = words.first().map_or("", |word| word.text.as_str());
     let hint = match program {
         _ if word > 0 || PROGRAMS.contains(&program) => None,
-        "less" | "more" | "tee" => Some("leave it out: everything is printed".to_owned()),
+        "less" | "more" | "tee" => Some("remove it; the whole output is printed".to_owned()),
         "redis-cli" | "xargs" | "while" => Some(SEPARATE.to_owned()),
         other => suggest::hint(other, PROGRAMS),
     };
@@ -155,17 +155,17 @@ fn not_simulated(part: &Line, words: &[Word], refused: RefusedCommand) -> Diagno
 
 fn refused(line: &Line, at: usize, sign: &str) -> Diagnostic {
     let known = REFUSED.iter().find(|(known, ..)| *known == sign);
-    let (_, label, hint) = known.copied().unwrap_or((sign, "only a shell knows it", SEPARATE));
+    let (_, label, hint) = known.copied().unwrap_or((sign, "not supported in a step", SEPARATE));
     let span = line.place(place(&line.text, at, sign));
-    let name = if sign == "`" { "a backquote".to_owned() } else { format!("`{sign}`") };
+    let name = if sign == "`" { "backticks".to_owned() } else { format!("`{sign}`") };
     let message = match sign {
-        "|" => "this pipe leads nowhere".to_owned(),
-        _ => format!("{name} is not simulated: there is no shell"),
+        "|" => "missing program after the pipe".to_owned(),
+        _ => format!("unsupported shell syntax: {name}"),
     };
     Diagnostic::new(message, span, label).hint(hint)
 }
 
-/// What to underline: the sign, or the whole name of a variable.
+/// Returns the range to underline: the operator, or the whole name of a variable.
 fn place(text: &str, at: usize, sign: &str) -> Bytes {
     let behind = &text[at + sign.len()..];
     let length = match sign {
@@ -176,7 +176,7 @@ fn place(text: &str, at: usize, sign: &str) -> Bytes {
     at..at + sign.len() + length.unwrap_or(behind.len())
 }
 
-/// The signs in a line that a shell would act on, and where they are.
+/// Returns the unquoted shell operators in a line, with their offsets.
 fn signs(text: &str) -> Vec<(usize, &'static str)> {
     let mut found = Vec::new();
     let mut quote = None;
@@ -201,7 +201,7 @@ fn signs(text: &str) -> Vec<(usize, &'static str)> {
     found
 }
 
-/// The sign that stands at an offset, if it is the shell's.
+/// Returns the shell operator at offset `at`, or `None` if the character is literal there.
 fn sign(text: &str, at: usize) -> Option<&'static str> {
     let (before, here) = text.split_at(at);
     let sign = ["#", "$(", "&&", "||", "|", ";", "&", ">", "<", "`", "$"];
@@ -214,7 +214,7 @@ fn sign(text: &str, at: usize) -> Option<&'static str> {
         "$" => behind.starts_with(|c: char| c.is_ascii_alphabetic() || c == '_' || c == '{'),
         "`" => begins || behind.contains('`'),
         "#" => begins && ends,
-        // `2>&1`, `&>file`, `>>file`, `nodes>nodes.txt`
+        // Matches redirections such as `2>&1`, `&>file`, `>>file` and `nodes>nodes.txt`.
         ">" => {
             let is_numbered = [" 1", " 2", "&"].iter().any(|number| before.ends_with(number));
             begins || ends || is_numbered || is_file(behind)

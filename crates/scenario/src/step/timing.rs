@@ -1,5 +1,4 @@
-//! Steps that go on beside the script: `after 5s kill 7002`, and faults that end by themselves: `pause 7001
-//! for 3s`.
+//! Delayed steps (`after 5s kill 7002`) and temporary faults (`pause 7001 for 3s`).
 
 use std::collections::BTreeSet;
 
@@ -10,7 +9,7 @@ use crate::words::{Word, bad_unit};
 use sim_engine::world::schedule::Ground;
 use sim_store::time::{Span, Time};
 
-/// The words that faults begin with, but for those which read `for 5s` themselves.
+/// The verbs that accept a generic `for DURATION` suffix. `flap` and `random` parse their own.
 const FAULTS: [&str; 25] = [
     "clock",
     "crash",
@@ -39,7 +38,7 @@ const FAULTS: [&str; 25] = [
     "tear",
 ];
 
-/// Takes `for 5s` off the end of a step that does not read it itself.
+/// Splits a trailing `for DURATION` off a fault step.
 pub(super) fn lasts(words: &[Word]) -> Result<(&[Word], Option<Span>), Diagnostic> {
     let is_time = |word: &Word| matches!(word.text.as_str(), "at" | "after");
     let verb = words.chunks(2).find(|pair| !is_time(&pair[0])).map(|pair| pair[0].text.as_str());
@@ -57,7 +56,7 @@ pub(super) fn lasts(words: &[Word]) -> Result<(&[Word], Option<Span>), Diagnosti
     }
 }
 
-/// Refuses times for steps that can have none.
+/// Rejects `after` and `for` on steps that do not support them.
 pub(super) fn check(
     step: &Step,
     verb: Option<&Word>,
@@ -67,8 +66,8 @@ pub(super) fn check(
 ) -> Result<(), Diagnostic> {
     let Some(verb) = verb else { return Ok(()) };
     if lasts.is_some() && !can_be_undone(step, nodes) {
-        let message = "this cannot last for some time";
-        let label = "nothing undoes it";
+        let message = "this step does not accept `for DURATION`";
+        let label = "cannot be undone";
         return Err(Diagnostic::new(message, verb.span.clone(), label));
     }
     if after.is_none() {
@@ -83,9 +82,9 @@ pub(super) fn check(
         | Step::Note(_) => Ok(()),
         Step::Command(Command::RedisCli(cli)) if cli.manner != Manner::Background => Ok(()),
         _ => {
-            let message = "this cannot be done beside the script";
-            let label = "only faults, redis-cli, remarks and the start of a workload can";
-            let hint = "write it as a step of its own, behind a `wait`";
+            let message = "this step cannot be delayed with `after`";
+            let label = "only faults, redis-cli, comments and `start workload` can be delayed";
+            let hint = "remove `after`, and put a `wait` step before this one";
             Err(Diagnostic::new(message, verb.span.clone(), label).hint(hint))
         }
     }

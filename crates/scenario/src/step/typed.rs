@@ -1,4 +1,4 @@
-//! Steps that are typed at a terminal: `redis-cli …`, `redis-server 7000/redis.conf`, `cat …`.
+//! Terminal command steps: `redis-cli …`, `redis-server 7000/redis.conf` and `cat …`.
 
 use std::net::SocketAddr;
 use std::num::NonZeroU32;
@@ -16,57 +16,55 @@ use sim_engine::admin::{is_simulated, unsimulated_mode};
 use sim_engine::network::NodeNo;
 use sim_node::clients::command;
 
-/// Where redis-cli goes if nothing is said.
+/// The port that redis-cli uses without `-p`.
 const USUAL_PORT: u16 = 6379;
 
-/// A program that is run at the terminal.
+/// A command that runs in the simulated terminal.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Command {
-    /// `redis-cli`, with what is typed into it.
     RedisCli(RedisCli),
-    /// `redis-server -v`
+    /// Prints the version, as in `redis-server -v`.
     Version,
-    /// `redis-server NODE/redis.conf`
+    /// Starts a node, as in `redis-server NODE/redis.conf`.
     Server(NodeNo),
-    /// `cat NODE/FILE`
+    /// Prints a node's file, as in `cat NODE/FILE`.
     Show(Document),
-    /// A command that changes nothing that is simulated.
+    /// A command that has no effect on the simulation, such as `cd` or `mkdir`.
     Nothing,
 }
 
-/// A run of redis-cli.
+/// An invocation of redis-cli.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RedisCli {
-    /// The command as it is typed.
+    /// The command line as written, including any pipes.
     pub line: String,
-    /// Its words, the program's name left out.
+    /// The arguments, without the program name.
     pub words: Vec<String>,
-    /// What is typed into it, line by line.
+    /// The lines of standard input.
     pub typed: Vec<TypedLine>,
-    /// How it is run.
     pub manner: Manner,
-    /// The programs that its output goes through; at a terminal there are none.
+    /// The programs that the output is piped through. If empty, the output goes to the terminal.
     pub filters: Vec<Filter>,
 }
 
-/// How redis-cli is run.
+/// The way in which a redis-cli step runs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Manner {
-    /// To its end.
+    /// Runs to completion.
     Whole,
-    /// It is killed as soon as it has sent its request of this number.
+    /// Is killed as soon as it has sent this many requests.
     Aborted(NonZeroU32),
-    /// Once everything is typed that is to be typed, the script goes on while it works.
+    /// Runs in the background. The script continues once all input has been typed.
     Background,
-    /// To its end, beside this node: what cuts the node off cuts redis-cli off, too.
+    /// Runs to completion next to this node, so it is on the same side of every partition.
     Beside(NodeNo),
-    /// To its end, for a Redis command that is written as a step. It is [connected](RedisCli::connected_to) to this
-    /// node, or to the first running node, when the step executes.
+    /// Runs a bare Redis command to completion. When the step executes, redis-cli is
+    /// [connected](RedisCli::connected_to) to this node, or to the first running node.
     Direct(Option<NodeNo>),
 }
 
 impl RedisCli {
-    /// The command as a shell would be given it.
+    /// Returns the command line for the transcript, with `&` if it runs in the background.
     #[must_use]
     pub fn shown(&self) -> String {
         match self.manner {
@@ -75,13 +73,13 @@ impl RedisCli {
         }
     }
 
-    /// Whether it is a session: no command and no `--cluster`.
+    /// Returns true for an interactive session, which has neither a command nor `--cluster`.
     #[must_use]
     pub fn is_session(&self) -> bool {
         !self.is_cluster_manager() && client_options(&self.words).command.is_none()
     }
 
-    /// Whether the last argument of its command is what is typed into it (`-x`).
+    /// Returns true if redis-cli reads the command's last argument from standard input (`-x`).
     #[must_use]
     pub fn reads_argument(&self) -> bool {
         let command = client_options(&self.words).command;
@@ -89,20 +87,21 @@ impl RedisCli {
             && command.is_some_and(|at| self.words[..at].iter().any(|word| word == "-x"))
     }
 
-    /// Whether redis-cli can be connected to this port, which its prompt shows: it may have been redirected.
+    /// Returns true if this session could be connected to `port`, either directly or after a
+    /// redirection.
     #[must_use]
     pub fn can_be_at(&self, port: u16) -> bool {
         let may_move = self.words.iter().any(|word| word == "-c");
         self.is_session() && (may_move || self.port() == port)
     }
 
-    /// The port that it connects to.
+    /// Returns the port that redis-cli connects to.
     pub(crate) fn port(&self) -> u16 {
         let said = client_options(&self.words).port.and_then(|at| self.words[at].parse().ok());
         said.unwrap_or(USUAL_PORT)
     }
 
-    /// The words of the command that it sends; none for a session, and for the cluster manager.
+    /// Returns the Redis command to send. It is empty for interactive sessions and `--cluster`.
     pub fn command(&self) -> &[String] {
         match client_options(&self.words).command {
             Some(at) if !self.is_cluster_manager() => &self.words[at..],
@@ -110,43 +109,40 @@ impl RedisCli {
         }
     }
 
-    /// The word behind `--cluster`.
+    /// Returns the subcommand of `--cluster`, if that option is present.
     #[must_use]
     pub fn cluster_command(&self) -> Option<&str> {
         let cluster = self.words.iter().position(|word| word == "--cluster")?;
         Some(self.words.get(cluster + 1).map_or("", String::as_str))
     }
 
-    /// Whether it is a command of the cluster manager.
+    /// Returns true if the arguments include `--cluster`.
     #[must_use]
     pub fn is_cluster_manager(&self) -> bool {
         self.words.iter().any(|word| word == "--cluster")
     }
 }
 
-/// A line that is typed into a program.
+/// A line of input for redis-cli.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TypedLine {
-    /// The text.
     pub text: String,
-    /// Where it stands in the file.
     pub span: Bytes,
 }
 
-/// A file of a node that is shown.
+/// A node's file that `cat` prints.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Document {
-    /// Whose it is.
     pub node: NodeNo,
-    /// Which one.
     pub file: DocumentFile,
-    /// What it was called.
+    /// The path as written in the step.
     pub path: String,
-    /// The programs that its text goes through.
+    /// The programs that the contents are piped through.
     pub filters: Vec<Filter>,
 }
 
-/// Gives the output of a command to the programs behind it. `line` is all of it, and the pipes begin at `pipes`.
+/// Attaches a pipeline to a command step. `pipes` is the offset in `line` at which the pipeline
+/// starts.
 pub(super) fn put_through(
     step: &mut Step,
     line: &Line,
@@ -155,13 +151,13 @@ pub(super) fn put_through(
 ) -> Result<(), Diagnostic> {
     let refuse = |why: &str| {
         let pipe = line.text.find('|').unwrap_or(0);
-        Err(Diagnostic::new("nothing can be behind a pipe here", line.place(pipe..pipe + 1), why))
+        Err(Diagnostic::new("the output of this step cannot be piped", line.place(pipe..pipe + 1), why))
     };
     match step {
         _ if filters.is_empty() => Ok(()),
         Step::Command(Command::RedisCli(cli)) => {
             if let Manner::Aborted(_) = cli.manner {
-                return refuse("what redis-cli has in hand when it is killed is not printed");
+                return refuse("an aborted redis-cli does not flush its buffered output");
             }
             let gap = line.text[..pipes].trim_end().len();
             cli.line.push_str(line.text[gap..].trim_end());
@@ -172,19 +168,19 @@ pub(super) fn put_through(
             document.filters = filters;
             Ok(())
         }
-        _ => refuse("only redis-cli and `cat` can stand before it"),
+        _ => refuse("only redis-cli and `cat` can be piped"),
     }
 }
 
-/// `redis-cli …`
+/// Parses `redis-cli …`.
 pub(super) fn redis_cli(cursor: &mut Cursor<'_>, program: &Word) -> Result<Step, Diagnostic> {
     run(cursor, program, Manner::Whole)
 }
 
-/// `abort after REQUESTS: redis-cli --cluster …`
+/// Parses `abort after REQUESTS: redis-cli --cluster …`.
 pub(super) fn abort(cursor: &mut Cursor<'_>, _: &Word) -> Result<Step, Diagnostic> {
-    const EXAMPLE: &str = "for example `abort after 12: redis-cli --cluster fix 127.0.0.1:7000`";
-    const REQUESTS: &str = "how many requests it sends before, and a colon";
+    const EXAMPLE: &str = "the step looks like `abort after 12: redis-cli --cluster fix 127.0.0.1:7000`";
+    const REQUESTS: &str = "a number of requests, followed by `:`";
     cursor.keyword("after")?;
     let word = cursor.take(REQUESTS).map_err(|mistake| mistake.hint(EXAMPLE))?;
     let number = word.text.strip_suffix(':').unwrap_or(&word.text);
@@ -196,28 +192,28 @@ pub(super) fn abort(cursor: &mut Cursor<'_>, _: &Word) -> Result<Step, Diagnosti
     };
     if number.len() == word.text.len() {
         let end = word.span.end;
-        let mistake = Diagnostic::new("a colon is missing", end..end, "expected `:`");
+        let mistake = Diagnostic::new("missing colon", end..end, "expected `:`");
         return Err(mistake.hint(EXAMPLE));
     }
     cluster_manager(cursor, Manner::Aborted(count))
 }
 
-/// `in background: redis-cli …`
+/// Parses `in background: redis-cli …`.
 pub(super) fn background(cursor: &mut Cursor<'_>, _: &Word) -> Result<Step, Diagnostic> {
-    const EXAMPLE: &str = "for example `in background: redis-cli --cluster fix 127.0.0.1:7000` \
-        or `in background: redis-cli -p 7000 blpop queue 0`";
+    const EXAMPLE: &str = "the step looks like `in background: redis-cli --cluster fix 127.0.0.1:7000` or `in \
+        background: redis-cli -p 7000 blpop queue 0`";
     cursor.keyword("background:").map_err(|mistake| mistake.hint(EXAMPLE))?;
     let program = cursor.keyword("redis-cli")?;
     run(cursor, program, Manner::Background)
 }
 
-/// `beside 7000: redis-cli …`
+/// Parses `beside 7000: redis-cli …`.
 pub(super) fn beside(cursor: &mut Cursor<'_>, _: &Word) -> Result<Step, Diagnostic> {
-    const EXAMPLE: &str = "for example `beside 7000: redis-cli -p 7003 get key`";
-    let word = cursor.take("a node and a colon").map_err(|mistake| mistake.hint(EXAMPLE))?;
+    const EXAMPLE: &str = "the step looks like `beside 7000: redis-cli -p 7003 get key`";
+    let word = cursor.take("a node, followed by `:`").map_err(|mistake| mistake.hint(EXAMPLE))?;
     let Some(name) = word.text.strip_suffix(':') else {
         let end = word.span.end;
-        return Err(Diagnostic::new("a colon is missing", end..end, "expected `:`").hint(EXAMPLE));
+        return Err(Diagnostic::new("missing colon", end..end, "expected `:`").hint(EXAMPLE));
     };
     let span = word.span.start..word.span.end - 1;
     let beside = node(&Word { text: name.to_owned(), span, ..word.clone() }, cursor.roster())?;
@@ -225,14 +221,14 @@ pub(super) fn beside(cursor: &mut Cursor<'_>, _: &Word) -> Result<Step, Diagnost
     run(cursor, program, Manner::Beside(beside))
 }
 
-/// `redis-cli --cluster …`, and nothing else.
+/// Parses a redis-cli command line that must use `--cluster`.
 fn cluster_manager(cursor: &mut Cursor<'_>, manner: Manner) -> Result<Step, Diagnostic> {
     let program = cursor.keyword("redis-cli")?;
     let span = program.span.clone();
     let step = run(cursor, program, manner)?;
     match &step {
         Step::Command(Command::RedisCli(cli)) if !cli.is_cluster_manager() => {
-            let message = "only the cluster manager can be aborted";
+            let message = "only `redis-cli --cluster` can be aborted";
             Err(Diagnostic::new(message, span, "expected `redis-cli --cluster …`"))
         }
         _ => Ok(step),
@@ -253,16 +249,16 @@ fn run(cursor: &mut Cursor<'_>, program: &Word, manner: Manner) -> Result<Step, 
     })))
 }
 
-/// Modes such as `--scan` are refused before the run, not in its middle.
+/// Rejects unsupported modes such as `--scan` at load time, rather than in the middle of a run.
 fn check_mode(words: &[Word]) -> Result<(), Diagnostic> {
     let texts: Vec<String> = words.iter().map(|word| word.text.clone()).collect();
     let Some(option) = unsimulated_mode(&texts) else { return Ok(()) };
     let place = words.iter().find(|word| word.text == option).map(|word| word.span.clone());
-    let label = "only commands and `--cluster` are";
-    Err(Diagnostic::new(format!("`{option}` is not simulated"), place.unwrap_or_default(), label))
+    let label = "only commands and `--cluster` are supported";
+    Err(Diagnostic::new(format!("unsupported redis-cli mode `{option}`"), place.unwrap_or_default(), label))
 }
 
-/// An address that no node has is most likely a slip: no answer would ever come from there.
+/// Rejects ports and addresses that no node ever has, since they are almost certainly typos.
 fn check_addresses(words: &[Word], roster: &Roster) -> Result<(), Diagnostic> {
     let texts: Vec<&str> = words.iter().map(|word| word.text.as_str()).collect();
     let options = client_options(&texts);
@@ -285,7 +281,7 @@ fn check_addresses(words: &[Word], roster: &Roster) -> Result<(), Diagnostic> {
 fn check_command(words: &[Word]) -> Result<(), Diagnostic> {
     let texts: Vec<&str> = words.iter().map(|word| word.text.as_str()).collect();
     let command = match texts.iter().position(|&text| text == "--cluster") {
-        // `--cluster call ADDRESS COMMAND …`
+        // The form is `--cluster call ADDRESS COMMAND …`.
         Some(at) if texts.get(at + 1) == Some(&"call") => {
             words.get(at + 3).filter(|word| !word.text.starts_with('-'))
         }
@@ -298,15 +294,15 @@ fn check_command(words: &[Word]) -> Result<(), Diagnostic> {
     }
 }
 
-/// Complains about a command that redis-cli could send to a real server, and not to a virtual node.
+/// Checks that the simulator supports sending this command from redis-cli.
 ///
 /// # Errors
-/// If it is one.
+/// Fails for commands that keep the connection open, and for commands that are not modelled.
 pub(crate) fn check_name(name: &str, span: Bytes) -> Result<(), Diagnostic> {
     if !is_simulated(name) {
-        let message = format!("`{name}` is not simulated");
-        return Err(Diagnostic::new(message, span, "redis-cli would listen from here on")
-            .hint("`listen on 7000 subscribe news` is a step of its own"));
+        let message = format!("`{name}` is not supported in a redis-cli step");
+        return Err(Diagnostic::new(message, span, "redis-cli would never return")
+            .hint("use a `listen` step, such as `listen on 7000 subscribe news`"));
     }
     let is_known = command::names().any(|known| known.eq_ignore_ascii_case(name));
     if is_known && !command::is_modelled(name) {
@@ -315,25 +311,25 @@ pub(crate) fn check_name(name: &str, span: Bytes) -> Result<(), Diagnostic> {
     Ok(())
 }
 
-/// The complaint about a command that Redis has, and a virtual node does not.
+/// Returns the error for a Redis command that the simulator does not model.
 pub(crate) fn not_modelled(name: &str, span: Bytes) -> Diagnostic {
-    let label = "a virtual node would answer with an error";
+    let label = "a simulated node would reply with an error";
     Diagnostic::new(format!("`{name}` is not modelled"), span, label)
 }
 
-/// Where the interesting words of redis-cli's command line are.
+/// The positions of notable arguments on a redis-cli command line.
 pub(super) struct ClientOptions {
-    /// The value of `-p`.
+    /// The index of the value of `-p`.
     pub(super) port: Option<usize>,
-    /// The first word of a command, behind all options.
+    /// The index of the command name, which follows all options.
     pub(super) command: Option<usize>,
 }
 
-/// Options that take the next word.
+/// The redis-cli options that take a value.
 const WITH_VALUE: [&str; 12] =
     ["-h", "-p", "-s", "-a", "--pass", "--user", "-u", "-r", "-i", "-n", "-d", "-D"];
 
-/// Which words are options of redis-cli, and neither values nor the words of a command.
+/// Returns the indices of redis-cli's own options, excluding their values and the Redis command.
 pub(super) fn option_places(words: &[&str]) -> Vec<usize> {
     let (mut places, mut at, mut operands) = (Vec::new(), 0, 0);
     while let Some(word) = words.get(at) {
@@ -342,7 +338,7 @@ pub(super) fn option_places(words: &[&str]) -> Vec<usize> {
             at += if WITH_VALUE.contains(word) { 2 } else { 1 };
             continue;
         }
-        // Behind `--cluster call ADDRESS` stands a command, too.
+        // The words after `--cluster call ADDRESS` are a Redis command too.
         let is_call = words[..at].contains(&"call") && operands == 2;
         if !words[..at].contains(&"--cluster") || is_call {
             break;
@@ -377,12 +373,12 @@ fn no_such_address(word: &Word, roster: &Roster) -> Diagnostic {
         None => suggest::node_hint(port, &roster.names()),
     };
     let message = format!("no node has the address `{}`", word.text);
-    Diagnostic::new(message, word.span.clone(), "no node listens here")
+    Diagnostic::new(message, word.span.clone(), "not defined in this scenario")
         .hint(hint)
         .about(Topic::UnknownNode)
 }
 
-/// `redis-server -v`, `redis-server NODE/redis.conf`
+/// Parses `redis-server -v` or `redis-server NODE/redis.conf`.
 pub(super) fn redis_server(cursor: &mut Cursor<'_>, _: &Word) -> Result<Step, Diagnostic> {
     let word = cursor.take("`-v` or a config file such as `7000/redis.conf`")?;
     if word.text == "-v" || word.text == "--version" {
@@ -392,24 +388,24 @@ pub(super) fn redis_server(cursor: &mut Cursor<'_>, _: &Word) -> Result<Step, Di
         (node, DocumentFile::Config) => Ok(Step::Command(Command::Server(node))),
         _ => {
             let message = format!("`{}` is not a config file", word.text);
-            Err(Diagnostic::new(message, word.span.clone(), "expected NODE/redis.conf"))
+            Err(Diagnostic::new(message, word.span.clone(), "expected `NODE/redis.conf`"))
         }
     }
 }
 
-/// `cat NODE/FILE`
+/// Parses `cat NODE/FILE`.
 pub(super) fn show_file(cursor: &mut Cursor<'_>, _: &Word) -> Result<Step, Diagnostic> {
     let word = cursor.take("a file such as `7000/nodes.conf`")?;
     if word.text.starts_with('-') {
-        let message = format!("the option `{}` is not simulated", word.text);
-        return Err(Diagnostic::new(message, word.span.clone(), "`cat` has no options here"));
+        let message = format!("unsupported option `{}`", word.text);
+        return Err(Diagnostic::new(message, word.span.clone(), "`cat` only accepts a file name"));
     }
     let (node, file) = path(word, cursor.roster())?;
     let document = Document { node, file, path: word.text.clone(), filters: Vec::new() };
     Ok(Step::Command(Command::Show(document)))
 }
 
-/// `mkdir …`, `cd …`
+/// Parses `mkdir …` or `cd …`, which have no effect.
 pub(super) fn nothing(cursor: &mut Cursor<'_>, _: &Word) -> Result<Step, Diagnostic> {
     let words = cursor.rest_words();
     let begins = |pair: &&[Word]| pair[0].text == "&&" || pair[0].text.ends_with(';');
@@ -417,18 +413,18 @@ pub(super) fn nothing(cursor: &mut Cursor<'_>, _: &Word) -> Result<Step, Diagnos
     match next.into_iter().find(|word| !matches!(word.text.as_str(), "mkdir" | "cd")) {
         None => Ok(Step::Command(Command::Nothing)),
         Some(word) => {
-            let message = format!("`{}` is a command of its own", word.text);
-            Err(Diagnostic::new(message, word.span.clone(), "nothing would be done here")
-                .hint("write each command as a step of its own"))
+            let message = format!("`{}` cannot follow another command", word.text);
+            Err(Diagnostic::new(message, word.span.clone(), "this command would be ignored")
+                .hint("write each command as a separate step"))
         }
     }
 }
 
-/// The node and the file that a path leads to.
+/// Resolves a path to a node and one of its files.
 fn path(word: &Word, roster: &Roster) -> Result<(NodeNo, DocumentFile), Diagnostic> {
     if !word.quoted && word.text.contains(['*', '?', '[']) {
-        let message = format!("`{}` is not simulated: there is no shell", word.text);
-        let label = "a shell would put the names of files here";
+        let message = format!("unsupported shell syntax: `{}`", word.text);
+        let label = "globs are not supported";
         return Err(Diagnostic::new(message, word.span.clone(), label)
             .hint("write a step for each file, for example `cat 7000/nodes.conf`"));
     }
@@ -436,16 +432,16 @@ fn path(word: &Word, roster: &Roster) -> Result<(NodeNo, DocumentFile), Diagnost
         return Ok(found);
     }
     let Some((directory, name)) = word.text.rsplit_once('/') else {
-        let message = format!("`{}` is no file of a node", word.text);
-        return Err(Diagnostic::new(message, word.span.clone(), "expected NODE/FILE")
-            .hint("for example `7000/redis.conf`"));
+        let message = format!("unknown file `{}`", word.text);
+        return Err(Diagnostic::new(message, word.span.clone(), "expected `NODE/FILE`")
+            .hint("include the node's directory, as in `7000/redis.conf`"));
     };
     let directory = directory.rsplit('/').next().unwrap_or(directory);
     let of = Word { text: directory.to_owned(), ..word.clone() };
     let node = node(&of, roster)?;
     roster.files().of(node, name).map(|file| (node, file)).ok_or_else(|| {
-        let message = format!("a node has no file `{name}`");
-        Diagnostic::new(message, word.span.clone(), "no such file")
+        let message = format!("unknown file `{name}`");
+        Diagnostic::new(message, word.span.clone(), "not in the node's directory")
             .maybe_hint(suggest::hint(name, roster.files().names(node)))
     })
 }

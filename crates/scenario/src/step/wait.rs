@@ -1,4 +1,4 @@
-//! Steps about time and truth: `wait 5s`, `wait 1s..2s`, `wait until cluster ok within 30s`, `expect …`.
+//! The `wait` and `expect` steps.
 
 use crate::condition::{self, Condition};
 use crate::diagnostic::Diagnostic;
@@ -9,14 +9,15 @@ use crate::words::{Cursor, Word};
 use sim_engine::invariants::Invariant;
 use sim_store::time::Span;
 
-/// `wait 5s`, `wait 1s..2s`, `wait until CONDITION [within 30s]`, `wait for redis-cli [within 30s]`
+/// Parses `wait 5s`, `wait 1s..2s`, `wait until CONDITION [within 30s]` or
+/// `wait for redis-cli [within 30s]`.
 pub(super) fn wait(cursor: &mut Cursor<'_>, _: &Word) -> Result<Step, Diagnostic> {
     if cursor.take_if("for").is_some() {
         cursor.keyword("redis-cli")?;
         return Ok(Step::WaitForTool(limit(cursor)?));
     }
     if cursor.take_if("until").is_none() {
-        let what = "a duration or a range of them, `until` and a condition, or `for redis-cli`";
+        let what = "a duration, a range, `until CONDITION` or `for redis-cli`";
         return Ok(Step::Wait(cursor.value(what, units::span_range)?));
     }
     conjunction::parse(cursor, until)
@@ -33,14 +34,14 @@ fn until(cursor: &mut Cursor<'_>) -> Result<Step, Diagnostic> {
     let first = cursor.peek().map(|word| word.span.clone());
     let condition = condition::parse(cursor)?;
     if let (Condition::Output(_), Some(first)) = (innermost(&condition), first) {
-        let message = "output does not change during a wait";
-        return Err(Diagnostic::new(message, first, "this can only be expected")
-            .hint("use `expect output contains …` behind the command"));
+        let message = "cannot wait for output";
+        return Err(Diagnostic::new(message, first, "the previous command's output never changes")
+            .hint("use `expect output contains …` after the command"));
     }
     Ok(Step::WaitUntil(condition, limit(cursor)?))
 }
 
-/// `within 30s`, if it is there.
+/// Parses an optional timeout, such as `within 30s`.
 fn limit(cursor: &mut Cursor<'_>) -> Result<Option<Span>, Diagnostic> {
     match cursor.take_if("within") {
         Some(_) => cursor.value("a duration", units::positive).map(Some),
@@ -48,7 +49,8 @@ fn limit(cursor: &mut Cursor<'_>) -> Result<Option<Span>, Diagnostic> {
     }
 }
 
-/// `expect CONDITION`, `expect workload NAME …`, `expect invariants hold`, `expect invariant NAME holds`
+/// Parses `expect CONDITION`, `expect workload NAME …`, `expect invariants hold` or
+/// `expect invariant NAME holds`.
 pub(super) fn expect(cursor: &mut Cursor<'_>, _: &Word) -> Result<Step, Diagnostic> {
     conjunction::parse(cursor, expectation)
 }

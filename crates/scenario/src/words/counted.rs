@@ -1,25 +1,25 @@
-//! Words in which `{n}` counts how often a command was sent before.
+//! Command arguments that contain the repeat counter `{n}`.
 
 use crate::words::Word;
 
-/// What stands for how often a command was sent before.
+/// The placeholder for the repeat counter, which starts at 0.
 const NUMBER: &str = "{n}";
 
-/// A word of a command that may be sent several times.
+/// An argument of a repeated command, which may contain `{n}`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Counted {
-    /// What stands around the numbers.
+    /// The literal text between the `{n}` placeholders.
     parts: Vec<String>,
 }
 
 impl Counted {
-    /// A text without numbers.
+    /// Creates an argument without placeholders.
     #[must_use]
     pub fn plain(text: String) -> Counted {
         Counted { parts: vec![text] }
     }
 
-    /// A word in which each `{n}` stands for a number, unless its braces were doubled.
+    /// Creates an argument in which each unescaped `{n}` is a placeholder.
     #[must_use]
     pub fn new(word: &Word) -> Counted {
         let mut parts = Vec::new();
@@ -34,7 +34,7 @@ impl Counted {
         Counted { parts }
     }
 
-    /// The word as it is written, and where in it each `{n}` stands that is a number.
+    /// Returns the argument's text and the offsets of its active `{n}` placeholders.
     #[must_use]
     pub fn spelled(&self) -> (String, Vec<usize>) {
         let (mut text, mut numbers) = (String::new(), Vec::new());
@@ -48,7 +48,7 @@ impl Counted {
         (text, numbers)
     }
 
-    /// The word when it was sent `n` times before.
+    /// Expands the argument for repetition `n`, counted from 0.
     #[must_use]
     pub fn at(&self, n: u64) -> String {
         self.parts.join(&n.to_string())

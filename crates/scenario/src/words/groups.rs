@@ -1,4 +1,4 @@
-//! Words that name several nodes: one after another, or all that are in a zone or on a host.
+//! Parses node lists, including `zone NAME` and `host NAME`.
 
 use crate::diagnostic::{Diagnostic, Topic};
 use crate::roster::{GroupKind, Roster};
@@ -8,10 +8,10 @@ use crate::words::{Cursor, Word, node};
 use sim_engine::network::NodeNo;
 
 impl Cursor<'_> {
-    /// Takes words that name nodes up to the end of the line or to one of `stops`.
+    /// Consumes nodes up to the end of the line or one of `stops`.
     ///
     /// # Errors
-    /// If there is none, one names no node, or one is named twice.
+    /// Fails if the list is empty, or has an unknown or duplicate node.
     pub fn nodes(&mut self, stops: &[&str]) -> Result<Vec<NodeNo>, Diagnostic> {
         let mut nodes = self.node_or_group()?;
         while self.peek().is_some_and(|word| !stops.contains(&word.text.as_str())) {
@@ -23,17 +23,17 @@ impl Cursor<'_> {
         Ok(nodes.into_iter().map(|(node, _)| node).collect())
     }
 
-    /// Takes a word that names nodes (`7000`, `7000,7001`), or `zone NAME` or `host NAME`, which stand for all nodes that are
-    /// there. Each node comes with the place of the word.
+    /// Consumes `7000`, `7000,7001`, `zone NAME` or `host NAME`, and returns each node with the
+    /// span that names it.
     ///
     /// # Errors
-    /// If they name nothing.
+    /// Fails if a node, zone or host is unknown.
     pub fn node_or_group(&mut self) -> Result<Vec<(NodeNo, Bytes)>, Diagnostic> {
         let kind = GroupKind::ALL.iter().find(|(word, _)| self.take_if(word).is_some());
         let Some(&(_, kind)) = kind else {
             return self.comma_separated();
         };
-        let word = self.take(&format!("the name of a {}", kind.word()))?;
+        let word = self.take(&format!("a {} name", kind.word()))?;
         let mut nodes = Vec::new();
         for name in split_at_commas(word) {
             let group = self.roster.group(kind, &name.text);
@@ -49,7 +49,7 @@ impl Cursor<'_> {
     }
 
     fn comma_separated(&mut self) -> Result<Vec<(NodeNo, Bytes)>, Diagnostic> {
-        let word = self.take("a node, called by its port")?;
+        let word = self.take("a node, such as `7000`")?;
         let mut nodes = Vec::new();
         for name in split_at_commas(word) {
             let named = (node(&name, self.roster)?, name.span);
@@ -60,10 +60,10 @@ impl Cursor<'_> {
         Ok(nodes)
     }
 
-    /// Takes one or more nodes, up to the first word that names none.
+    /// Consumes one or more nodes, stopping at the first word that is not a node.
     ///
     /// # Errors
-    /// If the first word names no node, or a list with commas has an unknown node.
+    /// Fails if the first word is not a node, or a comma-separated list has an unknown node.
     pub fn node_list(&mut self) -> Result<Vec<NodeNo>, Diagnostic> {
         let mut nodes = self.node_or_group()?;
         loop {
@@ -79,17 +79,18 @@ impl Cursor<'_> {
         }
     }
 
-    /// Returns true if a word names a node, or is a list that begins with one.
+    /// Returns true if `word` is a node, or a comma-separated list that starts with one.
     #[must_use]
     pub fn begins_with_node(&self, word: &Word) -> bool {
         let first = word.text.split(',').find(|name| !name.is_empty());
         first.is_some_and(|name| self.roster.find(name).is_ok())
     }
 
-    /// Complains if nodes are named that were named before. Whether examples are the same says nothing.
+    /// Checks that no node in `now` is already in `before`. The check is skipped for sample values,
+    /// which may coincide.
     ///
     /// # Errors
-    /// With the first of them.
+    /// Fails at the first duplicate.
     pub fn refuse_twice(
         &self,
         before: &[(NodeNo, Bytes)],
@@ -97,9 +98,9 @@ impl Cursor<'_> {
     ) -> Result<(), Diagnostic> {
         for (node, again) in now.iter().filter(|_| !self.is_example()) {
             if let Some((_, first)) = before.iter().find(|(other, _)| other == node) {
-                let message = format!("node {} is named twice", self.roster.name(*node));
-                return Err(Diagnostic::new(message, again.clone(), "again here")
-                    .see(first.clone(), "first here"));
+                let message = format!("node {} is listed twice", self.roster.name(*node));
+                return Err(Diagnostic::new(message, again.clone(), "listed again here")
+                    .see(first.clone(), "first listed here"));
             }
         }
         Ok(())
@@ -125,8 +126,8 @@ fn no_group(kind: GroupKind, word: &Word, roster: &Roster) -> Diagnostic {
     let what = kind.word();
     let message = format!("unknown {what} `{}`", word.text);
     let hint = suggest::hint(&word.text, roster.group_names(kind))
-        .unwrap_or_else(|| format!("say where nodes are: `{what} = \"…\"` in their `[[node]]`"));
-    Diagnostic::new(message, word.span.clone(), format!("no node is in a {what} of this name"))
+        .unwrap_or_else(|| format!("set `{what} = \"…\"` in the `[[node]]` tables"));
+    Diagnostic::new(message, word.span.clone(), format!("no node belongs to this {what}"))
         .hint(hint)
         .about(Topic::UnknownNode)
 }

@@ -1,4 +1,4 @@
-//! The text of a step, and its words as a shell cuts them.
+//! The text of a step with its source positions, and shell-style word splitting.
 
 use std::iter::Peekable;
 use std::str::CharIndices;
@@ -7,83 +7,83 @@ use crate::diagnostic::Diagnostic;
 use crate::source::{Bytes, Source};
 use crate::template::Expanded;
 
-/// The text of a step and where each of its bytes stands in the file.
+/// The text of a step, with the source position of each byte.
 #[derive(Debug, Clone)]
 pub struct Line {
-    /// The text, escape sequences of TOML resolved.
+    /// The text, with TOML escapes resolved.
     pub text: String,
-    /// The whole string in the file, with its quotes.
+    /// The span of the TOML string, including its quotes.
     pub span: Bytes,
-    /// Where each byte of `text` stands in the file, and where its end does.
+    /// The source offset of each byte of `text`, plus one entry for its end.
     places: Vec<usize>,
-    /// Where braces open in `text` that stand for themselves.
+    /// The offsets in `text` of literal opening braces.
     meant: Vec<usize>,
-    /// Whether names in it were replaced by examples, as long as it is not known what they stand for.
+    /// Whether placeholders were replaced with sample values for validation.
     pub(super) is_example: bool,
 }
 
-/// A word and its place in the file.
+/// A word of a step.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Word {
-    /// The word, without the quotes of the shell.
+    /// The word without its shell quotes.
     pub text: String,
-    /// Its bytes in the file.
     pub span: Bytes,
-    /// Where it begins in its line's text.
+    /// The offset of the word in its line's text.
     pub at: usize,
-    /// Whether any of it was quoted.
+    /// Whether any part of the word was quoted.
     pub quoted: bool,
-    /// Where braces open in it that stand for themselves.
+    /// The offsets in `text` of literal opening braces.
     pub meant: Vec<usize>,
 }
 
-/// What a backslash does in double quotes.
+/// The rules for backslashes inside double quotes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Escapes {
-    /// `\n` is a new line, as where redis-cli reads what is typed.
+    /// As in redis-cli, where `\n` is a newline.
     AsTyped,
-    /// Only what would mean something else is escaped.
+    /// As in a POSIX shell, where a backslash only escapes special characters.
     OfAShell,
 }
 
 impl Line {
-    /// The line that a TOML string at `span` holds.
+    /// Creates a line from the TOML string at `span`.
     #[must_use]
     pub fn new(text: String, span: Bytes, source: &Source) -> Line {
         let places = places(&text, source.text(&span), span.start);
-        // Should the text not be found back in the file, every word points at the whole string.
+        // If the text cannot be mapped to the source, every word points at the whole string.
         let places = places.unwrap_or_else(|| vec![span.start; text.len() + 1]);
         Line { text, span, places, meant: Vec::new(), is_example: false }
     }
 
-    /// The line that is left of a TOML string at `span` when its braces are replaced.
+    /// Creates a line from the TOML string at `span`, after its placeholders have been expanded.
     #[must_use]
     pub fn expanded(expanded: Expanded, span: Bytes, source: &Source) -> Line {
         let Expanded { text, meant } = expanded;
         Line { meant, ..Line::new(text, span, source) }
     }
 
-    /// The same for a line in which names stand for nodes that are not known yet: two of them may have been
-    /// replaced by one node.
+    /// Like [`Line::expanded`], for placeholders that were replaced with sample values. Different
+    /// placeholders may then name the same node.
     #[must_use]
     pub fn example(expanded: Expanded, span: Bytes, source: &Source) -> Line {
         Line { is_example: true, ..Line::expanded(expanded, span, source) }
     }
 
-    /// The place in the file of a range of the text.
+    /// Maps a range of the text to its source span.
     #[must_use]
     pub fn place(&self, range: Bytes) -> Bytes {
         let (start, end) = (self.places[range.start], self.places[range.end]);
         if start >= end && !range.is_empty() { self.span.clone() } else { start..end }
     }
 
-    /// The place of the whole text.
+    /// Returns the source span of the whole text.
     #[must_use]
     pub fn whole(&self) -> Bytes {
         self.place(0..self.text.len())
     }
 
-    /// Puts other words in the place of some. They all stand where the first of those did.
+    /// Replaces a range of the text. The new text maps to the source position at which the range
+    /// started.
     pub fn replace(&mut self, range: Bytes, with: &str) {
         let place = self.places[range.start];
         self.places.splice(range.clone(), std::iter::repeat_n(place, with.len()));
@@ -92,7 +92,7 @@ impl Line {
         self.text.replace_range(range, with);
     }
 
-    /// A part of the line as a line of its own.
+    /// Returns a range of the line as a new line.
     #[must_use]
     pub fn part(&self, range: Bytes) -> Line {
         let meant = self.meant.iter().filter(|at| range.contains(at)).map(|at| at - range.start);
@@ -105,7 +105,7 @@ impl Line {
         }
     }
 
-    /// Returns text that is not in the file, located at an offset of this line.
+    /// Creates synthetic text whose source position is offset `at` of this line.
     pub(crate) fn inserted(&self, at: usize, text: &str) -> Line {
         let mut line = self.part(at..at);
         line.replace(0..0, text);
@@ -125,7 +125,7 @@ impl Line {
         })
     }
 
-    /// Gives another wording of this line the location of the whole line.
+    /// Gives a rewritten version of this line the span of the original.
     pub(crate) fn reworded(&self, wording: Option<Line>) -> Line {
         let mut line = wording.unwrap_or_else(|| self.part(0..0));
         line.places[0] = self.places[0];
@@ -133,19 +133,19 @@ impl Line {
         Line { span: self.span.clone(), ..line }
     }
 
-    /// Cuts the line into words: `"…"` with backslash escapes, `'…'` as it is, as in a shell.
+    /// Splits the line into words. Double quotes support backslash escapes, and single quotes are
+    /// literal.
     ///
     /// # Errors
-    /// If a quote is not closed.
+    /// Fails if a quote is not closed.
     pub fn words(&self) -> Result<Vec<Word>, Diagnostic> {
         self.cut(Escapes::AsTyped)
     }
 
-    /// The same for a program other than redis-cli, which gets what a shell leaves of a backslash in
-    /// double quotes: `"a\|b"` keeps it.
+    /// Like [`Line::words`], but with a shell's escaping rules, so `"a\|b"` keeps its backslash.
     ///
     /// # Errors
-    /// If a quote is not closed.
+    /// Fails if a quote is not closed.
     pub fn shell_words(&self) -> Result<Vec<Word>, Diagnostic> {
         self.cut(Escapes::OfAShell)
     }
@@ -172,7 +172,7 @@ impl Line {
                     if !self.unquote(c, escapes, &mut chars, word) {
                         let span = self.place(at..self.text.len());
                         return Err(Diagnostic::new(
-                            "this quote is not closed",
+                            "unclosed quote",
                             span,
                             "opened here",
                         ));
@@ -190,7 +190,7 @@ impl Line {
         Word { span: self.place(word.at..end), ..word }
     }
 
-    /// Reads up to the closing quote; false if there is none.
+    /// Consumes characters up to the closing quote. Returns false if there is none.
     fn unquote(
         &self,
         quote: char,
@@ -218,7 +218,7 @@ impl Line {
         false
     }
 
-    /// Adds a letter of the line to a word.
+    /// Appends a character to `word`, tracking literal braces.
     fn push(&self, word: &mut Word, at: usize, letter: char) {
         if self.meant.contains(&at) {
             word.meant.push(word.text.len());
@@ -227,8 +227,8 @@ impl Line {
     }
 }
 
-/// Where each byte of a TOML string's text stands in the file, or `None` if `raw` is not how the
-/// text is spelled.
+/// Returns the source offset of each byte of a TOML string's value, or `None` if `text` cannot be
+/// aligned with `raw`.
 fn places(text: &str, raw: &str, start: usize) -> Option<Vec<usize>> {
     let quote = ["\"\"\"", "'''", "\"", "'"].into_iter().find(|quote| raw.starts_with(quote))?;
     let escapes = quote.starts_with('"');
@@ -251,7 +251,7 @@ fn places(text: &str, raw: &str, start: usize) -> Option<Vec<usize>> {
     Some(places)
 }
 
-/// The length of an escape sequence behind its backslash.
+/// Returns the length of an escape sequence, excluding its backslash.
 fn escape_len(escape: &str) -> Option<usize> {
     Some(match escape.chars().next()? {
         'x' => 3,
@@ -266,7 +266,7 @@ fn escape_len(escape: &str) -> Option<usize> {
 mod tests {
     use super::*;
 
-    /// The words of a TOML string, and the file's text under each of them.
+    /// Splits a TOML string into words, and returns them with the source text of each.
     fn words(raw: &str) -> (Vec<String>, Vec<String>) {
         let source = Source::new("a.toml", format!("x = {raw}"));
         let table: toml::Table = source.file().text.parse().unwrap();

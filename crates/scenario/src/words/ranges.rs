@@ -1,16 +1,16 @@
-//! Ranges of numbers in the words of a command, as in a shell: `{0..99}`, `{0..16383..5}`.
+//! Shell-style brace expansion of number ranges, such as `{0..99}` and `{0..16383..5}`.
 
 use crate::diagnostic::Diagnostic;
 use crate::words::Word;
 use sim_store::slot::SLOTS;
 
-const EXAMPLES: &str = "for example `{0..99}` or `{0..16383..5}`; in quotes it is left alone";
+const EXAMPLES: &str = "write a range as in `{0..99}` or `{0..16383..5}`, or quote it to use it literally";
 
-/// Words as a shell hands them to a program: `{1..4}` and `{0..9..3}` become the numbers that they
-/// stand for, unless they are quoted or their braces were doubled.
+/// Expands ranges such as `{1..4}` and `{0..9..3}` into one word per number. Quoted and doubled
+/// braces are not expanded.
 ///
 /// # Errors
-/// If a range has no numbers in it, or is a part of a word.
+/// Fails if a range is empty, out of bounds, or only part of a word.
 pub fn expand(words: &[Word]) -> Result<Vec<Word>, Diagnostic> {
     let mut expanded = Vec::new();
     for word in words {
@@ -26,15 +26,15 @@ pub fn expand(words: &[Word]) -> Result<Vec<Word>, Diagnostic> {
     Ok(expanded)
 }
 
-/// `{LOW..HIGH}` or `{LOW..HIGH..STEP}`.
+/// Parses `{LOW..HIGH}` or `{LOW..HIGH..STEP}`.
 fn range(word: &Word) -> Result<Option<(u16, u16, usize)>, Diagnostic> {
     let Some(inner) = looks_like(word).filter(|_| !word.quoted) else { return Ok(None) };
     let wrong = |label: String| {
-        let message = format!("`{{{inner}}}` is no range of numbers");
+        let message = format!("invalid range `{{{inner}}}`");
         Err(Diagnostic::new(message, word.span.clone(), label).hint(EXAMPLES))
     };
     if inner.len() + 2 < word.text.len() {
-        return wrong("a range is a word of its own".to_owned());
+        return wrong("a range must be a separate word".to_owned());
     }
     let numbers: Vec<u16> = inner.split("..").filter_map(|number| number.parse().ok()).collect();
     match numbers[..] {
@@ -42,13 +42,13 @@ fn range(word: &Word) -> Result<Option<(u16, u16, usize)>, Diagnostic> {
         [low, high, step] if low <= high && high < SLOTS && step > 0 => {
             Ok(Some((low, high, usize::from(step))))
         }
-        [_, _, 0] => wrong("it goes on by 0".to_owned()),
-        [low, high, ..] if low > high => wrong(format!("it begins behind its end, {high}")),
-        _ => wrong(format!("numbers go up to {}", SLOTS - 1)),
+        [_, _, 0] => wrong("the step must not be 0".to_owned()),
+        [low, high, ..] if low > high => wrong(format!("the start is greater than the end ({high})")),
+        _ => wrong(format!("the maximum is {}", SLOTS - 1)),
     }
 }
 
-/// What is in the first pair of braces that holds two or three numbers with dots in between.
+/// Returns the contents of the first pair of braces that has the syntax of a range.
 fn looks_like(word: &Word) -> Option<&str> {
     let is_number = |part: &str| !part.is_empty() && part.bytes().all(|byte| byte.is_ascii_digit());
     let opens = word.text.match_indices('{').filter(|(at, _)| !word.meant.contains(at));
@@ -88,18 +88,18 @@ mod tests {
     fn doubled_braces_are_no_range() {
         let words = |text| expanded(text).map(|words| words.join(" "));
         assert_eq!(words("set {{0..3}} {{9..0}}x {1..2}"), Ok("set {0..3} {9..0}x 1 2".to_owned()));
-        assert!(words("set {{0..3}}{1..2}").unwrap_err().contains("a word of its own"));
+        assert!(words("set {{0..3}}{1..2}").unwrap_err().contains("a separate word"));
     }
 
     #[test]
     fn a_range_without_numbers_is_a_mistake_and_not_a_word() {
         for (text, mistake) in [
-            ("{5..3}", "{5..3}: it begins behind its end, 3"),
-            ("{9..0..2}", "{9..0..2}: it begins behind its end, 0"),
-            ("{1..2..0}", "{1..2..0}: it goes on by 0"),
-            ("get {0..99999}", "{0..99999}: numbers go up to 16383"),
-            ("{0..16384}", "{0..16384}: numbers go up to 16383"),
-            ("get key{1..3}", "key{1..3}: a range is a word of its own"),
+            ("{5..3}", "{5..3}: the start is greater than the end (3)"),
+            ("{9..0..2}", "{9..0..2}: the start is greater than the end (0)"),
+            ("{1..2..0}", "{1..2..0}: the step must not be 0"),
+            ("get {0..99999}", "{0..99999}: the maximum is 16383"),
+            ("{0..16384}", "{0..16384}: the maximum is 16383"),
+            ("get key{1..3}", "key{1..3}: a range must be a separate word"),
         ] {
             assert_eq!(expanded(text), Err(mistake.to_owned()));
         }

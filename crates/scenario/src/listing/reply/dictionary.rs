@@ -1,4 +1,5 @@
-//! What redis-py makes of CLUSTER NODES: a dictionary from addresses to names with values.
+//! Parses redis-py's form of CLUSTER NODES: a dictionary that maps each address to the node's
+//! fields.
 
 use crate::listing::Problem;
 use crate::listing::entry::{self, ListedEntry, ListedOpenSlot, Wrong};
@@ -6,7 +7,7 @@ use crate::listing::lines::TextWord;
 use crate::listing::reply::{ReplyRest, cut_off};
 use sim_store::slot::{Slot, SlotSet};
 
-/// What can be said of a node first.
+/// The keys that a node's dictionary can start with.
 pub(super) const KEYS: [&str; 2] = ["node_id", "connected"];
 
 pub(super) fn read(mut reply: ReplyRest<'_, '_>) -> Result<Vec<ListedEntry>, Wrong> {
@@ -30,7 +31,7 @@ fn node(reply: &mut ReplyRest<'_, '_>) -> Result<ListedEntry, Wrong> {
             "migrations" => open = migrations(reply),
             _ => {
                 let Some(value) = reply.next() else {
-                    return cut_off(key.place(), "the value of this");
+                    return cut_off(key.place(), "a value for this field");
                 };
                 end = value.place();
                 let read =
@@ -50,7 +51,7 @@ fn node(reply: &mut ReplyRest<'_, '_>) -> Result<ListedEntry, Wrong> {
             }
         }
     }
-    let Some(id) = id else { return cut_off(end, "the node's id") };
+    let Some(id) = id else { return cut_off(end, "the node ID") };
     let Some(flags) = flags else { return cut_off(end, "the node's flags") };
     let host_name = host_name.map(str::to_owned);
     let place = address.at..end.end;
@@ -68,7 +69,7 @@ fn node(reply: &mut ReplyRest<'_, '_>) -> Result<ListedEntry, Wrong> {
     })
 }
 
-/// `[{'slot': '93', 'node_id': 'ID', 'state': 'migrating'}]`
+/// Parses `[{'slot': '93', 'node_id': 'ID', 'state': 'migrating'}]`.
 fn migrations(reply: &mut ReplyRest<'_, '_>) -> Vec<ListedOpenSlot> {
     let mut open = Vec::new();
     while reply.peek().is_some_and(|key| key.opens) && reply.values.len() >= 6 {

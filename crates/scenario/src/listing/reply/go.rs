@@ -1,5 +1,6 @@
-//! What Go prints of the structs of go-redis: `[{0 5460 [{ID 10.0.0.1:6379 map[]}]}]`, with or without the names of
-//! the fields. It is one line, which a log may begin with a date.
+//! Parses go-redis structs as Go prints them, with or without field names:
+//! `[{0 5460 [{ID 10.0.0.1:6379 map[]}]}]`. The output is a single line, possibly after a log
+//! timestamp.
 
 use crate::listing::Problem;
 use crate::listing::entry::{ListedEntry, Wrong};
@@ -9,7 +10,7 @@ use crate::listing::reply::{ReplyForm, shards};
 use crate::listing::values::ListedValue;
 use sim_store::slot::{Slot, SlotSet};
 
-/// How the structs begin, and what they are.
+/// The prefixes that identify each reply format.
 const BEGINNINGS: [(&str, ReplyForm); 6] = [
     ("[{Slots:", ReplyForm::Shards),
     ("[]redis.ClusterShard{", ReplyForm::Shards),
@@ -19,7 +20,8 @@ const BEGINNINGS: [(&str, ReplyForm); 6] = [
     ("[]redis.ClusterSlot{", ReplyForm::Slots),
 ];
 
-/// The fields of a node, as CLUSTER SHARDS calls them. Any text may be empty.
+/// The fields of a node in struct order, using the names from CLUSTER SHARDS. Any string field may
+/// be empty.
 const FIELDS: [&str; 9] = [
     "id",
     "endpoint",
@@ -32,7 +34,7 @@ const FIELDS: [&str; 9] = [
     "health",
 ];
 
-/// The structs in a line, without what stands before them.
+/// Finds go-redis structs in a line, and returns their format and the line without any prefix.
 pub(super) fn structs<'t>(line: TextLine<'t>) -> Option<(ReplyForm, TextLine<'t>)> {
     let from = |at: usize| TextLine { text: &line.text[at..], at: line.at + at };
     let known = BEGINNINGS.iter().find_map(|(beginning, form)| {
@@ -43,7 +45,8 @@ pub(super) fn structs<'t>(line: TextLine<'t>) -> Option<(ReplyForm, TextLine<'t>
     known.or_else(|| line.text.find("[{").filter(is_range).map(|at| (ReplyForm::Slots, from(at))))
 }
 
-/// Reads shards without the names of their fields: `[{[{0 5460}] [{ID 10.0.0.1 10.0.0.1  6379 0 master 224 online}]}]`.
+/// Parses shards that were printed without field names: `[{[{0 5460}] [{ID 10.0.0.1 10.0.0.1  6379
+/// 0 master 224 online}]}]`.
 pub(super) fn read(line: TextLine<'_>, ids: &ListedIds) -> Result<Vec<ListedEntry>, Wrong> {
     let mut entries = Vec::new();
     for shard in parts(line, "]} {[") {
@@ -55,7 +58,7 @@ pub(super) fn read(line: TextLine<'_>, ids: &ListedIds) -> Result<Vec<ListedEntr
             let words = parts(TextLine { text: &node.text[..end], ..node }, " ");
             if words.len() != FIELDS.len() {
                 let end = node.at + end;
-                return Err((Problem::CutOff("the rest of this node"), end..end));
+                return Err((Problem::CutOff("the remaining fields of the node"), end..end));
             }
             let values = words.iter().map(|word| ListedValue::new(word.text, word.at));
             let said: Vec<_> = FIELDS.into_iter().zip(values).collect();
@@ -66,7 +69,7 @@ pub(super) fn read(line: TextLine<'_>, ids: &ListedIds) -> Result<Vec<ListedEntr
     Ok(entries)
 }
 
-/// `0 5460} {7000 7001`, with other brackets around it.
+/// Parses slot ranges such as `0 5460} {7000 7001`, ignoring all brackets.
 fn ranges(line: TextLine<'_>) -> Result<SlotSet, Wrong> {
     let mut slots = SlotSet::default();
     let numbers = line.text.split(|c: char| !c.is_ascii_digit()).filter(|part| !part.is_empty());
@@ -81,7 +84,7 @@ fn ranges(line: TextLine<'_>) -> Result<SlotSet, Wrong> {
     Ok(slots)
 }
 
-/// The parts of a line between these marks.
+/// Splits a line at `mark`, keeping the byte offset of each part.
 fn parts<'t>(line: TextLine<'t>, mark: &str) -> Vec<TextLine<'t>> {
     let mut at = line.at;
     let part = |text: &'t str| {

@@ -1,4 +1,4 @@
-//! CLUSTER SHARDS: for each shard its slots, and its nodes as names with values.
+//! Parses CLUSTER SHARDS, which lists each shard's slots and the fields of its nodes.
 
 use crate::listing::Problem;
 use crate::listing::entry::{ListedEntry, ListedFlags, ListedHealth, Wrong};
@@ -9,10 +9,10 @@ use crate::listing::values::ListedValue;
 use sim_store::id::NodeId;
 use sim_store::slot::SlotSet;
 
-/// What can be said of a node first.
+/// The keys that a node's entry can start with.
 pub(super) const KEYS: [&str; 5] = ["id", "endpoint", "availability-zone", "health", "hostname"];
 
-/// All that is said of a node. An empty value is an empty line or none in raw output.
+/// All field names of a node. In raw output, an empty value is a blank line or is missing entirely.
 const NAMES: [&str; 10] = [
     "id",
     "port",
@@ -26,7 +26,6 @@ const NAMES: [&str; 10] = [
     "health",
 ];
 
-/// A node of a shard.
 pub(super) struct ShardMember<'t> {
     id: NodeId,
     host: Option<ListedHost>,
@@ -41,7 +40,7 @@ pub(super) struct ShardMember<'t> {
 
 pub(super) fn read(mut reply: ReplyRest<'_, '_>) -> Result<Vec<ListedEntry>, Wrong> {
     let mut entries = Vec::new();
-    // Which of the two names stands first differs: some libraries sort them.
+    // The first key of a shard varies, because some libraries sort the keys.
     let first_key = reply.text(0);
     while !reply.values.is_empty() {
         let (mut slots, mut members) = (SlotSet::default(), Vec::new());
@@ -51,7 +50,7 @@ pub(super) fn read(mut reply: ReplyRest<'_, '_>) -> Result<Vec<ListedEntry>, Wro
             reply.next();
             match key.text {
                 "slots" => slots = reply.slots()?,
-                // Valkey, if the names are sorted: the id of the shard.
+                // Valkey's shard ID comes first if the keys are sorted.
                 "id" => _ = reply.next(),
                 "nodes" => members = nodes(&mut reply, key)?,
                 _ => return Err((Problem::NoShard, key.place())),
@@ -73,7 +72,8 @@ fn nodes<'t>(
     if members.is_empty() { cut_off(key.place(), "the nodes of this shard") } else { Ok(members) }
 }
 
-/// One node: it ends where one of its names stands again. Behind the last one Valkey puts the id of the shard.
+/// Parses one node, which ends when a field name repeats. Returns `None` for the shard ID that
+/// Valkey appends after the last node.
 fn node<'t>(reply: &mut ReplyRest<'_, 't>) -> Result<Option<ShardMember<'t>>, Wrong> {
     let mut said: Vec<(&str, ListedValue<'t>)> = Vec::new();
     while let Some(key) = reply.peek() {
@@ -88,7 +88,7 @@ fn node<'t>(reply: &mut ReplyRest<'_, 't>) -> Result<Option<ShardMember<'t>>, Wr
             said.push((key.text, ListedValue { text: "", ..key }));
             continue;
         }
-        let Some(value) = reply.next() else { return cut_off(key.place(), "the value of this") };
+        let Some(value) = reply.next() else { return cut_off(key.place(), "a value for this field") };
         said.push((key.text, value));
     }
     if matches!(&said[..], [("id", _)]) {
@@ -97,7 +97,7 @@ fn node<'t>(reply: &mut ReplyRest<'_, 't>) -> Result<Option<ShardMember<'t>>, Wr
     member(&said, reply.ids).map(Some)
 }
 
-/// A node of which this was said.
+/// Builds a shard member from its fields.
 pub(super) fn member<'t>(
     said: &[(&str, ListedValue<'t>)],
     ids: &ListedIds,
@@ -108,7 +108,7 @@ pub(super) fn member<'t>(
     let (first, last) = (first.1, last.1);
     let value = |name: &str| said.iter().find(|(key, _)| *key == name).map(|(_, value)| *value);
     let must = |name: &str, missing| value(name).map_or_else(|| cut_off(last.place(), missing), Ok);
-    let id = must("id", "the node's id")?;
+    let id = must("id", "the node ID")?;
     let role = must("role", "the node's role")?;
     let is_open = |port: &ListedValue<'_>| port.text != "0";
     let port = value("port").filter(is_open).or(value("tls-port"));
@@ -133,8 +133,10 @@ pub(super) fn member<'t>(
     })
 }
 
-/// Right after a failover two nodes of a shard are called masters. The slots are those of the one that runs; the
-/// other one becomes its replica as soon as it hears of that.
+/// Converts a shard to node entries.
+///
+/// Right after a failover, a shard can list two masters. The healthy one gets the slots, and the
+/// other is treated as its replica, which it becomes once it learns of the failover.
 pub(super) fn shard(slots: SlotSet, members: Vec<ShardMember<'_>>) -> Vec<ListedEntry> {
     let masters = members.iter().filter(|member| member.is_master);
     let runs = |member: &ShardMember<'_>| !member.health.starts_with("fail");

@@ -1,4 +1,4 @@
-//! CLUSTER SLOTS: for each range of slots its nodes, the master first.
+//! Parses CLUSTER SLOTS, which lists the nodes of each slot range, starting with the master.
 
 use indexmap::IndexMap;
 
@@ -12,18 +12,18 @@ use crate::listing::{entry, ids};
 use sim_store::id::NodeId;
 use sim_store::slot::{Slot, SlotSet};
 
-/// What client libraries write before nodes.
+/// Labels that client libraries print before nodes.
 pub(super) const LABELS: [&str; 7] =
     ["primary", "master", "server", "replicas", "slaves", "replica", "slave"];
 
-/// The names of values, which go-redis and node-redis add.
+/// Field names that go-redis and node-redis add.
 const NAMES: [&str; 9] = ["from", "to", "nodes", "id", "addr", "ip", "host", "port", "metadata"];
 
 pub(super) fn read(reply: ReplyRest<'_, '_>) -> Result<Vec<ListedEntry>, Wrong> {
     if reply.text(0) != "from" {
         return ranges(reply);
     }
-    // Go has an `ip` only behind a node, as one of the pairs that are read there.
+    // In Go output, `ip` only appears as a metadata key after a node, where `node` still needs it.
     let has_addr = reply.values.iter().any(|value| value.text == "addr");
     let is_name =
         |value: &&ListedValue<'_>| NAMES.contains(&value.text) && !(has_addr && value.text == "ip");
@@ -53,7 +53,7 @@ fn ranges(mut reply: ReplyRest<'_, '_>) -> Result<Vec<ListedEntry>, Wrong> {
                     entry.master = None;
                     master = Some(entry.id);
                 }
-                // A master with slots is the replica of no other node.
+                // A master that owns slots cannot also be a replica.
                 Some(_) if entry.slots.is_empty() => entry.master = master,
                 Some(_) => {}
             }
@@ -65,7 +65,7 @@ fn ranges(mut reply: ReplyRest<'_, '_>) -> Result<Vec<ListedEntry>, Wrong> {
     Ok(entries.into_values().collect())
 }
 
-/// Which node it is, and where.
+/// The ID and address of a node.
 struct Identity {
     id: NodeId,
     host: Option<ListedHost>,
@@ -73,13 +73,14 @@ struct Identity {
     place: Place,
 }
 
-/// An address, a port, an id, and what later versions add; none where the next range begins.
+/// Parses a node's address, port, ID and optional metadata. Returns `None` at the start of the next
+/// range.
 fn node(reply: &mut ReplyRest<'_, '_>) -> Result<Option<ListedEntry>, Wrong> {
     reply.pass(&LABELS);
     let identity = if is_of_go(reply) { of_go(reply)? } else { identity(reply)? };
     let Some(Identity { id, mut host, port, place }) = identity else { return Ok(None) };
     let mut host_name = None;
-    // Names with values, where neither is a port: `hostname cache-1`.
+    // Metadata is a list of non-numeric key-value pairs, such as `hostname cache-1`.
     let is_pair = |reply: &ReplyRest<'_, '_>| {
         let is_text =
             |at: usize| reply.values.get(at).is_some_and(|value| value.number::<u64>().is_none());
@@ -114,10 +115,10 @@ fn node(reply: &mut ReplyRest<'_, '_>) -> Result<Option<ListedEntry>, Wrong> {
     }))
 }
 
-/// `10.0.0.1 6379 ID`
+/// Parses `10.0.0.1 6379 ID`.
 fn identity(reply: &mut ReplyRest<'_, '_>) -> Result<Option<Identity>, Wrong> {
     let Some(first) = reply.peek() else { return Ok(None) };
-    // Raw output has an empty line instead of an endpoint that is not known: a port and an id are left.
+    // Raw output prints an unknown endpoint as a blank line, which leaves only the port and the ID.
     let is_port = first.number::<u64>().is_some();
     if is_port && ids::whole(reply.text(1)).is_none() {
         return Ok(None);
@@ -130,7 +131,7 @@ fn identity(reply: &mut ReplyRest<'_, '_>) -> Result<Option<Identity>, Wrong> {
     let Some(port) = port else { return cut_off(host.place(), "the node's port") };
     let number = port.number().ok_or((Problem::NoNumber, port.place()))?;
     let known = ListedHost::read(host.text).map_err(|()| (Problem::NoAddress, host.place()))?;
-    // redis-py leaves ids out. A number is the next range then.
+    // redis-py omits IDs, in which case a number starts the next range.
     let next = reply.peek().filter(|value| value.number::<u64>().is_none());
     let next = next.and_then(|value| Some((reply.ids.read(value.text).ok()?, value)));
     let (id, end) = match next {
@@ -140,13 +141,13 @@ fn identity(reply: &mut ReplyRest<'_, '_>) -> Result<Option<Identity>, Wrong> {
         }
         None => match reply.ids.made_up(host.text, number) {
             Some(id) => (id, port.place().end),
-            None => return cut_off(port.place(), "the node's id"),
+            None => return cut_off(port.place(), "the node ID"),
         },
     };
     Ok(Some(Identity { id, host: known, port: number, place: host.at..end }))
 }
 
-/// Whether the next node is one of go-redis: `ID 10.0.0.1:6379`.
+/// Returns true if the next node is in go-redis format: `ID 10.0.0.1:6379`.
 fn is_of_go(reply: &ReplyRest<'_, '_>) -> bool {
     ids::whole(reply.text(0)).is_some() && entry::is_endpoint(reply.text(1))
 }

@@ -6,6 +6,8 @@ use sim_engine::network::NodeNo;
 use sim_engine::world::Fault;
 use sim_store::time::Span;
 
+//! Tests for `ScriptBuilder`.
+
 fn load(steps: Vec<String>) -> Result<Plan, Box<Rejected>> {
     let text = format!(
         "[cluster]\nmasters = 3\nformed = true\n[script]\nsteps = {}",

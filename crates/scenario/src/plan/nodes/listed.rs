@@ -1,4 +1,4 @@
-//! `[cluster] nodes`: a cluster that there is, as CLUSTER NODES lists it.
+//! Builds an existing cluster from the listing in `[cluster] nodes`.
 
 use std::collections::BTreeMap;
 
@@ -17,7 +17,7 @@ use sim_node::wire::packet::Epoch;
 use sim_store::id::NodeId;
 
 impl Builder<'_, '_> {
-    /// The cluster of a listing. Nodes that are down stand behind those that run.
+    /// Adds the nodes of a listing. Running nodes are numbered before those that are down.
     pub(super) fn listed(
         &mut self,
         text: &Located<String>,
@@ -37,7 +37,7 @@ impl Builder<'_, '_> {
         if up.is_empty() {
             let message = "all nodes of this cluster are down";
             let mistake =
-                Diagnostic::new(message, text.span.clone(), "no node is left to do anything");
+                Diagnostic::new(message, text.span.clone(), "expected at least one running node");
             self.reader.complain(mistake);
             return None;
         }
@@ -55,7 +55,7 @@ impl Builder<'_, '_> {
         Some((formation, masters(&listing.nodes, &numbers)))
     }
 
-    /// Complains about keys that say how many nodes there are, or what they are.
+    /// Reports `[cluster]` keys that conflict with `nodes`.
     fn only_the_listing_makes_nodes(&mut self, cluster: &ClusterTable) {
         let masters = Some(&cluster.masters.span).filter(|span| !span.is_empty());
         let keys = [
@@ -68,10 +68,10 @@ impl Builder<'_, '_> {
         for (key, span) in keys {
             let Some(span) = span else { continue };
             let message = format!("`{key}` has no effect");
-            let label = "`nodes` says who is in the cluster";
+            let label = "the cluster is already defined by `nodes`";
             let mistake = Diagnostic::new(message, span.clone(), label);
             let hint =
-                (key == "zones").then(|| "`zone-hosts` says which hosts a zone has".to_owned());
+                (key == "zones").then(|| "use `zone-hosts` to assign hosts to zones".to_owned());
             self.reader.complain(mistake.maybe_hint(hint));
         }
     }
@@ -99,7 +99,7 @@ impl Builder<'_, '_> {
         Some(number)
     }
 
-    /// Puts the nodes of each zone's hosts into it.
+    /// Assigns nodes to zones according to `zone-hosts`.
     fn zones_of_hosts(
         &mut self,
         zones: &ZoneHosts,
@@ -116,13 +116,13 @@ impl Builder<'_, '_> {
                     let span = self.reader.inside_quotes(&host.span);
                     let mistake = Diagnostic::new(message, span, "not in the listing");
                     self.reader
-                        .complain(mistake.hint("an address, or the beginning of some: `10.0.1.*`"));
+                        .complain(mistake.hint("use an address from the listing, or a prefix such as `10.0.1.*`"));
                 }
                 for number in its.filter_map(|node| numbers.get(&node.id)) {
                     if let Some(first) = taken.insert(*number, host.span.clone()) {
                         let message = format!("node {} is in two zones", self.roster.name(*number));
-                        let mistake = Diagnostic::new(message, host.span.clone(), "again here");
-                        self.reader.complain(mistake.see(first, "first here"));
+                        let mistake = Diagnostic::new(message, host.span.clone(), "assigned again here");
+                        self.reader.complain(mistake.see(first, "first assigned here"));
                         return;
                     }
                     self.join(GroupKind::Zone, &zone, *number);
@@ -132,7 +132,7 @@ impl Builder<'_, '_> {
     }
 }
 
-/// Whether a node is on a host, or on one whose name begins so.
+/// Returns true if the node's address or hostname matches `host`, which may end with `*`.
 fn is_on(node: &ListedNode, host: &str) -> bool {
     let ip = node.address.ip().to_string();
     let names = [Some(ip.as_str()), node.host_name.as_deref()];
@@ -156,7 +156,8 @@ fn masters(nodes: &[ListedNode], numbers: &BTreeMap<NodeId, NodeNo>) -> Vec<Form
     nodes.iter().filter_map(of).collect()
 }
 
-/// Where a part of a listing stands. Inside of a string with escapes that is not known.
+/// Maps a range within a listing to a source span. Falls back to the whole string if it contains
+/// escapes.
 pub(in crate::plan) fn place(text: &Located<String>, part: &Place) -> Bytes {
     match text.span.len() == text.value.len() {
         true => text.span.start + part.start..text.span.start + part.end,
@@ -164,7 +165,7 @@ pub(in crate::plan) fn place(text: &Located<String>, part: &Place) -> Bytes {
     }
 }
 
-/// What is wrong with a listing that stands here.
+/// Converts the errors in a listing to diagnostics.
 pub(crate) fn mistakes_in(text: &Located<String>, mistakes: Vec<Mistake>) -> Vec<Diagnostic> {
     mistakes.into_iter().map(|mistake| diagnostic(text, mistake)).collect()
 }

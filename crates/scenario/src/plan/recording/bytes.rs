@@ -1,13 +1,13 @@
-//! Bytes as text: pairs of hexadecimal digits, and `00*2048` for a byte that comes so often in a row.
+//! Run-length hex encoding of bytes, where `00*2048` is one byte repeated 2048 times.
 
 use std::fmt::Write as _;
 
-/// No message is longer, whatever a file says.
+/// The maximum decoded length, which protects against untrusted recordings.
 const LONGEST: usize = 64 << 20;
-/// A shorter row is not worth a word of its own.
+/// The minimum length of a run that is worth encoding as `byte*count`.
 const ROW_MIN: usize = 5;
 
-/// Writes bytes, each word behind a space.
+/// Appends the encoded bytes, with a space before each word.
 pub(super) fn write(bytes: &[u8], text: &mut String) {
     let mut is_open = false;
     for row in bytes.chunk_by(|one, next| one == next) {
@@ -26,7 +26,7 @@ pub(super) fn write(bytes: &[u8], text: &mut String) {
     }
 }
 
-/// Reads them again. `None` if they are no bytes, or too many.
+/// Decodes `text`. Returns `None` if it is invalid or too long.
 pub(super) fn read(text: &str) -> Option<Vec<u8>> {
     let mut bytes = Vec::new();
     for word in text.split_ascii_whitespace() {

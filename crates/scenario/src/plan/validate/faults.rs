@@ -1,4 +1,5 @@
-//! Faults that are certain to fail: they are about nodes that do not run, or mend what nothing broke.
+//! Rejects faults that are certain to fail, such as crashing a stopped node or healing an intact
+//! network.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,18 +12,18 @@ use sim_engine::world::Fault;
 use sim_engine::world::traps::Trap;
 use sim_store::time::Wall;
 
-/// What earlier steps may have left behind.
+/// The faults that earlier steps may have left active.
 #[derive(Debug)]
 pub(super) struct FaultsInForce {
-    /// Something was cut, and not all of it mended again.
+    /// Whether a partition or cut may still be in place.
     cut: bool,
-    /// Messages were to be held.
+    /// Whether an earlier step holds messages.
     held: bool,
-    /// A node was to die at some point.
+    /// Whether an earlier step set a crash point.
     armed: bool,
-    /// The nodes of whose disks there are copies.
+    /// The nodes that have a disk snapshot.
     copied: BTreeSet<NodeNo>,
-    /// By how much clocks were set, in microseconds; none if that is not certain of any clock.
+    /// The total jump of each clock, in microseconds. `None` if the jumps are not statically known.
     jumps: Option<BTreeMap<NodeNo, i64>>,
 }
 
@@ -39,7 +40,7 @@ impl Default for FaultsInForce {
 }
 
 impl ScriptCheck<'_> {
-    /// Something is done to nodes and the network, and it is not known when.
+    /// Assumes that any fault may be active, after a fault with unknown timing.
     pub(super) fn anything_may_be_broken(&mut self) {
         self.broken = FaultsInForce {
             cut: true,
@@ -51,30 +52,30 @@ impl ScriptCheck<'_> {
         self.status.fill(KnownStatus::Unclear);
     }
 
-    /// Looks at what a step does, which is all of one kind.
+    /// Checks the faults of one step, which are all of the same kind.
     pub(super) fn faults(&mut self, faults: &[Fault], step: &PlannedStep) {
         match faults {
             [Fault::Partition(_) | Fault::Cut(_)] => self.broken.cut = true,
             [fault @ (Fault::Heal | Fault::Mend(_))] => {
                 if !self.broken.cut {
-                    let hint = "cut something before it: `partition 7000 | rest`";
-                    self.nothing_to("nothing is cut here", step, hint);
+                    let hint = "add a partition first, such as `partition 7000 | rest`";
+                    self.nothing_to("there is no partition to heal", step, hint);
                 }
                 self.broken.cut &= *fault != Fault::Heal;
             }
             [Fault::Trap(_, Trap::Hold), ..] => self.broken.held = true,
             [Fault::Release(..), ..] if !self.broken.held => {
-                let hint = "hold something before it: `hold PONG 7001 -> 7003`";
-                self.nothing_to("nothing is held here", step, hint);
+                let hint = "hold messages first, for example with `hold PONG 7001 -> 7003`";
+                self.nothing_to("there are no held messages to release", step, hint);
             }
             [Fault::Disarm(_), ..] if !self.broken.armed => {
-                let hint = "let one wait for a point before it: `crash 7001 before fsync`";
-                self.nothing_to("no node waits for a point here", step, hint);
+                let hint = "set one first, for example with `crash 7001 before fsync`";
+                self.nothing_to("there is no crash point to disarm", step, hint);
             }
             [Fault::Snapshot(_), ..] if step.has_names => {
                 self.broken.copied.extend(self.roster.all());
             }
-            // Which node it is may not be known yet.
+            // The node is a placeholder, which is only resolved at run time.
             _ if step.has_names => {
                 self.broken.armed |= matches!(faults, [Fault::Arm(..)]);
                 if matches!(faults, [Fault::ClockJump(..), ..]) {
@@ -85,7 +86,7 @@ impl ScriptCheck<'_> {
         }
     }
 
-    /// Looks at what is done to one node.
+    /// Checks a fault that affects a single node.
     fn fault(&mut self, fault: &Fault, step: &PlannedStep) {
         match *fault {
             Fault::Arm(node, _) => {
@@ -101,48 +102,48 @@ impl ScriptCheck<'_> {
                 self.broken.copied.insert(node);
             }
             Fault::Restore(node) => {
-                self.must_not_run(node, step, "a running node does not read its disk again");
+                self.must_not_run(node, step, "the disk can only be changed while the node is stopped");
                 self.must_be_copied(node, step);
             }
             Fault::LoseDisk(node) => {
-                self.must_not_run(node, step, "a running node does not read its disk again");
+                self.must_not_run(node, step, "the disk can only be changed while the node is stopped");
             }
             _ => {}
         }
     }
 
-    /// Complains about a clock that would certainly show a date at which no scenario could start.
+    /// Reports a clock jump that is certain to leave the supported date range.
     fn clock_jumps(&mut self, node: NodeNo, by: i64, step: &PlannedStep) {
         let Some(jumps) = &mut self.broken.jumps else { return };
         let jumped = jumps.entry(node).or_default();
         *jumped = jumped.saturating_add(by);
         let offset = self.nodes[node.index()].clock_offset.saturating_add(*jumped);
-        // A clock that drifts may gain or lose a tenth of the time.
+        // Allow for clock drift, which can gain or lose up to 10% of the elapsed time.
         let passed = [self.earliest.0 / 10 * 9, self.limit.as_micros().saturating_mul(2)];
         let shown = passed
             .map(|passed| Wall(self.start.0.saturating_add(passed).saturating_add_signed(offset)));
         if !shown.into_iter().any(units::can_be_lived_in) {
-            let label = "what it would show is not between the years 1970 and 2099";
+            let label = "the clock must stay between the years 1970 and 2099";
             let message = "the clock would be out of range";
             self.mistakes.push(Diagnostic::new(message, step.span.clone(), label));
         }
     }
 
     fn nothing_to(&mut self, message: &str, step: &PlannedStep, hint: &str) {
-        let mistake = Diagnostic::new(message, step.span.clone(), "this would change nothing");
+        let mistake = Diagnostic::new(message, step.span.clone(), "this step would have no effect");
         self.mistakes.push(mistake.hint(hint));
     }
 
     fn must_be_copied(&mut self, node: NodeNo, step: &PlannedStep) {
         if !self.broken.copied.contains(&node) {
             let name = self.roster.name(node);
-            let message = format!("there is no snapshot of the disk of node {name}");
-            let hint = format!("make one before it: `snapshot {name}`");
+            let message = format!("node {name} has no disk snapshot");
+            let hint = format!("add `snapshot {name}` before this step");
             self.nothing_to(&message, step, &hint);
         }
     }
 
-    /// Complains about a node that certainly runs.
+    /// Reports an error if the node is certain to be running.
     fn must_not_run(&mut self, node: NodeNo, step: &PlannedStep, label: &str) {
         let since = match &self.status[node.index()] {
             KnownStatus::Runs(since) => since.clone(),
@@ -150,12 +151,12 @@ impl ScriptCheck<'_> {
             KnownStatus::NeverStarted | KnownStatus::Ended(_) | KnownStatus::Unclear => return,
         };
         let name = self.roster.name(node);
-        let mut mistake = Diagnostic::new(format!("node {name} runs"), step.span.clone(), label);
-        mistake.context.extend(since.map(|span| (span, "since this step".to_owned())));
-        self.mistakes.push(mistake.hint(format!("stop it before: `stop {name}`")));
+        let mut mistake = Diagnostic::new(format!("node {name} is still running"), step.span.clone(), label);
+        mistake.context.extend(since.map(|span| (span, "running since this step".to_owned())));
+        self.mistakes.push(mistake.hint(format!("add `stop {name}` before this step")));
     }
 
-    /// Complains about a node that certainly does not run.
+    /// Reports an error if the node is certain not to be running.
     fn must_run(&mut self, node: NodeNo, step: &PlannedStep) {
         let (problem, by) = match &self.status[node.index()] {
             KnownStatus::NeverStarted => ("was never started", None),
@@ -163,7 +164,7 @@ impl ScriptCheck<'_> {
             _ => return,
         };
         let message = format!("node {} {problem}", self.roster.name(node));
-        let mut mistake = Diagnostic::new(message, step.span.clone(), "it cannot reach this point");
+        let mut mistake = Diagnostic::new(message, step.span.clone(), "a crash point needs a running node");
         mistake.context.extend(by.map(|span| (span, "because of this step".to_owned())));
         self.mistakes.push(mistake);
     }

@@ -1,4 +1,4 @@
-//! Whether what is typed into redis-cli fits what it asks, as far as its command line tells.
+//! Checks the input lines of a redis-cli step against the prompts that its command line implies.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -11,33 +11,34 @@ use sim_engine::admin::contacts;
 use sim_engine::admin::tools::resolve;
 use sim_engine::network::NodeNo;
 
-/// Commands that leave a node as it is.
+/// Commands that do not change a node's state.
 const LOOKS: [&str; 6] =
     ["ping", "info", "cluster info", "cluster nodes", "cluster slots", "dbsize"];
 
-/// How many answers a run of redis-cli takes.
+/// The prompts that a redis-cli invocation shows.
 struct Prompts {
-    /// Whether it asks anything, if it gets so far.
+    /// Whether redis-cli prompts at all, unless it fails first.
     asks: bool,
+    /// The maximum number of input lines that redis-cli reads.
     most: usize,
-    /// What it asks.
+    /// A description of the prompts, for diagnostics.
     questions: String,
 }
 
-/// The questions of `--cluster reshard`, and the options that answer them beforehand.
+/// The prompts of `--cluster reshard`, each with the option that answers it in advance.
 const RESHARD: [(&str, &str); 4] = [
-    ("--cluster-slots", "how many slots"),
-    ("--cluster-to", "to which node"),
-    ("--cluster-from", "from which nodes"),
-    ("--cluster-yes", "whether to proceed"),
+    ("--cluster-slots", "the number of slots"),
+    ("--cluster-to", "the target node"),
+    ("--cluster-from", "the source nodes"),
+    ("--cluster-yes", "confirmation"),
 ];
 
 impl ScriptCheck<'_> {
-    /// Whether redis-cli gets to its first question for certain, if it has one. Whether it gets to those
-    /// behind it depends on the answers.
+    /// Returns true if redis-cli is certain to reach its first prompt. Later prompts depend on the
+    /// answers.
     pub(super) fn certainly_asks(&self, cli: &RedisCli) -> bool {
         if cli.reads_argument() {
-            // It does so before it connects.
+            // With `-x`, redis-cli reads its input before it connects.
             return true;
         }
         let node = |address| {
@@ -66,7 +67,7 @@ impl ScriptCheck<'_> {
     }
 }
 
-/// The number of `--cluster-replicas`, if it is a sensible one.
+/// Returns the value of `--cluster-replicas`, or `None` if it is invalid.
 fn replicas(cli: &RedisCli) -> Option<usize> {
     match cli.words.iter().position(|word| word == "--cluster-replicas") {
         None => Some(0),
@@ -74,7 +75,7 @@ fn replicas(cli: &RedisCli) -> Option<usize> {
     }
 }
 
-/// Whether a step leaves nodes as they are, apart from starting them.
+/// Returns true if the step does not change any node, other than by starting it.
 pub(super) fn only_looks(step: &PlannedStep) -> bool {
     match &step.step {
         Step::Wait(_)
@@ -98,31 +99,30 @@ pub(super) fn only_looks(step: &PlannedStep) -> bool {
     }
 }
 
-/// Checks the number of lines that are typed. `asks` says that the first question is certain to come.
+/// Checks the number of input lines. `asks` is true if the first prompt is certain to appear.
 ///
 /// # Errors
-/// If an answer is missing, or nothing would read a line.
+/// Fails if an answer is missing or a line would never be read.
 pub(super) fn check(cli: &RedisCli, step: &PlannedStep, asks: bool) -> Result<(), Diagnostic> {
     let prompts = prompts(cli);
-    // It may die before it asks.
+    // An aborted redis-cli may be killed before it prompts.
     let may_die = matches!(cli.manner, Manner::Aborted(_));
     if prompts.asks && asks && !may_die && cli.typed.is_empty() {
         if cli.reads_argument() {
-            let message = "the last argument is missing";
+            let message = "missing input for the last argument";
             let mistake = Diagnostic::new(message, step.span.clone(), prompts.questions);
-            return Err(mistake.hint("type it in a step behind this one, such as \"> hello\""));
+            return Err(mistake.hint("provide it in the next step, such as \"> hello\""));
         }
-        let mistake = Diagnostic::new("an answer is missing", step.span.clone(), prompts.questions);
+        let mistake = Diagnostic::new("missing answer to a redis-cli prompt", step.span.clone(), prompts.questions);
         return Err(mistake.hint(
-            "answer with a step such as \"> yes\" behind this one, or beforehand with options such as \
-             `--cluster-yes`",
+            "answer in the next step, such as \"> yes\", or pass an option such as `--cluster-yes`",
         ));
     }
     match cli.typed.get(prompts.most) {
         None => Ok(()),
         Some(line) => {
             let message = "no redis-cli is waiting for this input";
-            let mistake = Diagnostic::new(message, line.span.clone(), "one line too many");
+            let mistake = Diagnostic::new(message, line.span.clone(), "unexpected input line");
             Err(mistake.see(step.span.clone(), prompts.questions))
         }
     }
@@ -133,12 +133,12 @@ fn prompts(cli: &RedisCli) -> Prompts {
     match cli.cluster_command() {
         None if cli.is_session() => Prompts::any(),
         None if cli.reads_argument() => {
-            let questions = "with `-x`, it reads the last argument from what is typed".to_owned();
+            let questions = "with `-x`, redis-cli reads the last argument from its input".to_owned();
             Prompts { asks: true, most: usize::MAX, questions }
         }
         Some("create") if has("--cluster-yes") => Prompts::none(),
         Some("create") => {
-            Prompts { asks: true, most: 1, questions: "it asks whether to proceed".to_owned() }
+            Prompts { asks: true, most: 1, questions: "this command prompts for confirmation".to_owned() }
         }
         Some("reshard") => {
             let open = RESHARD.iter().filter(|(option, _)| !has(option));
@@ -146,8 +146,8 @@ fn prompts(cli: &RedisCli) -> Prompts {
             match questions.len() {
                 0 => Prompts::none(),
                 _ => {
-                    let questions = format!("it asks {}", questions.join(", "));
-                    // How often a question is repeated depends on the answers.
+                    let questions = format!("this command prompts for {}", questions.join(", "));
+                    // An invalid answer repeats the prompt, so the number of lines is unbounded.
                     Prompts {
                         asks: !has("--cluster-to") && !has("--cluster-from"),
                         most: usize::MAX,
@@ -163,7 +163,7 @@ fn prompts(cli: &RedisCli) -> Prompts {
 
 impl Prompts {
     fn none() -> Prompts {
-        Prompts { asks: false, most: 0, questions: "it asks nothing".to_owned() }
+        Prompts { asks: false, most: 0, questions: "this command does not prompt for input".to_owned() }
     }
 
     fn any() -> Prompts {

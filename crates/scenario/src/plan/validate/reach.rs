@@ -1,8 +1,8 @@
-//! A redis-cli that can reach no node: none has the address that it is given, or the one that has it was never
-//! started.
+//! Detects redis-cli steps that cannot connect, because no node has the address or the node was
+//! never started.
 //!
-//! Where a node has run before, or was before it moved, `Could not connect` may be what a scenario
-//! shows. So it is where a step behind the command expects it.
+//! The failure may be intentional, so it is accepted if the node ran earlier, has moved away from
+//! the address, or if a following step expects `Could not connect`.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
@@ -18,27 +18,26 @@ use sim_engine::admin::tools::resolve;
 use sim_engine::admin::{Address, contacts};
 use sim_engine::network::NodeNo;
 
-/// Where redis-cli goes if nothing else is said.
+/// The port that redis-cli uses without `-p`.
 const DEFAULT_PORT: u16 = 6379;
 
-/// How to say that no node is to be reached.
-const MEANT: &str = "if this is what the scenario shows, say so behind it: \
-    `expect output contains \"Could not connect\"`";
+/// The hint for scenarios in which the connection is supposed to fail.
+const MEANT: &str = "if the failure is intended, follow this step with `expect output contains \"Could not connect\"`";
 
-/// What editors make of a hyphen.
+/// Characters that editors substitute for a hyphen.
 const DASHES: [char; 3] = ['–', '—', '−'];
 
-/// The nodes by their addresses, at some step.
+/// The statically known node addresses at a given step.
 #[derive(Debug)]
 pub(super) struct KnownAddresses {
-    /// Which node has an address, or had it last.
+    /// The node that currently has, or last had, each address.
     nodes: BTreeMap<SocketAddr, NodeNo>,
-    /// Where the nodes are that were moved; none if they are moved at another time, or back.
+    /// The current address of each moved node. `None` if the move is delayed or temporary.
     moved: BTreeMap<NodeNo, Option<SocketAddr>>,
-    /// Which node a step has moved is known in the run only.
+    /// Whether a move may have happened whose node is only known at run time.
     unclear: bool,
-    /// The steps whose redis-cli reaches no node, by where they stand. Where it reaches one in one round of a
-    /// repetition, there is no mistake.
+    /// The connection error of each redis-cli step, by source offset. `None` if the step can
+    /// connect in at least one `repeat` iteration.
     deserted: BTreeMap<usize, Option<Diagnostic>>,
 }
 
@@ -58,7 +57,8 @@ impl KnownAddresses {
 }
 
 impl ScriptCheck<'_> {
-    /// Looks whether a step's redis-cli can reach a node. `behind` are the steps that follow.
+    /// Tracks address changes, and checks that a redis-cli step can reach a node. `behind` holds
+    /// the steps that follow.
     pub(super) fn reach(&mut self, step: &PlannedStep, behind: &[PlannedStep]) {
         for (node, to) in step.step.moves() {
             if step.has_names {
@@ -85,7 +85,7 @@ impl ScriptCheck<'_> {
         }
     }
 
-    /// Complains about an address at which another node certainly runs. False if one does.
+    /// Reports an error and returns false if another node is certain to be running at `to`.
     fn must_be_free(&mut self, node: NodeNo, to: SocketAddr, step: &PlannedStep) -> bool {
         let is_certain = self.strict && step.after.is_none() && !self.places.unclear;
         let holder = self.places.nodes.get(&to).copied().filter(|&other| other != node);
@@ -96,22 +96,22 @@ impl ScriptCheck<'_> {
         let is_taken = runs && !has_left;
         if is_taken {
             let (name, other) = (self.roster.name(node), self.roster.name(holder));
-            let message = format!("node {name} cannot get the address {to}");
-            let label = format!("node {other} runs there");
+            let message = format!("cannot move node {name} to {to}");
+            let label = format!("node {other} is running at this address");
             let mistake = Diagnostic::new(message, step.span.clone(), label);
-            let hint = format!("stop it before: `stop {other}`, or choose another address");
+            let hint = format!("add `stop {other}` before this step, or choose another address");
             self.mistakes.push(mistake.hint(hint));
         }
         !is_taken
     }
 
-    /// The complaint about the first server that redis-cli needs and cannot reach.
+    /// Returns an error for the first server that redis-cli needs but cannot reach.
     fn nobody_for(&self, cli: &RedisCli, step: &PlannedStep) -> Option<Diagnostic> {
         contacts(&cli.words).iter().find_map(|address| {
             let Ok((ip, port)) = resolve(address) else { return Some(self.no_host(address, step)) };
             match self.places.nodes.get(&SocketAddr::new(ip, port)) {
                 Some(node) if self.status[node.index()] == KnownStatus::NeverStarted => {
-                    let mistake = self.never_started(*node, step, "no node can answer");
+                    let mistake = self.never_started(*node, step, "redis-cli cannot connect");
                     let hint = mistake.hint.as_deref().unwrap_or_default();
                     let hint = format!("{hint}\n{MEANT}");
                     Some(mistake.hint(hint))
@@ -125,11 +125,11 @@ impl ScriptCheck<'_> {
     fn no_host(&self, address: &Address, step: &PlannedStep) -> Diagnostic {
         if u16::try_from(address.port).is_err() {
             let message = format!("port {} is out of range", address.port);
-            let label = format!("not between 1 and {}", u16::MAX);
+            let label = format!("expected 1 to {}", u16::MAX);
             return Diagnostic::new(message, step.span.clone(), label).maybe_hint(self.example());
         }
-        let message = format!("no host is called `{}`", address.host);
-        let label = "only addresses and `localhost` are known";
+        let message = format!("unknown host `{}`", address.host);
+        let label = "expected an IP address or `localhost`";
         Diagnostic::new(message, step.span.clone(), label).maybe_hint(self.example())
     }
 
@@ -141,7 +141,7 @@ impl ScriptCheck<'_> {
             let dashed = cli.words.iter().find(|word| word.starts_with(DASHES));
             let dashed = dashed.map(|word| {
                 let option = word.trim_start_matches(DASHES);
-                format!("`{word}` begins with a dash instead of a hyphen: `-{option}`")
+                format!("`{word}` starts with a typographic dash; write `-{option}`")
             });
             let label = "without `-p`, redis-cli connects to port 6379";
             return mistake(label).maybe_hint(dashed.or_else(|| self.example()));
@@ -149,19 +149,19 @@ impl ScriptCheck<'_> {
         let known: Vec<String> = self.places.nodes.keys().map(ToString::to_string).collect();
         let near = suggest::nearest(&at.to_string(), known.iter().map(String::as_str));
         let near = near.map(|near| format!("did you mean `{near}`?"));
-        mistake("no node listens here").maybe_hint(near.or_else(|| self.example()))
+        mistake("redis-cli cannot connect").maybe_hint(near.or_else(|| self.example()))
     }
 
-    /// How to reach the first node.
+    /// Returns a hint that shows how to connect to the first node.
     fn example(&self) -> Option<String> {
         let first = self.roster.all().next().map(|node| self.roster.address(node))?;
         let host: Option<IpAddr> = Some(first.ip()).filter(|ip| *ip != HOME);
         let host = host.map_or(String::new(), |ip| format!("-h {ip} "));
-        Some(format!("for example `redis-cli {host}-p {} …`", first.port()))
+        Some(format!("try `redis-cli {host}-p {} …`", first.port()))
     }
 }
 
-/// Whether a step expects of the output that no node was reached.
+/// Returns true if a step before the next command expects a connection error in the output.
 fn is_expected(behind: &[PlannedStep]) -> bool {
     let is_command = |step: &&PlannedStep| matches!(step.step, Step::Command(_));
     behind.iter().take_while(|step| !is_command(step)).any(|step| match &step.step {
@@ -170,7 +170,7 @@ fn is_expected(behind: &[PlannedStep]) -> bool {
     })
 }
 
-/// Whether `connect HOST PORT` is typed.
+/// Returns true if the session's input includes `connect HOST PORT`.
 fn goes_elsewhere(cli: &RedisCli) -> bool {
     cli.typed.iter().any(|line| line.text.trim_start().starts_with("connect "))
 }

@@ -1,5 +1,4 @@
-//! Faults: the step that a list of them stands for. A step does one thing to some nodes, or to every path
-//! from some of them to others.
+//! Writes fault steps. Each step applies one kind of fault to a set of nodes or paths.
 
 use crate::roster::Roster;
 use crate::step::sabotage::{MESSAGES, REPLICATION};
@@ -10,11 +9,11 @@ use sim_engine::world::points::{Armed, DeathKind, Point};
 use sim_engine::world::traps::{MessageMatch, Trap};
 use sim_store::time::Span;
 
-/// What a step says that does all of this. It is taken from the first fault; the parser then tells whether it
-/// holds for all.
+/// Formats a list of faults as one step. The parameters come from the first fault, and the
+/// round-trip check catches any that differ.
 pub(super) fn words(faults: &[Fault], roster: &Roster) -> Result<String, Unsayable> {
     let Some(first) = faults.first() else {
-        let (line, why) = (String::new(), "it does nothing".to_owned());
+        let (line, why) = (String::new(), "it has no faults".to_owned());
         return Err(Unsayable::Misread { line, why });
     };
     let nodes = || {
@@ -33,7 +32,8 @@ pub(super) fn words(faults: &[Fault], roster: &Roster) -> Result<String, Unsayab
         }
     };
     Ok(match first {
-        // What is done to a process is a step of another kind, and a clock is set by how much it jumps.
+        // Process faults are written as `Step::Process`, and steps only express clock changes as
+        // relative jumps.
         Fault::Start(_)
         | Fault::Kill(_)
         | Fault::Crash(_)
@@ -72,7 +72,7 @@ pub(super) fn words(faults: &[Fault], roster: &Roster) -> Result<String, Unsayab
     })
 }
 
-/// What messages of a kind are called.
+/// Returns the keyword for a kind of message.
 fn messages(messages: MessageMatch) -> &'static str {
     match messages {
         MessageMatch::Bus(kind) => word_for(&MESSAGES, &kind),
@@ -80,7 +80,7 @@ fn messages(messages: MessageMatch) -> &'static str {
     }
 }
 
-/// The path that a fault is about. These steps know none from or to clients.
+/// Returns the path that a fault applies to. These steps have no syntax for client paths.
 fn way(fault: &Fault) -> Result<(Site, Site), Unsayable> {
     let way = match *fault {
         Fault::Delay(from, to, _) | Fault::Loss(from, to, _) => from.node().zip(to.node()),
@@ -90,7 +90,7 @@ fn way(fault: &Fault) -> Result<(Site, Site), Unsayable> {
     way.map(|(from, to)| (from.into(), to.into())).ok_or_else(|| Unsayable::NoStep(fault.clone()))
 }
 
-/// `7000 7001 -> 7002 and 7002 -> 7000 7001`
+/// Formats paths compactly, as in `7000 7001 -> 7002 and 7002 -> 7000 7001`.
 fn paths(ways: &[(Site, Site)], roster: &Roster) -> String {
     let mut products: Vec<(Vec<Site>, Vec<Site>)> = Vec::new();
     for run in ways.chunk_by(|one, next| one.0 == next.0) {
@@ -108,7 +108,7 @@ fn paths(ways: &[(Site, Site)], roster: &Roster) -> String {
     products.iter().map(ends).collect::<Vec<String>>().join(" and ")
 }
 
-/// `10%`, `2.5%`
+/// Formats a per-mille value as a percentage, such as `10%` or `2.5%`.
 fn share(per_mille: u16) -> String {
     match per_mille % 10 {
         0 => format!("{}%", per_mille / 10),
@@ -116,7 +116,7 @@ fn share(per_mille: u16) -> String {
     }
 }
 
-/// `crash 7000 before fsync`, `power-off 7000 before send FAIL`
+/// Formats a crash point, such as `crash 7000 before fsync` or `power-off 7000 before send FAIL`.
 fn point(node: &str, armed: Armed) -> String {
     let verb = match armed.blow {
         DeathKind::Kill => "crash",

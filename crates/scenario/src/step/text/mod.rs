@@ -1,8 +1,8 @@
-//! The way back: what a line of the script has to say so that it is read as this step.
+//! The step writer, which converts a [`Step`] back to a line of a script.
 //!
-//! Each family of steps has its words in a file of its own here, as it has its parser in one beside this
-//! folder. They check nothing: whatever they say is read again by that parser, and if it then means anything
-//! else, or nothing, the answer is [`Unsayable`]. So a line that is given stands for its step, always.
+//! The submodules format steps without validating them. Each line is then parsed again, and
+//! [`Unsayable`] is returned unless the result equals the original step. A line that the writer
+//! returns therefore always round-trips.
 
 mod fault;
 mod question;
@@ -30,21 +30,19 @@ use sim_engine::world::Fault;
 use sim_store::rules::Version;
 use sim_store::time::{Span, Time, Wall};
 
-/// Why something cannot be said in a scenario file.
+/// The error for a step or fault that cannot be written in a scenario file.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum Unsayable {
-    /// No step does this, for example to the place where clients are.
-    #[error("no step does this: {0:?}")]
+    /// No step has the syntax for this fault, such as a delay on a client's path.
+    #[error("no step can express this fault: {0:?}")]
     NoStep(Fault),
-    /// It would have to be done before the script begins.
-    #[error("this is due before the script begins: {0:?}")]
+    #[error("this fault is scheduled before the script starts: {0:?}")]
     TooEarly(Fault),
-    /// The line that comes nearest is no step, or another one.
-    #[error("`{line}` would not mean this: {why}")]
+    /// The closest line is invalid, or parses as a different step.
+    #[error("the step cannot be written as `{line}`: {why}")]
     Misread {
-        /// The line.
         line: String,
-        /// What the parser has against it.
+        /// The parser's error, or a description of the mismatch.
         why: String,
     },
 }
@@ -61,13 +59,13 @@ impl Unsayable {
 }
 
 impl TimedStep {
-    /// Returns the line of the script, without the input of redis-cli.
+    /// Formats the step as one script line, without any redis-cli input lines.
     ///
     /// # Errors
-    /// If no line loads as this step.
+    /// Fails if the step cannot be written.
     pub fn line(&self, roster: &Roster) -> Result<String, Unsayable> {
         let line = lines(None, self.after, self.lasts, &self.step, roster)?.swap_remove(0);
-        // The writer has escaped the placeholders.
+        // Undo the writer's escaping of braces, so that placeholders stay active.
         let is_command = matches!(self.step, Step::Command(_));
         Ok(if is_command { template::expand(&line, |_| None).text } else { line })
     }
@@ -90,20 +88,20 @@ impl Step {
         self
     }
 
-    /// The lines of the script that stand for this step: one, and those that are typed into it.
+    /// Formats the step as a script line, followed by any redis-cli input lines.
     ///
     /// # Errors
-    /// If there are none.
+    /// Fails if the step cannot be written.
     pub fn lines(&self, roster: &Roster) -> Result<Vec<String>, Unsayable> {
         lines(None, None, None, self, roster)
     }
 }
 
 impl Entry {
-    /// The lines of the script that stand for this one: itself, and those that are typed into it.
+    /// Formats the entry as a script line with its timing, followed by any redis-cli input lines.
     ///
     /// # Errors
-    /// If there are none.
+    /// Fails if the entry cannot be written.
     pub fn lines(&self, roster: &Roster) -> Result<Vec<String>, Unsayable> {
         match self {
             Entry::Step { at, after, lasts, begin: _, step } => {
@@ -113,10 +111,10 @@ impl Entry {
         }
     }
 
-    /// The same in one line and as short as it can be: `rest` stands for a last group of all other nodes.
+    /// Formats the entry as a single line, abbreviating a final group of all other nodes to `rest`.
     ///
     /// # Errors
-    /// If no line stands for it.
+    /// Fails if the entry cannot be written.
     pub fn short_line(&self, roster: &Roster) -> Result<String, Unsayable> {
         let line = self.lines(roster)?.join(" ");
         let groups = match self {
@@ -130,13 +128,13 @@ impl Entry {
         let Some((last, before)) = groups.split_last() else { return Ok(line) };
         let before: BTreeSet<NodeNo> = before.iter().flatten().copied().collect();
         let is_rest = roster.all().filter(|node| !before.contains(node)).eq(last.iter().copied());
-        // A node is in one group only, so that no other group begins with the same names.
+        // Groups are disjoint, so this text cannot match the start of another group.
         let named = format!("| {}", names(last, roster));
         Ok(if is_rest && last.len() > 1 { line.replacen(&named, "| rest", 1) } else { line })
     }
 }
 
-/// What stands in front of a step that is due at some time.
+/// Formats the `at` and `after` prefixes of a step.
 pub(crate) fn times(at: Option<Time>, after: Option<Span>) -> String {
     let at = at.map(|at| format!("at +{} ", Span(at.0)));
     let after = after.map(|after| format!("after {after} "));
@@ -161,7 +159,7 @@ fn lines(
     };
     let why = match read(&line, roster) {
         Ok(read) if is_meant(&read) => None,
-        Ok(_) => Some("it is read as something else".to_owned()),
+        Ok(_) => Some("it parses as a different step".to_owned()),
         Err(mistake) => Some(format!("{}: {}", mistake.message, mistake.label)),
     };
     if let Some(why) = why {
@@ -175,7 +173,7 @@ fn lines(
     std::iter::once(Ok(line)).chain(typed).collect()
 }
 
-/// A step without what is typed into it, which stands in lines of its own.
+/// Returns the step without its redis-cli input, which is written as separate lines.
 fn untyped(step: &Step) -> Step {
     match step {
         Step::Command(Command::RedisCli(cli)) => {
@@ -185,26 +183,27 @@ fn untyped(step: &Step) -> Step {
     }
 }
 
-/// What stands for a line that is typed into the program of the step before.
+/// Formats a line of redis-cli input.
 pub(crate) fn typed(text: &str) -> String {
     if text.is_empty() { ">".to_owned() } else { format!("> {text}") }
 }
 
-/// The same, if it is read like this. Names in braces are left as they are.
+/// Formats a line of redis-cli input and checks that it round-trips. Placeholders are not escaped.
 fn typed_line(text: &str) -> Result<String, Unsayable> {
     let line = typed(text);
     let source = Source::new("", line.as_str());
     let read = step::as_typed(Line::new(line.clone(), 0..line.len(), &source));
     let why = match read {
-        _ if line.contains(['\n', '\r']) => "it is more than one line".to_owned(),
+        _ if line.contains(['\n', '\r']) => "it contains a line break".to_owned(),
         Ok(read) if read.text == line => return Ok(line),
-        Ok(_) => "it is read as something else".to_owned(),
+        Ok(_) => "it parses as different input".to_owned(),
         Err(mistake) => mistake.message,
     };
     Err(Unsayable::Misread { line, why })
 }
 
-/// Reads a line as a script is read. Nothing in it may stand for what is known only later.
+/// Parses a line as the loader would, but rejects placeholders, since they are only resolved at run
+/// time.
 fn read(text: &str, roster: &Roster) -> Result<Entry, Diagnostic> {
     let place = 0..text.len();
     let source = Source::new("", text);
@@ -217,13 +216,13 @@ fn read(text: &str, roster: &Roster) -> Result<Entry, Diagnostic> {
         None
     });
     if let Some(name) = name {
-        let message = format!("`{{{name}}}` has a meaning of its own");
-        return Err(Diagnostic::new(message, place, "it cannot be said here"));
+        let message = format!("`{{{name}}}` would be treated as a placeholder");
+        return Err(Diagnostic::new(message, place, "cannot be escaped here"));
     }
     step::parse(&Line::expanded(expanded, place, &source), Context { roster, start: Wall(0) })
 }
 
-/// The words of a step, behind its times.
+/// Formats a step without its timing.
 fn words(step: &Step, roster: &Roster) -> Result<String, Unsayable> {
     Ok(match step {
         Step::Command(command) => terminal::command(command, roster),
@@ -267,8 +266,8 @@ fn words(step: &Step, roster: &Roster) -> Result<String, Unsayable> {
     })
 }
 
-/// What a node is called. One that does not exist gets a name that no node has, so that the parser
-/// refuses it.
+/// Returns a node's name. A node that is not in the roster gets an invalid name, so that the parser
+/// rejects the line.
 fn name(node: NodeNo, roster: &Roster) -> String {
     match node.index() < roster.len() {
         true => roster.name(node),
@@ -281,7 +280,7 @@ fn names(nodes: &[NodeNo], roster: &Roster) -> String {
     names.join(" ")
 }
 
-/// The names of some nodes where `all` can stand for every node.
+/// Formats a list of nodes, or `all` if it contains every node.
 fn all_or(nodes: &[NodeNo], roster: &Roster) -> String {
     match nodes.len() > 1 && roster.all().eq(nodes.iter().copied()) {
         true => "all".to_owned(),
@@ -289,13 +288,13 @@ fn all_or(nodes: &[NodeNo], roster: &Roster) -> String {
     }
 }
 
-/// Groups of nodes with bars in between. A single group is set against all other nodes.
+/// Formats groups separated by `|`. A single group is followed by `| rest`.
 fn groups(groups: &[Vec<NodeNo>], roster: &Roster) -> String {
     let groups: Vec<String> = groups.iter().map(|group| names(group, roster)).collect();
     if let [group] = &groups[..] { format!("{group} | rest") } else { groups.join(" | ") }
 }
 
-/// The word for one of some choices, as the parser's own list has it.
+/// Looks up the keyword for `value` in one of the parser's tables.
 fn word_for<T: PartialEq>(choices: &[(&'static str, T)], value: &T) -> &'static str {
     choices.iter().find(|(_, choice)| choice == value).map_or("?", |(word, _)| word)
 }

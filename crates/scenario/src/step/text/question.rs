@@ -1,4 +1,4 @@
-//! What is asked: conditions, and commands with what their replies have to be.
+//! Writes conditions and assertions on replies.
 
 use crate::condition::{
     COMPARISONS, Condition, Operand, PREDICATES, SIGHTS, STATES, Sight, fields,
@@ -17,7 +17,7 @@ pub(super) fn condition(condition: &Condition, roster: &Roster) -> String {
     }
 }
 
-/// The node that a condition is about, if it is about one, and what is asked.
+/// Formats a condition as its subject node, if it has one, and its predicate.
 fn words(asked: &Condition, roster: &Roster) -> (Option<NodeNo>, String) {
     let of = |node: &NodeNo, asked: String| (Some(*node), asked);
     let whole = |asked: String| (None, asked);
@@ -119,7 +119,7 @@ fn shared_predicate(each: &[(NodeNo, Condition)], roster: &Roster) -> String {
     format!("{not}sees {seen} {}", flag(*sight, roster))
 }
 
-/// `[not] [N times] on NODE… COMMAND TEST`
+/// Formats a query as `[not] [N times] on NODE… COMMAND TEST`.
 pub(super) fn inquiry(inquiry: &Inquiry, roster: &Roster) -> String {
     let mut said: Vec<String> = Vec::new();
     if inquiry.negated {

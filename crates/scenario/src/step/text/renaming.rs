@@ -1,6 +1,7 @@
-//! Other names for nodes, where they stand in what is typed at a terminal.
+//! Renames the nodes in redis-cli arguments and input.
 //!
-//! A word names a node by its place in the command: slots, keys and times can be the same numbers.
+//! Nodes are recognised by their position in the command, because slots, keys and times can have
+//! the same value as a port.
 
 use std::net::SocketAddr;
 
@@ -11,28 +12,29 @@ use crate::step::{Manner, RedisCli};
 use crate::template::{self, Meaning, TemplatePiece};
 use sim_engine::network::NodeNo;
 
-/// Commands behind which the host and the port of a node stand.
+/// Commands whose next two arguments are a node's host and port.
 const WITH_ADDRESS: [&[&str]; 4] =
     [&["cluster", "meet"], &["migrate"], &["replicaof"], &["slaveof"]];
 
-/// What nodes are called in another cluster that takes the place of theirs.
+/// Maps the nodes of one cluster to those of another.
 #[derive(Clone, Copy)]
 pub struct Renaming<'a> {
-    /// The nodes that there were.
+    /// The original nodes.
     pub before: &'a Roster,
-    /// The nodes that there are now.
+    /// The new nodes.
     pub now: &'a Roster,
-    /// Which of these a node has become. None, if it is gone.
+    /// Maps an original node to its new number, or to `None` if it was removed.
     pub moved: &'a dyn Fn(NodeNo) -> Option<NodeNo>,
 }
 
 impl Renaming<'_> {
-    /// Which node a node has become. None, if it is gone.
+    /// Returns the node's new number, or `None` if it was removed.
     pub fn node(&self, node: NodeNo) -> Option<NodeNo> {
         (self.moved)(node)
     }
 
-    /// An address, which is another one now if it is that of a node. None, if the node is gone.
+    /// Maps a node's address to its new address, or to `None` if the node was removed. Other
+    /// addresses are unchanged.
     pub fn address(&self, address: SocketAddr) -> Option<SocketAddr> {
         match self.before.at(address) {
             Some(node) => self.node(node).map(|node| self.now.address(node)),
@@ -40,7 +42,7 @@ impl Renaming<'_> {
         }
     }
 
-    /// The same run of redis-cli. None, if it names a node that is gone.
+    /// Renames the nodes in a redis-cli step. Returns `None` if it refers to a removed node.
     pub fn redis_cli(&self, cli: &RedisCli) -> Option<RedisCli> {
         let manner = match cli.manner {
             Manner::Beside(node) => Manner::Beside(self.node(node)?),
@@ -56,26 +58,27 @@ impl Renaming<'_> {
         Some(RedisCli { typed: cli.typed.clone(), filters: cli.filters.clone(), ..renamed })
     }
 
-    /// The same line, typed into redis-cli.
+    /// Renames the nodes in a line of redis-cli input.
     pub fn typed(&self, text: &str) -> Option<String> {
         let mut words: Vec<String> = text.split(' ').map(str::to_owned).collect();
         self.command(&mut words)?;
         self.braces(&words.join(" "))
     }
 
-    /// The words of a command that another client sends. They stay as they are if they name a node that is gone.
+    /// Renames the nodes in a client command. The command is unchanged if it refers to a removed
+    /// node.
     pub fn words(&self, words: &[String]) -> Vec<String> {
         let mut renamed = words.to_vec();
         self.command(&mut renamed).map_or_else(|| words.to_vec(), |()| renamed)
     }
 
-    /// The words behind `redis-cli`.
+    /// Renames the nodes in the arguments of redis-cli.
     fn command_line(&self, words: &[String]) -> Option<Vec<String>> {
         let texts: Vec<&str> = words.iter().map(String::as_str).collect();
         let mut renamed = words.to_vec();
         let options = client_options(&texts);
         let command = match texts.iter().position(|&word| word == "--cluster") {
-            // Whatever the cluster manager is told, an address is that of a node.
+            // Every `HOST:PORT` argument of `--cluster` is a node address.
             Some(at) => {
                 let is_call = texts.get(at + 1) == Some(&"call");
                 let end = if is_call { texts.len().min(at + 3) } else { texts.len() };
@@ -105,7 +108,7 @@ impl Renaming<'_> {
         renamed.iter().map(|word| self.braces(word)).collect()
     }
 
-    /// The words of a command that redis-cli sends.
+    /// Renames the address in a command such as CLUSTER MEET or MIGRATE.
     fn command(&self, words: &mut [String]) -> Option<()> {
         let is_one = |name: &&&[&str]| {
             words.len() >= name.len() + 2
@@ -118,7 +121,7 @@ impl Renaming<'_> {
         Some(())
     }
 
-    /// A host and the port behind it. A node that keeps its address but for the port keeps the name of its host.
+    /// Renames a host and port. The hostname is preserved if the node's IP address does not change.
     fn place(&self, host: &str, port: &str) -> Option<(String, String)> {
         let home = HOME.to_string();
         let known = if matches!(host, "" | "localhost") { &home } else { host };
@@ -130,7 +133,7 @@ impl Renaming<'_> {
         Some((host, now.port().to_string()))
     }
 
-    /// A text in which `{7001.id}` and `{7001.port}` stand for what only the run knows.
+    /// Renames the nodes in placeholders such as `{7001.id}` and `{7001.port}`.
     fn braces(&self, text: &str) -> Option<String> {
         let mut renamed = text.to_owned();
         for piece in template::pieces(text).into_iter().rev() {
@@ -153,7 +156,8 @@ impl Renaming<'_> {
 mod tests {
     use super::*;
 
-    /// Six nodes at home, of which 7001 is gone, and one that has a name.
+    /// Renames `line` for a cluster of six local nodes and one named host, from which 7001 is
+    /// removed.
     fn renamed(line: &str) -> Option<String> {
         let of = |ports: std::ops::Range<u16>| {
             let mut roster = Roster::default();

@@ -1,4 +1,4 @@
-//! Schedules of faults as lines of a script.
+//! Writes fault schedules as script lines.
 
 use std::collections::BTreeMap;
 
@@ -10,12 +10,11 @@ use sim_engine::world::Fault;
 use sim_engine::world::schedule::Schedule;
 use sim_store::time::Time;
 
-/// The lines that bring the faults of a schedule about beside the script, if they are the first ones of a
-/// script that begins at `begin`: `after 5s kill 7002`. What is due at the beginning itself stands behind the
-/// others, without a time.
+/// Formats a fault schedule as delayed steps such as `after 5s kill 7002`, for the top of a script
+/// that starts at `begin`. Faults that are due at `begin` come last, without a delay.
 ///
 /// # Errors
-/// If no step does one of them, or one is due before.
+/// Fails if a fault cannot be written or is due before `begin`.
 pub fn beside_the_script(
     schedule: &Schedule,
     begin: Time,
@@ -34,7 +33,7 @@ pub fn beside_the_script(
     Ok(later)
 }
 
-/// The step that brings a fault about.
+/// Returns the step that injects `fault`.
 fn step(fault: &Fault) -> Step {
     if let Some((action, node)) = ProcessAction::of(fault) {
         return Step::Process(action, vec![node]);
@@ -46,7 +45,8 @@ fn step(fault: &Fault) -> Step {
     }])
 }
 
-/// What is cut or mended all at once has no order: those paths stand together that lead to the same places.
+/// Sorts paths so that sources with the same destinations are adjacent, which shortens the line.
+/// The order does not matter, since all paths are cut or healed at once.
 fn together(ways: &[(Site, Site)]) -> Vec<(Site, Site)> {
     let mut leads_to: BTreeMap<Site, Vec<Site>> = BTreeMap::new();
     for &(from, to) in ways {

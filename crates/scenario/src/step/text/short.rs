@@ -1,4 +1,4 @@
-//! Steps about processes, time, patterns, names and workloads: a few words each.
+//! Writes the simple steps: process actions, waits, patterns, `let` and workload assertions.
 
 use crate::condition::COMPARISONS;
 use crate::roster::Roster;
@@ -11,12 +11,12 @@ pub(super) fn process(action: ProcessAction, nodes: &[NodeNo], roster: &Roster) 
     format!("{} {}", word_for(&ProcessAction::ALL, &action), all_or(nodes, roster))
 }
 
-/// `5s`, `1s..5s`
+/// Formats a duration or a range, such as `5s` or `1s..5s`.
 pub(super) fn range(low: Span, high: Span) -> String {
     if low == high { low.to_string() } else { format!("{low}..{high}") }
 }
 
-/// ` within 30s`, if there is a limit.
+/// Formats the ` within 30s` suffix, or an empty string if there is no timeout.
 pub(super) fn within(limit: Option<Span>) -> String {
     limit.map_or_else(String::new, |limit| format!(" within {limit}"))
 }

@@ -1,4 +1,4 @@
-//! What is typed at a terminal.
+//! Writes terminal commands, such as redis-cli and `cat`.
 
 use crate::roster::Roster;
 use crate::shell::Filter;
@@ -6,7 +6,7 @@ use crate::step::text::{name, word};
 use crate::step::{Command, Manner, RedisCli};
 
 impl RedisCli {
-    /// A run that gets exactly these words, with nothing typed into it and no program behind it.
+    /// Creates a redis-cli invocation with these arguments, without input or pipes.
     #[must_use]
     pub fn new(words: Vec<String>, manner: Manner) -> RedisCli {
         let quoted = words.iter().map(|word| word::quote(word));
@@ -31,16 +31,16 @@ pub(super) fn command(command: &Command, roster: &Roster) -> String {
     }
 }
 
-/// A path as one word. Without quotes a shell would look for files of such names, also where it is only the
-/// address of a node: `[::1]:6379/redis.conf`.
+/// Formats a path as one word. Glob characters must be quoted, even when they are part of an
+/// address such as `[::1]:6379/redis.conf`.
 fn path(path: &str) -> String {
     if path.contains(['*', '?', '[']) { word::quoted(path) } else { word::word(path) }
 }
 
-/// The line of redis-cli is what was typed, its pipes included.
+/// Formats a redis-cli step from its original command line, including any pipes.
 fn redis_cli(cli: &RedisCli, roster: &Roster) -> String {
     let is_number = |part: &str| !part.is_empty() && part.bytes().all(|byte| byte.is_ascii_digit());
-    // A range of numbers stands for words of its own, unless it was a word itself.
+    // A range such as `{0..99}` stays active, unless it appears literally in an argument.
     let is_range = |inner: &str| {
         let pair = format!("{{{inner}}}");
         inner.contains("..")
@@ -58,7 +58,7 @@ fn redis_cli(cli: &RedisCli, roster: &Roster) -> String {
     }
 }
 
-/// The programs behind a command, each with its pipe.
+/// Formats the pipeline after a command.
 pub(super) fn pipes(filters: &[Filter]) -> String {
     let filter = |filter: &Filter| {
         let words: Vec<String> =

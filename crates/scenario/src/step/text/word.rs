@@ -1,25 +1,25 @@
-//! Texts as single words of a step, with quotes and doubled braces where they are needed.
+//! Quotes strings and escapes their braces, so that they parse as single words.
 
-/// What means something behind a command unless it is in quotes.
+/// Words that must be quoted in a command, because they would start an assertion or a timeout.
 const KEYWORDS: [&str; 7] = ["=", "contains", "different", "matches", "same", "times", "within"];
 
-/// A text as one word, in quotes if it would be something else without them.
+/// Formats `text` as one word, quoting it if necessary.
 pub(super) fn word(text: &str) -> String {
     counted(text, &[])
 }
 
-/// The same for a text in which some `{n}`, those at these offsets, stand for numbers.
+/// Like [`word`], but keeps the `{n}` placeholders at the offsets in `numbers` active.
 pub(super) fn counted(text: &str, numbers: &[usize]) -> String {
     let written = with_braces(text, |at, _| numbers.contains(&at));
     if KEYWORDS.contains(&text) { in_quotes(&written) } else { quote(&written) }
 }
 
-/// A text in quotes in any case.
+/// Formats `text` as one word that is always quoted.
 pub(super) fn quoted(text: &str) -> String {
     in_quotes(&with_braces(text, |_, _| false))
 }
 
-/// A text as one word, its braces left alone.
+/// Quotes `text` if necessary, without escaping braces.
 pub(super) fn quote(text: &str) -> String {
     let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_.:/,+*?@%={}[]()^~".contains(c);
     let is_bare = !text.is_empty() && text.chars().all(is_plain);
@@ -41,7 +41,7 @@ fn in_quotes(text: &str) -> String {
     quoted
 }
 
-/// A word of a program behind a pipe, for which a shell does less in double quotes.
+/// Formats an argument of a piped program, using shell quoting rules.
 pub(super) fn for_a_shell(text: &str) -> String {
     let written = with_braces(text, |_, _| false);
     match text.contains(['\\', '"', '$', '`']) && !text.contains('\'') {
@@ -50,21 +50,21 @@ pub(super) fn for_a_shell(text: &str) -> String {
     }
 }
 
-/// A remark. Each pair of braces in one stands for something, unless it is doubled.
+/// Formats a comment step. All braces are doubled, since any single pair would be a placeholder.
 pub(super) fn remark(text: &str) -> String {
     format!("# {}", doubled(text, |_, _| true)).trim_end().to_owned()
 }
 
-/// A text of which nothing is taken for a name or a range, but what `stays` wants to be taken for one: it
-/// gets the offset and the inside of a pair of braces.
+/// Escapes braces that could be read as a placeholder or a range. `stays` receives the offset and
+/// contents of each pair, and returns true to leave it active.
 pub(super) fn with_braces(text: &str, stays: impl Fn(usize, &str) -> bool) -> String {
     let is_name = |c: char| c.is_ascii_alphanumeric() || "-_.:".contains(c);
     let can_be_name = |inner: &str| !inner.is_empty() && inner.chars().all(is_name);
     doubled(text, |at, inner| can_be_name(inner) && !stays(at, inner))
 }
 
-/// Doubles the pairs of braces that have to be. Two and more around the same text are one more in a file:
-/// there the third pair is the one that stands for something.
+/// Doubles the pairs of braces that `has_to_be` selects. Pairs that are already nested always get
+/// one more level, since the parser removes one.
 fn doubled(text: &str, has_to_be: impl Fn(usize, &str) -> bool) -> String {
     let mut written = String::with_capacity(text.len());
     let mut rest = text;

@@ -1,4 +1,4 @@
-//! Any nodes, paths, times and texts.
+//! Strategies for nodes, paths, durations and strings.
 
 use proptest::prelude::*;
 use proptest::sample::{select, subsequence};
@@ -17,12 +17,13 @@ fn of(addresses: &[&str]) -> Roster {
     roster
 }
 
-/// Some nodes that are called by their ports, and some that share one.
+/// Returns a roster in which some nodes have unique ports and others share one.
 pub(super) fn roster() -> Roster {
     of(&["127.0.0.1:7000", "127.0.0.1:7001", "10.0.0.1:6379", "10.0.0.2:6379", "[::1]:7002"])
 }
 
-/// So many nodes, of which some may share their ports. The first one is where redis-cli goes.
+/// Generates rosters of `NODES` nodes, some of which may share a port. The first node is always
+/// 127.0.0.1:7000.
 pub(super) fn rosters() -> impl Strategy<Value = Roster> {
     let others = ["127.0.0.1:7001", "127.0.0.1:1", "10.0.0.1:7000", "10.0.0.1:7001"];
     let others = others.into_iter().chain(["10.0.0.1:6379", "[::1]:6379", "[fe80::1]:7002"]);
@@ -42,7 +43,7 @@ pub(super) fn nodes() -> impl Strategy<Value = Vec<NodeNo>> {
     subsequence(all(), 1..=NODES as usize).prop_shuffle()
 }
 
-/// Two groups or more, maybe not of all nodes.
+/// Generates two or more disjoint groups, which need not cover all nodes.
 pub(super) fn groups() -> impl Strategy<Value = Vec<Vec<NodeNo>>> {
     let parts = (subsequence(all(), 2..=NODES as usize).prop_shuffle(), 1_usize..4);
     parts.prop_map(|(nodes, size)| {
@@ -51,7 +52,7 @@ pub(super) fn groups() -> impl Strategy<Value = Vec<Vec<NodeNo>>> {
     })
 }
 
-/// Every path from one of some nodes to one of others.
+/// Generates all paths from one group of nodes to another.
 pub(super) fn ways() -> impl Strategy<Value = Vec<(NodeNo, NodeNo)>> {
     groups().prop_map(|groups| {
         let to = |from: NodeNo| groups[1].iter().map(move |&to| (from, to));
@@ -59,7 +60,7 @@ pub(super) fn ways() -> impl Strategy<Value = Vec<(NodeNo, NodeNo)>> {
     })
 }
 
-/// Any paths, in any order.
+/// Generates an arbitrary set of paths in random order.
 pub(super) fn some_ways() -> impl Strategy<Value = Vec<(Site, Site)>> {
     let ways = all().into_iter().flat_map(|from| all().into_iter().map(move |to| (from, to)));
     let ways = ways.filter(|(from, to)| from != to);
@@ -80,12 +81,12 @@ pub(super) fn limit() -> impl Strategy<Value = Option<Span>> {
     prop::option::of(span())
 }
 
-/// Texts with everything in them that means something elsewhere.
+/// Generates strings that include keywords, placeholders and special characters.
 pub(super) fn text() -> impl Strategy<Value = String> {
     let words = ["within", "=", "same", "times", "#", "7000", "{n}", "{0..3}", "{7000.id}", "a|b"];
     prop_oneof![select(words.to_vec()).prop_map(str::to_owned), "[ -~\n\tü“”–]{0,9}", "\\PC{0,5}"]
-        // In two pairs of braces, what stands for something would always do so.
-        .prop_filter("braces in braces", |text| !text.contains("{{n}}"))
+        // A literal `{{n}}` cannot be escaped, since `{{{n}}}` expands the placeholder.
+        .prop_filter("nested braces", |text| !text.contains("{{n}}"))
 }
 
 pub(super) fn one_of<T: Clone + std::fmt::Debug + 'static>(

@@ -1,4 +1,4 @@
-//! Anything that can be done to the network, to disks and to clocks.
+//! Strategies for network, disk and clock faults.
 
 use proptest::prelude::*;
 use proptest::sample::select;
@@ -32,7 +32,7 @@ pub(super) fn armed() -> impl Strategy<Value = Armed> {
         .prop_map(|(point, blow)| Armed { point, blow })
 }
 
-/// What a step does to the network, to disks and to clocks.
+/// Generates the faults of a single step.
 pub(super) fn faults() -> impl Strategy<Value = Vec<Fault>> {
     let jump = (1_i64..1 << 50, any::<bool>()).prop_map(|(by, back)| if back { -by } else { by });
     let every = |ways: Vec<(NodeNo, NodeNo)>, fault: &dyn Fn(NodeNo, NodeNo) -> Fault| {

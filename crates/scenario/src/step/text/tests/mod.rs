@@ -1,4 +1,5 @@
-//! What is written is read as the same: random steps of every kind, and those of every shipped scenario.
+//! Round-trip tests for the step writer, using random steps of every kind and the bundled
+//! scenarios.
 
 mod any;
 mod faults;
@@ -58,7 +59,7 @@ fn workload_question() -> impl Strategy<Value = WorkloadQuestion> {
     })
 }
 
-/// The number of the strategy in [`kinds`] that makes such a step.
+/// Returns the index of the strategy in [`kinds`] that generates this kind of step.
 fn kind(step: &Step) -> usize {
     match step {
         Step::Command(_) => 0,
@@ -88,7 +89,7 @@ fn kind(step: &Step) -> usize {
     }
 }
 
-/// A strategy for each kind of step.
+/// Returns one strategy for each kind of step.
 fn kinds(roster: &Roster) -> Vec<BoxedStrategy<Step>> {
     let name = || word_of("[a-z][a-z0-9_-]{0,6}");
     let output = text().prop_map(|text| Step::Expect(Condition::Output(text)));
@@ -128,7 +129,7 @@ fn kinds(roster: &Roster) -> Vec<BoxedStrategy<Step>> {
         .boxed(),
         (name(), nameable()).prop_map(|(name, what)| Step::Let(name, what)).boxed(),
         nodes().prop_map(Step::Log).boxed(),
-        remark.prop_filter("braces in braces", |step| !format!("{step:?}").contains("{{")).boxed(),
+        remark.prop_filter("nested braces", |step| !format!("{step:?}").contains("{{")).boxed(),
         Just(Step::Ask).boxed(),
         (nodes(), 1..50_000_u16)
             .prop_map(|(nodes, port)| Step::RestartAt(nodes[0], ([10, 0, 0, 9], port).into()))
@@ -186,7 +187,7 @@ proptest! {
     }
 }
 
-/// One fault of each kind.
+/// Returns a schedule with each process fault, a partition and a cut.
 fn schedule() -> Schedule {
     let (a, b) = (NodeNo(0), NodeNo(1));
     let processes = [

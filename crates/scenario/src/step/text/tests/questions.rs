@@ -1,4 +1,4 @@
-//! Anything that can be asked.
+//! Strategies for conditions and reply assertions.
 
 use proptest::collection::vec;
 use proptest::prelude::*;
@@ -20,7 +20,7 @@ pub(super) fn field() -> impl Strategy<Value = Field> {
         .prop_map(|name| Field(name.to_owned()))
 }
 
-/// What can be asked of a node.
+/// Generates a condition on the node `of`.
 pub(super) fn predicate(of: NodeNo) -> impl Strategy<Value = Condition> {
     let operand =
         prop_oneof![any::<u64>().prop_map(Operand::Number), field().prop_map(Operand::Field)];
@@ -35,7 +35,7 @@ pub(super) fn predicate(of: NodeNo) -> impl Strategy<Value = Condition> {
     ]
 }
 
-/// The same of every node.
+/// Applies the same predicate to every node.
 pub(super) fn of_each(first: &Condition) -> Condition {
     let of = |node: NodeNo| match first.clone() {
         Condition::Running(_, up) => Condition::Running(node, up),
@@ -69,7 +69,7 @@ pub(super) fn condition() -> impl Strategy<Value = Condition> {
     })
 }
 
-/// A word in which `{n}` counts, if anything does.
+/// Generates an argument, which may contain an active `{n}` if `counts` is true.
 pub(super) fn counted(counts: bool) -> impl Strategy<Value = Counted> {
     let numbered = |text: String| {
         Counted::new(&Word { text, span: 0..0, at: 0, quoted: true, meant: Vec::new() })
@@ -81,7 +81,7 @@ pub(super) fn counted(counts: bool) -> impl Strategy<Value = Counted> {
     }
 }
 
-/// A command, how often it is sent, and where to.
+/// Generates a command with its targets and repeat count.
 pub(super) fn command() -> impl Strategy<Value = Inquiry> {
     let asked = prop_oneof![
         nodes().prop_map(Asked::Nodes),
@@ -102,7 +102,7 @@ pub(super) fn command() -> impl Strategy<Value = Inquiry> {
 
 pub(super) fn test(counts: bool, can_differ: bool) -> impl Strategy<Value = Test> {
     let text = || counted(counts);
-    let number = comparison().prop_filter("this is a text", |how| *how != Comparison::Equal);
+    let number = comparison().prop_filter("`=` is parsed as a string comparison", |how| *how != Comparison::Equal);
     let compares = if can_differ {
         vec![Test::Same, Test::Different]
     } else {

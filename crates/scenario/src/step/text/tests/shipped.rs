@@ -1,4 +1,4 @@
-//! The steps of the scenarios in the tree.
+//! Round-trip tests for the steps of the bundled scenarios.
 
 use std::path::Path;
 
@@ -6,7 +6,7 @@ use super::*;
 use crate::plan::{Plan, PlannedStep};
 use crate::{load, parse};
 
-/// Every scenario that the project ships, and one with something of everything.
+/// Returns the bundled scenarios and `rich.toml`.
 fn shipped() -> Vec<(String, Vec<u8>)> {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
     let folders = ["scenarios", "scenarios/redis-suite"].map(|folder| root.join(folder));
@@ -22,7 +22,7 @@ fn plan(name: &str, bytes: &[u8]) -> Plan {
     load(name, bytes, &[]).unwrap_or_else(|rejected| panic!("{}", rejected.render()))
 }
 
-/// The nodes, with the addresses that some of them get later.
+/// Returns the plan's roster, including the addresses that nodes are moved to.
 fn roster_of(plan: &Plan) -> Roster {
     let mut roster = plan.roster.clone();
     for planned in &plan.steps {
@@ -35,7 +35,7 @@ fn roster_of(plan: &Plan) -> Roster {
     roster
 }
 
-/// Everything about a step but where it stands.
+/// Returns the parts of a step that do not depend on its source location.
 fn said(planned: &PlannedStep) -> (Vec<String>, Option<Time>, Option<Span>, Option<Span>, Step) {
     (planned.lines(), planned.at, planned.after, planned.lasts, untyped(&planned.step))
 }
@@ -46,7 +46,7 @@ fn every_step_of_a_shipped_scenario_has_its_words() {
     for (name, bytes) in shipped() {
         let plan = plan(&name, &bytes);
         let roster = roster_of(&plan);
-        // What a name in braces stands for is known only while the scenario runs.
+        // Skip steps with placeholders, which are only resolved at run time.
         for planned in plan.steps.iter().filter(|planned| !planned.has_names) {
             let step = planned.step.clone();
             let PlannedStep { at, after, lasts, .. } = *planned;

@@ -1,4 +1,4 @@
-//! Anything that can be typed.
+//! Strategies for terminal commands.
 
 use sim_engine::network::NodeNo;
 use std::num::NonZeroU32;
@@ -14,14 +14,14 @@ use crate::step::text::word_for;
 use crate::step::{Command, Document, Manner, RedisCli, TypedLine};
 
 pub(super) fn filter() -> impl Strategy<Value = Filter> {
-    let pattern = text().prop_filter("a line", |text| !text.contains(['\n', '\t', '-']));
+    let pattern = text().prop_filter("single line", |text| !text.contains(['\n', '\t', '-']));
     let filter = |words: Vec<String>| Filter::parse(words).ok();
     prop_oneof![
         pattern.prop_map(|text| vec!["grep".to_owned(), "-F".to_owned(), text]),
         Just(["awk", "{print $1, $3}"].map(str::to_owned).to_vec()),
         Just(["wc", "-l"].map(str::to_owned).to_vec()),
     ]
-    .prop_filter_map("it is none", filter)
+    .prop_filter_map("invalid filter", filter)
 }
 
 pub(super) fn redis_cli() -> impl Strategy<Value = RedisCli> {
