@@ -4,6 +4,7 @@ mod causes;
 mod defects;
 mod draws;
 mod left_out;
+mod stored;
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,7 @@
-//! The folder of a campaign: how far it has got, what it was drawn from, and a folder for each finding.
+//! The campaign directory: saved progress, the profile, the base scenario, and one subdirectory per
+//! finding.
+//!
+//! Files are replaced atomically, so an interrupted campaign can always resume.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -12,6 +15,7 @@ use crate::cli::fuzz::part::SeedShare;
 use crate::cli::fuzz::seeds::{self, Gap, TriedSeeds};
 use crate::cli::output;
 use sim_scenario::file::ScenarioFile;
+use sim_scenario::located::Located;
 use sim_store::rng::Seed;
 use sim_store::rules::Version;
 use sim_tools::fuzz::campaign::{Campaign, Cut, Finding, Hit};
@@ -20,12 +24,13 @@ use sim_tools::fuzz::profile::Profile;
 use sim_tools::fuzz::shrink::Shrunk;
 use sim_tools::fuzz::tally::Tally;
 use sim_tools::fuzz::{Ground, Signature};
-use sim_tools::report::fuzz::folder_name;
+use sim_tools::report::fuzz::directory_name_in;
 use sim_tools::report::fuzz::replay::{self, Replay};
 
-/// The form of [`STATE`].
-const VERSION: u32 = 1;
-/// Plans, and what they break, are the same only with the same program.
+/// The format version of [`STATE`]. Version 1, which is still accepted, identifies violations by
+/// message instead of by ID.
+const VERSION: u32 = 2;
+/// Seeds and results are only comparable within one version of the program.
 const PROGRAM: &str = env!("CARGO_PKG_VERSION");
 
 const STATE: &str = "campaign.json";
@@ -33,57 +38,56 @@ const PROFILE: &str = "profile.toml";
 const GROUND: &str = "ground.toml";
 const FINDINGS: &str = "findings";
 
-/// How far a campaign has got.
 #[derive(Debug, Clone, PartialEq)]
 pub(super) struct CampaignState {
-    /// Which seeds were tried.
     tried: Vec<TriedSeeds>,
-    /// What came of them.
     pub(super) tally: Tally,
-    /// The plans that were cut down.
     pub(super) cut: Cut,
 }
 
 impl CampaignState {
-    /// Nothing was tried yet. `last` is the last seed, if there is one.
+    /// Creates the state for a new campaign. `last` is the last seed, or `None` if only time limits
+    /// the campaign.
     pub(super) fn new(part: SeedShare, first: u64, last: Option<u64>) -> CampaignState {
         let tried = vec![TriedSeeds { first, part, count: 0, last }];
         CampaignState { tried, tally: Tally::default(), cut: Cut::new() }
     }
 
-    /// The next seeds that are this process's, up to the last one.
+    /// Returns up to `count` untried seeds of this shard, none greater than `last`.
     pub(super) fn next_seeds(&self, count: usize, last: u64) -> Vec<Seed> {
         let [tried] = self.tried[..] else { return Vec::new() };
         let seeds = (tried.count..).map_while(|place| tried.seed(place));
         seeds.take_while(|&seed| seed <= last).take(count).map(Seed).collect()
     }
 
-    /// How many seeds this process has yet to try, up to the last one.
+    /// Returns the number of untried seeds in this shard, up to and including `last`.
     pub(super) fn left(&self, last: u64) -> u64 {
         self.tried.first().map_or(0, |tried| tried.all(last).saturating_sub(tried.count))
     }
 
-    /// The seeds that were not tried.
+    /// Returns the seed ranges that no shard has tried.
     pub(super) fn gaps(&self) -> Vec<Gap> {
         seeds::gaps(&self.tried)
     }
 
-    /// Gets ready to go through all plans that broke something. With a limit of time more of them may come, and what was found
-    /// stays. Else all is found anew, from what is known of each plan: an interrupted search comes to what a whole one does.
+    /// Prepares for a pass over the failing test cases.
+    ///
+    /// A time-limited campaign keeps its findings. A campaign with a fixed seed range rebuilds them
+    /// from the cached results, so that an interruption does not change the outcome.
     pub(super) fn begin_cutting(&mut self) {
         if self.tried.iter().all(|tried| tried.last.is_some()) {
             self.cut.found.clear();
         }
     }
 
-    /// So many more seeds were tried.
+    /// Records the results of the next `count` seeds.
     pub(super) fn tried(&mut self, count: usize, tally: &Tally) {
         self.tried[0].count += count as u64;
         self.tally.merge(tally);
     }
 }
 
-/// [`CampaignState`] as it is written.
+/// The serialised form of [`CampaignState`].
 #[derive(Serialize, Deserialize)]
 struct CampaignFile {
     v: u32,
@@ -93,7 +97,7 @@ struct CampaignFile {
     cut: Vec<WrittenCut>,
     #[serde(default)]
     likely: Vec<WrittenEnd<Option<RuleChange>>>,
-    /// Older programs have not written it.
+    /// Missing in files written by older builds.
     #[serde(default)]
     explained: Option<Vec<WrittenEnd<bool>>>,
     #[serde(default)]
@@ -104,10 +108,10 @@ struct CampaignFile {
 struct WrittenCut {
     seed: u64,
     breaks: Signature,
-    /// What is left; nothing, if the plan does not break it again.
+    /// The shrunk scenario, or `None` if the violation could not be reproduced.
     left: Option<String>,
     proposals: u64,
-    /// Older programs have not written why.
+    /// Missing in files written by older builds, in which case the cause is recomputed.
     #[serde(default)]
     cause: Option<BreachCause>,
     #[serde(default)]
@@ -115,7 +119,9 @@ struct WrittenCut {
 }
 
 impl WrittenCut {
-    fn shrunk(&self, file: ScenarioFile) -> Shrunk {
+    fn shrunk(&self, mut file: ScenarioFile) -> Shrunk {
+        // The stored title may contain an older wording of the violation message.
+        file.title = Some(Located::new(self.breaks.to_string()));
         let BreachOrigin { cause, versions } = match self.cause.clone() {
             Some(cause) => {
                 let names = Version::ALL.iter().map(|(name, _)| *name);
@@ -128,7 +134,8 @@ impl WrittenCut {
     }
 }
 
-/// What ends a breach: a change of a rule, or whether the remedies of earlier findings do.
+/// A stored triage result: either the likely fix, or whether the fixes for earlier findings remove
+/// the violation.
 #[derive(Serialize, Deserialize)]
 struct WrittenEnd<T> {
     seed: u64,
@@ -142,7 +149,7 @@ impl<T: Copy> WrittenEnd<T> {
     }
 }
 
-/// A finding, by the plan that was cut down to it.
+/// A stored finding, identified by its seed and signature.
 #[derive(Serialize, Deserialize)]
 struct WrittenFinding {
     seed: u64,
@@ -187,7 +194,7 @@ impl From<CampaignFile> for CampaignState {
         let shrunk = written.cut.into_iter().filter_map(|cut| {
             let shrunk = match &cut.left {
                 None => None,
-                // What cannot be read any more is cut down once more.
+                // Drop entries that no longer parse, so that they are shrunk again.
                 Some(text) => {
                     let file = sim_scenario::parse("plan.toml", text.as_bytes(), &[]).ok()?;
                     Some(cut.shrunk(file))
@@ -200,7 +207,8 @@ impl From<CampaignFile> for CampaignState {
         let likely: BTreeMap<Hit, Option<RuleChange>> = likely.collect();
         let explained = match written.explained {
             Some(looks) => looks.into_iter().map(|it| ((it.breaks, it.seed), it.ends)).collect(),
-            // What an older program has looked at was explained by nothing else.
+            // Older builds did not store this field. Treat everything that they triaged as
+            // unexplained.
             None => shrunk.keys().chain(likely.keys()).map(|hit| (hit.clone(), false)).collect(),
         };
         let found = written.found.into_iter().map(|it| ((it.breaks, it.seed), it.also)).collect();
@@ -209,12 +217,13 @@ impl From<CampaignFile> for CampaignState {
     }
 }
 
-/// Where a campaign is kept.
+/// A campaign directory, as given by `--out`.
 #[derive(Debug)]
 pub(super) struct Folder(PathBuf);
 
 impl Folder {
-    /// The folder of a campaign and how far that has got: `new`, if it begins now.
+    /// Opens the campaign in `path` and returns its saved state. If there is none, creates one with
+    /// the state `new`.
     pub(super) fn open(
         path: &Path,
         campaign: &Campaign,
@@ -227,14 +236,14 @@ impl Folder {
         }
         let (before, mut state) = read(path)?;
         let differs = |what: &str| {
-            let message = format!("{} is of a campaign with another {what}", path.display());
-            CliError::usage(message, "give this one a folder of its own")
+            let message = format!("{} contains a campaign with a different {what}", path.display());
+            CliError::usage(message, "use a new `--out` directory for this campaign")
         };
         if before.profile != campaign.profile {
-            let message = format!("{} is of a campaign with another profile", path.display());
+            let message = format!("{} contains a campaign with a different profile", path.display());
             let own = path.join(PROFILE);
             let hint = format!(
-                "`--profile {}` continues it, and a new search needs a folder of its own",
+                "resume it with `--profile {}`, or use a new `--out` directory",
                 own.display()
             );
             return Err(CliError::Usage(message, hint));
@@ -248,20 +257,20 @@ impl Folder {
         if key(&state) != key(&new) {
             return Err(differs("first seed or shard"));
         }
-        // The end of a campaign may be moved.
+        // A resumed campaign may have a different last seed.
         for (tried, new) in state.tried.iter_mut().zip(&new.tried) {
             tried.last = new.last;
         }
         Ok((Some(Folder(path.to_owned())), state))
     }
 
-    /// A new folder for a campaign. What is there already is not touched.
+    /// Creates a campaign directory. Fails if `path` exists and is not empty.
     pub(super) fn create(path: &Path, campaign: &Campaign) -> CliResult<Folder> {
         let named = |error| CliError::Create(path.display().to_string(), error);
         fs::create_dir_all(path).map_err(named)?;
         if fs::read_dir(path).map_err(named)?.next().is_some() {
-            let message = format!("{} is not empty, and no campaign", path.display());
-            return Err(CliError::usage(message, "name a folder that does not exist"));
+            let message = format!("cannot start a campaign in {}: the directory is not empty", path.display());
+            return Err(CliError::usage(message, "use a new or empty directory"));
         }
         let folder = Folder(path.to_owned());
         folder.write(PROFILE, &campaign.profile.to_toml())?;
@@ -271,12 +280,16 @@ impl Folder {
         Ok(folder)
     }
 
-    /// Where its findings are.
     pub(super) fn findings(&self) -> PathBuf {
         self.0.join(FINDINGS)
     }
 
-    /// Writes a file so that it is there as a whole or not at all.
+    /// Returns the name of a finding's subdirectory.
+    pub(super) fn finding_name(&self, finding: &Finding) -> String {
+        directory_name_in(&self.findings(), finding)
+    }
+
+    /// Writes a file atomically, creating its parent directories.
     fn write(&self, name: &str, text: &str) -> CliResult<()> {
         let path = self.0.join(name);
         let named = |error: io::Error| CliError::Create(path.display().to_string(), error);
@@ -286,7 +299,7 @@ impl Folder {
         output::replace(&path, |file| file.write_all(text.as_bytes())).map_err(named)
     }
 
-    /// Adds a line to what stands above the scenario of a finding.
+    /// Appends a line to the comment header of a finding's scenario.
     #[cfg(unix)]
     pub(super) fn remark(&self, finding: &str, line: &str) -> CliResult<()> {
         let name = format!("{FINDINGS}/{finding}/scenario.toml");
@@ -298,14 +311,13 @@ impl Folder {
         self.write(&name, &[&text[..above], line, &text[above..]].concat())
     }
 
-    /// Writes how far the campaign has got.
     pub(super) fn save(&self, state: &CampaignState) -> CliResult<()> {
         let text = serde_json::to_string(&CampaignFile::from(state)).map_err(io::Error::from)?;
         self.write(STATE, &text)
     }
 
-    /// Writes a folder for each finding. At the end all are written again, and those taken away that turned out to be
-    /// another one.
+    /// Writes a subdirectory for each new finding. If `is_end` is set, rewrites all of them and
+    /// removes those that no longer correspond to a finding.
     pub(super) fn keep(
         &self,
         campaign: &Campaign,
@@ -313,7 +325,7 @@ impl Folder {
         findings: &[Finding],
         is_end: bool,
     ) -> CliResult<()> {
-        let names: Vec<String> = findings.iter().map(folder_name).collect();
+        let names: Vec<String> = findings.iter().map(|it| self.finding_name(it)).collect();
         for old in fs::read_dir(self.findings()).into_iter().flatten().flatten() {
             let is_ours = old.path().join("scenario.toml").exists();
             if is_end
@@ -337,17 +349,17 @@ impl Folder {
     }
 }
 
-/// What the plans of the campaign in a folder are drawn from, if there is one.
+/// Returns the profile of the campaign in `path`, if there is one.
 pub(super) fn profile(path: &Path) -> Option<Profile> {
     let bytes = fs::read(path.join(PROFILE)).ok()?;
     Profile::read(PROFILE, &bytes).ok()
 }
 
-/// The campaign in a folder, and how far it has got.
+/// Loads the campaign in `path` and its saved state.
 fn read(path: &Path) -> CliResult<(Campaign, CampaignState)> {
     let foreign = |what: String| CliError::Folder(path.display().to_string(), what);
     let text = fs::read_to_string(path.join(STATE)).map_err(|error| foreign(error.to_string()))?;
-    /// What tells whether the rest can be read.
+    /// The version fields, which are checked before parsing the rest of the file.
     #[derive(Deserialize)]
     struct FormatHead {
         v: u32,
@@ -355,8 +367,11 @@ fn read(path: &Path) -> CliResult<(Campaign, CampaignState)> {
     }
     let head: FormatHead =
         serde_json::from_str(&text).map_err(|error| foreign(error.to_string()))?;
-    if (head.v, head.program.as_str()) != (VERSION, PROGRAM) {
-        let what = format!("it was made by version {}, and this is {PROGRAM}", head.program);
+    if !(1..=VERSION).contains(&head.v) {
+        return Err(foreign(format!("its format version {} is not supported", head.v)));
+    }
+    if head.program != PROGRAM {
+        let what = format!("it was created by sim {}, but this is sim {PROGRAM}", head.program);
         return Err(foreign(what));
     }
     let written: CampaignFile =
@@ -374,7 +389,7 @@ fn read(path: &Path) -> CliResult<(Campaign, CampaignState)> {
     Ok((Campaign { profile: profile.map_err(CliError::Rejected)?, ground }, written.into()))
 }
 
-/// Several campaigns as one.
+/// Merges the shards in `folders` into one campaign.
 pub(super) fn merged(folders: &[PathBuf]) -> CliResult<(Campaign, CampaignState)> {
     let mut all: Option<(Campaign, CampaignState)> = None;
     for path in folders {
@@ -389,13 +404,13 @@ pub(super) fn merged(folders: &[PathBuf]) -> CliResult<(Campaign, CampaignState)
         };
         if (&campaign.profile, &campaign.ground) != (&first.profile, &first.ground) {
             return wrong(
-                "has another profile or scenario",
-                "only parts of the same search add up",
+                "has a different profile or scenario",
+                "only shards of the same campaign can be merged",
             );
         }
         let is_known = |one: &TriedSeeds| joint.tried.iter().any(|other| one.overlaps(*other));
         if state.tried.iter().any(is_known) {
-            return wrong("has plans that another one has, too", "each plan can count only once");
+            return wrong("has seeds that overlap with another directory", "pass each shard only once");
         }
         joint.tried.extend(state.tried);
         joint.tally.merge(&state.tally);
@@ -404,7 +419,7 @@ pub(super) fn merged(folders: &[PathBuf]) -> CliResult<(Campaign, CampaignState)
         joint.cut.begin_anew();
     }
     let mut all =
-        all.ok_or_else(|| CliError::usage("there is nothing to merge", "name some folders"))?;
+        all.ok_or_else(|| CliError::usage("no campaigns to merge", "pass one or more campaign directories"))?;
     all.1.tried.sort_by_key(|tried| (tried.first, tried.part.number));
     Ok(all)
 }

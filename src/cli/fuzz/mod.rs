@@ -1,4 +1,4 @@
-//! `sim fuzz`: searches for faults that break a cluster, and keeps what it finds.
+//! `sim fuzz`: searches for fault schedules that violate an invariant, and shrinks them.
 
 mod folder;
 mod part;
@@ -33,17 +33,19 @@ use sim_tools::fuzz::profile::{Profile, VariedSetting};
 use sim_tools::fuzz::{Ground, Signature, shrink, trial};
 use sim_tools::report::fuzz::{FuzzReport, effects, page, replay};
 
-/// How many plans are tried without `--seeds` and `--for`.
+/// The number of test cases to run if neither `--seeds` nor `--for` is given.
 const PLANS: u64 = 10_000;
-/// How many plans `--with-each` runs without `--seeds`: each of them some fifty times.
+/// The default number of test cases for `--with-each`, which reruns each one for every rule.
 const WITH_EACH: u64 = 200;
-/// The exit code if seeds are missing that the campaign was to try, or if there was no time to look at all that broke
-/// something.
+/// The exit code for a campaign with untried seeds, or one that ran out of time while shrinking.
 const INCOMPLETE: u8 = 4;
 
 const REPORTS: OutputKind = OutputKind {
-    name: "a report of sim fuzz",
-    matches: |text| text.contains("<title>What sim fuzz has found"),
+    name: "a `sim fuzz` report",
+    matches: |text| {
+        // Reports from older builds have the second title.
+        text.contains("<title>sim fuzz report") || text.contains("<title>What sim fuzz has found")
+    },
 };
 
 pub(super) fn run(args: &FuzzArgs, out: &mut dyn io::Write, err: &mut dyn io::Write) -> CliResult {
@@ -70,7 +72,7 @@ fn search(args: &SearchArgs, out: &mut dyn io::Write, err: &mut dyn io::Write) -
     let first = args.seeds.map_or(0, |seeds| seeds.first().0);
     let time = args.time.as_deref().map(|text| {
         units::positive(text).map(|span| Duration::from_micros(span.as_micros())).map_err(|error| {
-            let message = format!("`--for {text}`: {}", error.problem);
+            let message = format!("invalid `--for {text}`: {}", error.problem);
             CliError::Usage(message, error.hint.unwrap_or_default())
         })
     });
@@ -106,7 +108,7 @@ fn search(args: &SearchArgs, out: &mut dyn io::Write, err: &mut dyn io::Write) -
     }
 }
 
-/// `--with-each`: what each rule would do to all that is found.
+/// Runs `--with-each`, which measures the effect of toggling each version rule.
 fn with_each(campaign: &Campaign, args: &SearchArgs, out: &mut dyn io::Write) -> CliResult {
     let (first, last) = args.seeds.map_or((0, WITH_EACH - 1), |it| (it.first().0, it.last().0));
     let seeds: Vec<Seed> = (first..=last).map(Seed).collect();
@@ -116,13 +118,13 @@ fn with_each(campaign: &Campaign, args: &SearchArgs, out: &mut dyn io::Write) ->
     Ok(ExitStatus::Fine)
 }
 
-/// Something from the environment. It says which seeds are tried, never what comes of them.
-#[allow(clippy::disallowed_methods, reason = "no run sees it")]
+/// Reads an environment variable. The value only selects seeds and never affects a simulation.
+#[allow(clippy::disallowed_methods, reason = "not visible to the simulation")]
 fn variable(name: &str) -> Option<String> {
     std::env::var(name).ok()
 }
 
-/// Whether a campaign was begun there when the default profile was another one.
+/// Returns true if the campaign in `folder` was started with the first release's default profile.
 fn is_older(folder: &Path) -> bool {
     folder::profile(folder).is_some_and(|mut profile| {
         profile.version = None;
@@ -130,7 +132,7 @@ fn is_older(folder: &Path) -> bool {
     })
 }
 
-/// What plans are drawn from.
+/// Builds the campaign's profile and base scenario from the command-line arguments.
 fn campaign(args: &SearchArgs) -> CliResult<Campaign> {
     let mut profile = match Profile::named(&args.profile) {
         Some(_) if args.profile == "default" && args.out.as_deref().is_some_and(is_older) => {
@@ -141,8 +143,8 @@ fn campaign(args: &SearchArgs) -> CliResult<Campaign> {
             let path = Path::new(&args.profile);
             let bytes = input::read(path).map_err(|_| {
                 let names = Profile::NAMED.map(|(name, what)| format!("`{name}` ({what})"));
-                let message = format!("there is no profile or file `{}`", args.profile);
-                CliError::Usage(message, format!("{}, or a file", names.join(", ")))
+                let message = format!("`{}` is neither a built-in profile nor a readable file", args.profile);
+                CliError::Usage(message, format!("use {}, or the path of a profile file", names.join(", ")))
             })?;
             Profile::read(&args.profile, &bytes).map_err(CliError::Rejected)?
         }
@@ -153,7 +155,7 @@ fn campaign(args: &SearchArgs) -> CliResult<Campaign> {
     let ground = args.ground.as_ref().map(|path| {
         let file = load::parse(path)?;
         Ground::of(file).map_err(|error| {
-            let message = format!("no plans can be drawn for {}", load::name(path));
+            let message = format!("cannot use {} as the base scenario for fuzzing", load::name(path));
             CliError::Usage(message, error.to_string())
         })
     });
@@ -164,18 +166,20 @@ fn campaign(args: &SearchArgs) -> CliResult<Campaign> {
     Ok(campaign)
 }
 
-/// Lets the nodes follow all rules that end known weaknesses, but for those that they were told about otherwise, and keep
-/// their data.
+/// Enables the fixes for all known weaknesses, except for rules that are explicitly overridden, and
+/// turns on AOF persistence.
 fn end_known_weaknesses(campaign: &mut Campaign) -> CliResult<()> {
-    // Upgraded nodes would lose these rules.
+    // An upgrade would discard the rule overrides.
     campaign.profile.set_weight(FaultKind::Upgrade, 0);
-    // Which rules they have depends on the version, the profile and the scenario: a plan has it all.
+    // The effective rules depend on the version, the profile and the scenario, so read them from a
+    // generated test case.
     let plan = trial::load(&campaign.plan(Seed(0))).map_err(CliError::Rejected)?;
     let version = plan.nodes.first().map_or_else(Version::default, |node| node.config.version);
     let is_said = |change: &RuleChange| version.changes().any(|(rule, _)| rule == change.rule);
     let remedies = RuleChange::remedies(version).into_iter().filter(|change| !is_said(change));
     campaign.profile.rules.extend(remedies);
-    // No rule of the protocol helps a master that comes back without its data when no replica can be elected.
+    // No protocol fix can help a master that restarts without its data while no replica can be
+    // elected.
     for (name, value) in [("appendonly", "yes"), ("appendfsync", "always")] {
         campaign.profile.settings.retain(|setting| setting.name != name);
         campaign.profile.settings.push(VariedSetting::new(name, [value]));
@@ -194,7 +198,7 @@ fn report(
     Ok(report.worst_new().map_or(ExitStatus::Fine, ExitStatus::from))
 }
 
-/// `sim fuzz merge`
+/// Runs `sim fuzz merge`.
 fn merge(args: &MergeArgs, out: &mut dyn io::Write) -> CliResult {
     let (campaign, state) = folder::merged(&args.from)?;
     let folder = args.out.as_ref().map(|path| Folder::create(path, &campaign)).transpose()?;
@@ -210,7 +214,7 @@ fn merge(args: &MergeArgs, out: &mut dyn io::Write) -> CliResult {
     }
 }
 
-/// `sim fuzz report`
+/// Runs `sim fuzz report`.
 fn write_report(args: &ReportArgs, out: &mut dyn io::Write) -> CliResult {
     let (campaign, mut state) = folder::merged(std::slice::from_ref(&args.from))?;
     let path = args.output.clone().unwrap_or_else(|| args.from.join("report.html"));
@@ -227,24 +231,25 @@ fn write_report(args: &ReportArgs, out: &mut dyn io::Write) -> CliResult {
     if !is_whole.get() {
         writeln!(
             out,
-            "not all that broke something was cut down: the command of the search goes on"
+            "the report is incomplete because some failures have not been shrunk; rerun the \
+                campaign to finish"
         )?;
     }
     Ok(ExitStatus::Fine)
 }
 
-/// What is said if parts of a campaign are missing, or have ended before their time.
+/// Returns the error for a merge in which some shards are missing or unfinished.
 fn incomplete(gaps: &[Gap]) -> CliError {
     let mut named: Vec<String> = gaps.iter().map(Gap::to_string).collect();
     if gaps.len() == GAPS_MAX {
         named.push("more".to_owned());
     }
-    let message = format!("the campaign is not complete, no part has tried {}", named.join(", "));
-    let hint = "a part goes on where it has ended if its own command is given again";
+    let message = format!("the campaign is incomplete: missing {}", named.join(", "));
+    let hint = "rerun the command of each unfinished shard to resume it, then merge again";
     CliError::Partial(message, hint.to_owned(), INCOMPLETE)
 }
 
-/// `sim fuzz shrink`
+/// Runs `sim fuzz shrink`.
 fn shrink_file(args: &ShrinkArgs, out: &mut dyn io::Write) -> CliResult {
     let name = load::name(&args.file);
     let file = load::parse(&args.file)?;
@@ -253,10 +258,10 @@ fn shrink_file(args: &ShrinkArgs, out: &mut dyn io::Write) -> CliResult {
     let expected = trial::expected(&plan);
     let is_expected = |broken: &&Signature| expected.contains(&broken.invariant);
     let Some(target) = verdict.broken.iter().find(is_expected) else {
-        let hint = "only what breaks an invariant that its last step expects can be cut down";
-        return Err(CliError::usage(format!("{name} breaks no invariant"), hint));
+        let hint = "to be shrunk, a scenario must violate an invariant that its last `expect invariants` step checks";
+        return Err(CliError::usage(format!("{name} does not violate any invariant"), hint));
     };
-    // What needs no defect is cut down without it.
+    // If the violation does not depend on the injected defects, shrink without them.
     let shrunk = jobs::pool(&args.jobs)?.install(|| {
         let sound = || shrink::shrink(&trial::without_defects(&file)?, target);
         shrink::shrink(&file, target).or_else(sound)

@@ -1,48 +1,52 @@
-//! The part of a campaign that one of several processes does.
+//! Parses `--shard`, which splits a campaign's seeds across processes.
 
 use serde::{Deserialize, Serialize};
 
 use crate::cli::error::{CliError, CliResult};
 
-/// Where job schedulers say which of many equal jobs this is, counted from 0 or as one tells them to.
+/// The environment variables in which job schedulers pass a task index. The index must start at 0.
 const NUMBERS: [&str; 3] = ["HQ_TASK_ID", "SLURM_ARRAY_TASK_ID", "JOB_COMPLETION_INDEX"];
 
-/// One of several equal parts: every so manieth seed.
+/// A shard of a campaign, consisting of every `of`-th seed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct SeedShare {
-    /// Which, counted from 0.
+    /// The zero-based shard index.
     pub(super) number: u64,
-    /// How many there are.
+    /// The total number of shards.
     pub(super) of: u64,
 }
 
 impl SeedShare {
-    /// The one that `--shard` names; `variable` looks one up in the environment.
+    /// Parses the value of `--shard`. If the index is omitted, it is read from the environment
+    /// through `variable`.
     pub(super) fn of(
         shard: Option<&str>,
         variable: impl Fn(&str) -> Option<String>,
     ) -> CliResult<SeedShare> {
         let Some(text) = shard else { return Ok(SeedShare { number: 0, of: 1 }) };
         let wrong = |problem: &str, hint: &str| {
-            Err(CliError::usage(format!("`--shard {text}`: {problem}"), hint))
+            Err(CliError::usage(format!("invalid `--shard {text}`: {problem}"), hint))
         };
-        let hint = "`0/4`, `1/4`, `2/4` and `3/4` are the parts of a campaign of four";
+        let hint = "to split a campaign four ways, use `0/4`, `1/4`, `2/4` and `3/4`";
         let Some((number, of)) = text.split_once('/') else {
-            return wrong("expected a number and how many there are", hint);
+            return wrong("expected INDEX/COUNT", hint);
         };
         let given = match number {
             "" => NUMBERS.iter().find_map(|name| variable(name)),
             _ => Some(number.to_owned()),
         };
         let Some(number) = given else {
-            return wrong("no number, and none of the variables that give it", &NUMBERS.join(", "));
+            return wrong(
+                "the index is missing",
+                &format!("pass an index, or set one of {}", NUMBERS.join(", ")),
+            );
         };
         match (number.parse(), of.parse()) {
             (Ok(number), Ok(of)) if number < of => Ok(SeedShare { number, of }),
             (Ok::<u64, _>(_), Ok::<u64, _>(_)) => {
-                wrong(&format!("there is no part {number}"), hint)
+                wrong(&format!("index {number} is out of range"), hint)
             }
-            _ => wrong("not two whole numbers", hint),
+            _ => wrong("the index and the count must be non-negative integers", hint),
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Findings on real servers: whether what breaks in the simulator breaks there, too.
+//! Replays findings on real servers to check that they reproduce outside the simulator.
 
 use std::io;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -12,23 +12,22 @@ use sim_scenario::units::several;
 use sim_tools::fuzz::campaign::Finding;
 use sim_tools::fuzz::trial;
 use sim_tools::real::program::ServerProgram;
-use sim_tools::report::fuzz::folder_name;
 use sim_tools::verify::{Sightings, Verification, impossible};
 
-/// How many findings are tried at once: real servers mostly wait.
+/// The number of findings to replay concurrently. Real servers are idle most of the time.
 const AT_ONCE: usize = 6;
-/// With how many seeds each is simulated, to know what it looks like.
+/// The number of simulated runs used to learn the observable symptoms of a violation.
 const SEEDS: u64 = 400;
-/// How often each is tried on a server: what is broken may be a race.
+/// The number of runs per finding and server, since a violation may depend on a race.
 const RUNS: usize = 3;
 
-/// The servers on which findings are tried.
+/// Probes the server binaries given with `--server`.
 pub(super) fn servers(args: &SearchArgs) -> CliResult<Vec<ServerProgram>> {
     let ask = |path| ServerProgram::ask(path).map_err(CliError::from);
     args.server.iter().map(|path| ask(path)).collect()
 }
 
-/// Tries findings on real servers, and writes into their scenarios where they were seen.
+/// Replays each finding on each server and records the outcome in the finding's scenario file.
 pub(super) fn try_all(
     servers: &[ServerProgram],
     findings: &[Finding],
@@ -36,7 +35,7 @@ pub(super) fn try_all(
     out: &mut dyn io::Write,
 ) -> CliResult<()> {
     let of = several(findings.len(), "finding");
-    let progress = Progress::start(move |done| format!("{done} of {of} tried on real servers"));
+    let progress = Progress::start(move |done| format!("{done} of {of} replayed on real servers"));
     let next = AtomicUsize::new(0);
     let work = || {
         let mut said = Vec::new();
@@ -50,7 +49,7 @@ pub(super) fn try_all(
     };
     let mut said: Vec<(usize, Vec<String>)> = std::thread::scope(|scope| {
         let threads: Vec<_> = (0..AT_ONCE).map(|_| scope.spawn(work)).collect();
-        // A panic is our own bug, and is shown by the thread.
+        // A panicking worker has already printed its message, so skip its results.
         let said =
             threads.into_iter().map(|thread| thread.join().unwrap_or_else(|_| Ok(Vec::new())));
         said.collect::<CliResult<Vec<_>>>()
@@ -60,22 +59,22 @@ pub(super) fn try_all(
     said.sort_by_key(|(number, _)| *number);
     writeln!(out, "\non real servers")?;
     for (number, seen) in said {
-        let name = folder_name(&findings[number]);
+        let name = folder.finding_name(&findings[number]);
         folder.remark(&name, &format!("# Real servers: {}\n", seen.join("; ")))?;
         writeln!(out, "  {name}: {}", seen.join("; "))?;
     }
     Ok(())
 }
 
-/// Whether a server does what the simulated ones do that break the invariant.
+/// Replays a finding on `server` and describes whether the violation's symptoms appeared.
 fn seen(finding: &Finding, server: &ServerProgram) -> CliResult<String> {
     let mut plan = trial::load(&finding.shrunk.file).map_err(CliError::Rejected)?;
     plan.steps.retain(|planned| !matches!(planned.step, Step::ExpectInvariants(_)));
     if let Some(why) = impossible(&plan).first() {
-        return Ok(format!("not tried on {server}, as {}", why.message));
+        return Ok(format!("skipped on {server}: {}", why.message));
     }
     let Some(client) = server.client() else {
-        return Ok(format!("not tried on {server}, as there is no redis-cli beside it"));
+        return Ok(format!("skipped on {server}: no redis-cli in the same directory"));
     };
     let verification = Verification {
         plan: &plan,
@@ -87,18 +86,18 @@ fn seen(finding: &Finding, server: &ServerProgram) -> CliResult<String> {
         keep: None,
     };
     Ok(match verification.sightings(finding.signature.invariant) {
-        Ok(Sightings::Seen(0, runs)) => format!("not seen on {server} in {runs} runs"),
-        Ok(Sightings::Seen(seen, runs)) => format!("seen on {server} in {seen} of {runs} runs"),
+        Ok(Sightings::Seen(0, runs)) => format!("not reproduced on {server} in {runs} runs"),
+        Ok(Sightings::Seen(seen, runs)) => format!("reproduced on {server} in {seen} of {runs} runs"),
         Ok(Sightings::EndedAlike(alike, runs)) => {
-            format!("ended as in the simulator on {server} in {alike} of {runs} runs")
+            format!("same final state as the simulator on {server} in {alike} of {runs} runs")
         }
         Ok(Sightings::TooRare(seeds)) => {
-            format!("not tried on {server}, as only {seeds} of {SEEDS} seeds break it")
+            format!("skipped on {server}: only {seeds} of {SEEDS} seeds trigger the violation")
         }
         Ok(Sightings::NoSign) => {
-            format!("not tried on {server}, as nodes say the same if the invariant holds")
+            format!("skipped on {server}: the violation has no visible symptom in replies or logs")
         }
-        // The others are tried all the same.
-        Err(error) => format!("not tried on {server}: {error}"),
+        // Report the error and continue with the other findings.
+        Err(error) => format!("skipped on {server}: {error}"),
     })
 }

@@ -1,4 +1,5 @@
-//! A search, from its first plan to what is left of those that broke something.
+//! The main loop of a campaign: runs test cases in batches, shrinks the failures, and saves
+//! progress.
 
 use std::io;
 use std::sync::Arc;
@@ -14,14 +15,14 @@ use sim_scenario::units::several;
 use sim_tools::fuzz::Signature;
 use sim_tools::fuzz::campaign::{Campaign, Cutting, Finding};
 
-/// How many plans are run at most between two looks at the clock.
+/// The maximum number of test cases to run between checks of the clock and signals.
 const BATCH_MAX: usize = 256;
-/// How long that takes: no scheduler waits long for a program that it has asked to end.
+/// The target duration of a batch. Job schedulers allow only a short grace period after SIGTERM.
 const BATCH_TAKES: Duration = Duration::from_secs(2);
-/// How often what is known is written to the folder.
+/// The interval between saves of the campaign state.
 const SAVED_EVERY: Duration = Duration::from_secs(10);
 
-/// Where a search ends.
+/// The time limit and last seed of a campaign.
 pub(super) struct Limits {
     pub(super) time: Option<Duration>,
     pub(super) last: u64,
@@ -36,11 +37,14 @@ pub(super) struct CampaignRun {
 }
 
 impl CampaignRun {
-    /// Runs plans and cuts down what broke. With a limit of time it does both by turns, and runs plans for twice as long in
-    /// each turn: the first findings come soon, and later there is little new to cut down.
+    /// Runs test cases and shrinks the failures.
+    ///
+    /// With a time limit, the two phases alternate and each round of test cases lasts twice as long
+    /// as the previous one. This reports the first findings early, while later rounds have little
+    /// new to shrink.
     ///
     /// # Errors
-    /// If the folder cannot be written.
+    /// Fails if the campaign directory cannot be written.
     pub(super) fn search(
         &mut self,
         limits: &Limits,
@@ -54,7 +58,8 @@ impl CampaignRun {
             let before = self.state.tally.plans;
             let plans = self.run_plans(&Limits { time, ..*limits }, err)?;
             if limits.time.is_none() && self.state.tally.plans > before {
-                // A search that is extended comes to what a longer one would have come to.
+                // Extending a campaign must give the same findings as running the full range at
+                // once.
                 self.state.cut.begin_anew();
             }
             let (findings, cuts) = self.cut_down(left())?;
@@ -70,10 +75,10 @@ impl CampaignRun {
         }
     }
 
-    /// Runs plans until a limit is reached, and says how fast that was.
+    /// Runs test cases until a limit is reached, then prints the throughput to `err`.
     ///
     /// # Errors
-    /// If the folder cannot be written.
+    /// Fails if the campaign directory cannot be written.
     pub(super) fn run_plans(
         &mut self,
         limits: &Limits,
@@ -111,50 +116,50 @@ impl CampaignRun {
         self.save()?;
         let seconds = watch.elapsed().as_secs_f64();
         let speed = plans as f64 / seconds;
-        let plans = several(plans as usize, "plan");
-        // Nothing depends on it, should it not be read.
-        let _ = writeln!(err, "{plans} in {seconds:.1} s, {speed:.0} a second");
+        let plans = several(plans as usize, "test case");
+        // The message is only informational, so ignore write errors.
+        let _ = writeln!(err, "{plans} in {seconds:.1} s, {speed:.0} per second");
         Ok(broken)
     }
 
-    /// A line that says how many plans were run, and the number of kinds of breaches in it.
+    /// Starts the progress line. Also returns the counter of distinct violations that it displays.
     fn plans_progress(&self, limits: &Limits, watch: Stopwatch) -> (Progress, Arc<AtomicU64>) {
         let kinds = Arc::new(AtomicU64::new(self.state.tally.broken.len() as u64));
         let (counted, time, left) = (kinds.clone(), limits.time, self.state.left(limits.last));
         let progress = Progress::start_logged(move |plans| {
             let speed = plans as f64 / watch.elapsed().as_secs_f64();
-            let kinds = several(counted.load(Ordering::Relaxed) as usize, "kind");
+            let kinds = several(counted.load(Ordering::Relaxed) as usize, "distinct violation");
             let plans = match time {
                 Some(time) => {
                     let left = time.saturating_sub(watch.elapsed()).as_secs();
-                    format!("{}, {left} s left", several(plans as usize, "plan"))
+                    format!("{}, {left} s left", several(plans as usize, "test case"))
                 }
-                None => format!("{plans} of {}", several(left as usize, "plan")),
+                None => format!("{plans} of {}", several(left as usize, "test case")),
             };
-            format!("{plans}, {speed:.0} a second, {kinds} of breaches")
+            format!("{plans}, {speed:.0} per second, {kinds}")
         });
         (progress, kinds)
     }
 
-    /// What is not done of the plans.
+    /// Describes the remaining time or seeds, for the message about an interruption.
     fn left(&self, limits: &Limits, watch: Stopwatch) -> String {
         match limits.time {
             Some(time) => {
                 let left = time.saturating_sub(watch.elapsed()).as_secs_f64();
-                format!("it was to go on for {left:.0} s")
+                format!("{left:.0} s of the time limit remained")
             }
             None => {
                 let next = self.state.next_seeds(1, limits.last).first().map_or(0, |seed| seed.0);
-                let left = several(self.state.left(limits.last) as usize, "plan");
-                format!("{left} from seed {next} on were not tried")
+                let left = several(self.state.left(limits.last) as usize, "test case");
+                format!("{left} remaining, starting at seed {next}")
             }
         }
     }
 
-    /// Cuts down what broke, as far as there is time.
+    /// Shrinks failing test cases until all are done or `time` runs out.
     ///
     /// # Errors
-    /// If the folder cannot be written.
+    /// Fails if the campaign directory cannot be written.
     pub(super) fn cut_down(
         &mut self,
         time: Option<Duration>,
@@ -164,8 +169,8 @@ impl CampaignRun {
         let of = Arc::new(AtomicU64::new(0));
         let all = of.clone();
         let progress = Progress::start_logged(move |number| {
-            let of = several(all.load(Ordering::Relaxed) as usize, "finding");
-            format!("cutting down {number} of {of}")
+            let of = several(all.load(Ordering::Relaxed) as usize, "failure");
+            format!("shrinking {number} of {of}")
         });
         let is_whole = AtomicBool::new(false);
         let findings = loop {
@@ -184,7 +189,8 @@ impl CampaignRun {
             let findings = self.jobs.install(|| self.campaign.cut_down(tally, cut, begins));
             let ends =
                 is_whole.load(Ordering::Relaxed) || self.signals.caught().is_some() || is_late();
-            // What is found is written at once, and what is said of it again when all is known.
+            // Write new findings immediately. The final pass rewrites them with the complete
+            // counts.
             if let Some(folder) = &self.folder {
                 folder.save(&self.state)?;
                 folder.keep(&self.campaign, &self.state, &findings, ends)?;
@@ -197,10 +203,10 @@ impl CampaignRun {
         let by = self.signals.caught().map_or(SearchEnd::Time, SearchEnd::Signal);
         let kinds = &self.state.tally.broken;
         let is_open = |kind: &&Signature| !findings.iter().any(|it| it.breaks(kind));
-        let (open, all) = (kinds.keys().filter(is_open).count(), several(kinds.len(), "kind"));
+        let (open, all) = (kinds.keys().filter(is_open).count(), several(kinds.len(), "distinct violation"));
         let left = match open {
-            0 => "not all plans that broke something were looked at".to_owned(),
-            _ => format!("{open} of {all} of breaches have no finding yet"),
+            0 => "some failing test cases have not been analysed".to_owned(),
+            _ => format!("no finding yet for {open} of {all}"),
         };
         Ok((findings, (!is_whole.into_inner()).then_some(Interruption { by, left })))
     }
@@ -210,37 +216,37 @@ impl CampaignRun {
     }
 }
 
-/// What has ended a search before all was done.
+/// The reason why a campaign stopped early.
 enum SearchEnd {
     Signal(Signal),
-    /// It had a limit.
     Time,
 }
 
-/// A search that has ended before all was done.
+/// A campaign that stopped with work remaining.
 pub(super) struct Interruption {
     by: SearchEnd,
-    /// What was not done.
+    /// A description of the remaining work.
     left: String,
 }
 
 impl Interruption {
-    /// The same search, which has also left something else undone.
+    /// Combines the remaining work of two interrupted phases.
     fn and(self, other: &Interruption) -> Interruption {
         Interruption { left: format!("{}, and {}", self.left, other.left), ..self }
     }
 
-    /// The end of the program. `is_kept` says whether there is a folder, `found` what the search came to until then.
+    /// Returns the error to exit with. `is_kept` is true if the campaign was saved to a directory,
+    /// and `found` is the exit status for the findings so far.
     pub(super) fn error(&self, is_kept: bool, found: ExitStatus) -> CliError {
         let (what, code) = match &self.by {
             SearchEnd::Signal(signal) => (signal.name(), signal.exit_code()),
-            SearchEnd::Time if found == ExitStatus::Fine => ("the limit of time", INCOMPLETE),
-            SearchEnd::Time => ("the limit of time", found as u8),
+            SearchEnd::Time if found == ExitStatus::Fine => ("the time limit", INCOMPLETE),
+            SearchEnd::Time => ("the time limit", found as u8),
         };
-        let message = format!("{what} has ended the search: {}", self.left);
+        let message = format!("campaign stopped by {what}: {}", self.left);
         let hint = match is_kept {
-            true => "the same command goes on where it has ended",
-            false => "with `--out DIR` the same command would go on where it has ended",
+            true => "run the same command again to resume",
+            false => "pass `--out DIR` to make a campaign resumable",
         };
         CliError::Partial(message, hint.to_owned(), code)
     }

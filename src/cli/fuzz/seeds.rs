@@ -1,4 +1,4 @@
-//! Which seeds of a campaign were tried, and which were not.
+//! Tracks which seeds each shard has tried, and finds the gaps.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,16 +7,17 @@ use serde::{Deserialize, Serialize};
 use crate::cli::fuzz::part::SeedShare;
 use sim_scenario::units::several;
 
-/// The seeds that a process has tried, or is to try.
+/// The seed range of one shard and its progress through that range.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct TriedSeeds {
     /// The first seed of the whole campaign.
     pub(super) first: u64,
-    /// The part of it that is this process's.
+    /// The shard that this process runs.
     pub(super) part: SeedShare,
-    /// How many of its seeds it has tried.
+    /// The number of seeds that this shard has tried.
     pub(super) count: u64,
-    /// The last seed of the whole campaign; none if only the time limits it, or an older program began it.
+    /// The last seed of the whole campaign. `None` if the campaign has only a time limit or was
+    /// started by an older build.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) last: Option<u64>,
 }
@@ -42,20 +43,20 @@ impl TriedSeeds {
         (0..self.count).filter_map(move |place| self.seed(place))
     }
 
-    /// How many seeds the part has up to this one.
+    /// Returns the number of seeds in this shard up to and including `last`.
     pub(super) fn all(self, last: u64) -> u64 {
         let steps = last.checked_sub(self.first).and_then(|it| it.checked_sub(self.part.number));
         steps.map_or(0, |steps| (steps / self.part.of).saturating_add(1))
     }
 }
 
-/// What no part of a campaign has tried.
+/// A range of seeds that no shard has tried.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Gap {
     part: SeedShare,
-    /// The first of the seeds that are missing.
+    /// The first missing seed.
     from: u64,
-    /// How many are; none if only the time limits the campaign.
+    /// The number of missing seeds, or `None` if the campaign has only a time limit.
     count: Option<u64>,
 }
 
@@ -63,24 +64,24 @@ impl std::fmt::Display for Gap {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let SeedShare { number, of } = self.part;
         match self.count {
-            Some(count) => write!(f, "{} from {} on", several(count as usize, "seed"), self.from)?,
+            Some(count) => write!(f, "{} starting at {}", several(count as usize, "seed"), self.from)?,
             None => write!(f, "all seeds")?,
         }
-        if of > 1 { write!(f, " of part {number}/{of}") } else { Ok(()) }
+        if of > 1 { write!(f, " in shard {number}/{of}") } else { Ok(()) }
     }
 }
 
-/// More gaps are not looked for.
+/// The maximum number of gaps to report.
 pub(super) const GAPS_MAX: usize = 20;
 
-/// What of the campaigns that these are parts of is missing.
+/// Returns the seeds that are missing from the campaigns that these shards belong to.
 pub(super) fn gaps(tried: &[TriedSeeds]) -> Vec<Gap> {
     let campaigns: BTreeSet<(u64, u64)> = tried.iter().map(|it| (it.first, it.part.of)).collect();
     let mut gaps = Vec::new();
     for (first, of) in campaigns {
         let is_its = |it: &&TriedSeeds| (it.first, it.part.of) == (first, of);
         let last = tried.iter().filter(is_its).filter_map(|it| it.last).max();
-        // Seeds of a part that another campaign has tried are not missing either.
+        // A seed is not missing if a campaign with a different first seed or shard count tried it.
         let mut others: BTreeMap<u64, u64> = BTreeMap::new();
         for seed in tried.iter().filter(|it| !is_its(it)).flat_map(|it| it.seeds()) {
             if seed >= first && last.is_some_and(|last| seed <= last) {
@@ -127,25 +128,25 @@ mod tests {
         let part = |number, count| tried(0, (number, 4), count, Some(9));
         let whole = [part(0, 3), part(1, 3), part(2, 2), part(3, 2)];
         assert_eq!(said(&whole), [""; 0]);
-        assert_eq!(said(&whole[..3]), ["2 seeds from 3 on of part 3/4"]);
+        assert_eq!(said(&whole[..3]), ["2 seeds starting at 3 in shard 3/4"]);
         assert_eq!(
             said(&[part(0, 1), part(1, 3), part(2, 2), part(3, 1)]),
-            ["2 seeds from 4 on of part 0/4", "1 seed from 7 on of part 3/4"]
+            ["2 seeds starting at 4 in shard 0/4", "1 seed starting at 7 in shard 3/4"]
         );
-        assert_eq!(said(&[tried(5, (0, 1), 2, Some(9))]), ["3 seeds from 7 on"]);
+        assert_eq!(said(&[tried(5, (0, 1), 2, Some(9))]), ["3 seeds starting at 7"]);
     }
 
     #[test]
     fn another_campaign_may_have_tried_what_is_missing() {
         let broken_off = tried(0, (0, 1), 4, Some(9));
         assert_eq!(said(&[broken_off, tried(4, (0, 1), 6, Some(9))]), [""; 0]);
-        assert_eq!(said(&[broken_off, tried(4, (0, 1), 2, None)]), ["4 seeds from 6 on"]);
+        assert_eq!(said(&[broken_off, tried(4, (0, 1), 2, None)]), ["4 seeds starting at 6"]);
     }
 
     #[test]
     fn a_campaign_that_time_limits_has_no_end_but_all_its_parts() {
         let part = |number, count| tried(0, (number, 2), count, None);
         assert_eq!(said(&[part(0, 900), part(1, 3)]), [""; 0]);
-        assert_eq!(said(&[part(0, 900)]), ["all seeds of part 1/2"]);
+        assert_eq!(said(&[part(0, 900)]), ["all seeds in shard 1/2"]);
     }
 }

@@ -115,7 +115,7 @@ fn current_epoch(scene: &Scene<'_>, report: &mut Report, node: NodeNo, epoch: Ep
     }
     report.examined(Invariant::OwnEpochsNeverFall);
     if epoch < scene.epoch_before {
-        let way = "the greatest epoch that it knows fell";
+        let way = "current-epoch-decreased";
         report.broken(Invariant::OwnEpochsNeverFall, way, scene.record, vec![node]);
     }
 }
@@ -133,7 +133,7 @@ impl Epochs {
         }
         report.examined(Invariant::OwnEpochsNeverFall);
         if epoch < scene.epoch_before {
-            let way = "its configEpoch fell";
+            let way = "config-epoch-decreased";
             report.broken(Invariant::OwnEpochsNeverFall, way, scene.record, vec![node]);
         }
     }
@@ -152,7 +152,7 @@ impl Epochs {
         }
         report.examined(Invariant::KnownEpochsNeverFall);
         if epoch < scene.epoch_before {
-            let way = "a smaller epoch was believed";
+            let way = "peer-epoch-decreased";
             report.broken(Invariant::KnownEpochsNeverFall, way, scene.record, vec![node]);
         }
         let Some(other) = scene.view.named(of) else { return };
@@ -163,7 +163,7 @@ impl Epochs {
         its.heard = its.heard.max(epoch);
         report.examined(Invariant::SavedBeforeSaid);
         if its.kept(scene.record.at).config < epoch {
-            let way = "its configEpoch was heard of before it was on the disk";
+            let way = "config-epoch-sent-unsaved";
             report.broken(Invariant::SavedBeforeSaid, way, scene.record, vec![other]);
         }
     }
@@ -181,7 +181,7 @@ impl Epochs {
         let Some(replica) = scene.view.named(from) else { return };
         report.examined(Invariant::SavedBeforeSaid);
         if self.0.of(replica).unsaved_election == Some(epoch) {
-            let way = "it had asked for votes before the epoch was on the disk";
+            let way = "vote-request-sent-unsaved";
             report.broken(Invariant::SavedBeforeSaid, way, scene.record, vec![replica]);
         }
     }
@@ -191,7 +191,7 @@ impl Epochs {
         let Some(voter) = scene.view.named(from) else { return };
         report.examined(Invariant::SavedBeforeSaid);
         if self.0.of(voter).kept(scene.record.at).vote < epoch {
-            let way = "its vote arrived before it was on the disk";
+            let way = "vote-sent-unsaved";
             report.broken(Invariant::SavedBeforeSaid, way, scene.record, vec![voter]);
         }
     }
@@ -204,7 +204,7 @@ impl Epochs {
         }
         report.examined(Invariant::OwnEpochsNeverFall);
         if its.made.config < its.heard {
-            let way = "it was started with an epoch that it had left behind";
+            let way = "restarted-with-old-epoch";
             report.broken(Invariant::OwnEpochsNeverFall, way, scene.record, vec![node]);
         }
     }
@@ -222,9 +222,9 @@ mod tests {
 
     #[test]
     fn epochs_never_fall() {
-        let known = (Invariant::KnownEpochsNeverFall, "a smaller epoch was believed");
-        let own = (Invariant::OwnEpochsNeverFall, "its configEpoch fell");
-        let current = (Invariant::OwnEpochsNeverFall, "the greatest epoch that it knows fell");
+        let known = (Invariant::KnownEpochsNeverFall, "peer-epoch-decreased");
+        let own = (Invariant::OwnEpochsNeverFall, "config-epoch-decreased");
+        let current = (Invariant::OwnEpochsNeverFall, "current-epoch-decreased");
         // All nodes have heard of epoch 6, and node 1 has epoch 2.
         for (notices, expected) in [
             ([learn(0, 2), Notice::CurrentEpoch(Epoch(7))], None),
@@ -241,7 +241,7 @@ mod tests {
 
     #[test]
     fn a_node_is_started_with_the_epoch_that_others_have_heard_of() {
-        let way = "it was started with an epoch that it had left behind";
+        let way = "restarted-with-old-epoch";
         let restore = Fault::Restore(NodeNo(1));
         for (is_heard, is_restored, expected) in
             [(true, false, Some(way)), (false, false, None), (true, true, None)]
@@ -266,7 +266,7 @@ mod tests {
     #[test]
     fn a_vote_may_arrive_when_its_voter_runs_again() {
         for (is_synced, expected) in
-            [(true, None), (false, Some("its vote arrived before it was on the disk"))]
+            [(true, None), (false, Some("vote-sent-unsaved"))]
         {
             let (mut tale, epoch) = (Tale::new(), Epoch(9));
             tale.tell(1, Notice::Vote { to: NodeIx(5), epoch });
@@ -284,7 +284,7 @@ mod tests {
 
     #[test]
     fn a_request_for_votes_may_leave_right_before_its_epoch_is_saved_0_4() {
-        let way = "it had asked for votes before the epoch was on the disk";
+        let way = "vote-request-sent-unsaved";
         for (saves, dies, expected) in
             [(true, false, None), (false, true, None), (false, false, Some(way))]
         {
@@ -309,8 +309,8 @@ mod tests {
         let received = Notice::VoteReceived { from: NodeIx(1), epoch, votes: 1, needed: 2 };
         // What one node decides, what another one hears of that, and what is wrong if it was not saved.
         for ((by, decision, hearing), expected) in [
-            (decided(1), Some("its configEpoch was heard of before it was on the disk")),
-            ((1, voted, received), Some("its vote arrived before it was on the disk")),
+            (decided(1), Some("config-epoch-sent-unsaved")),
+            ((1, voted, received), Some("vote-sent-unsaved")),
         ] {
             for (is_saved, waits) in [(false, false), (true, false), (true, true)] {
                 let mut tale = Tale::new();

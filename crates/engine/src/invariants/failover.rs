@@ -78,10 +78,10 @@ impl InvariantCheck for Detection {
                     let masters = rest.electorate.members(rest.view, node);
                     let agreeing = masters.filter(|&master| can_agree(master)).count();
                     let way = match its.suspects(other) {
-                        false => "no node suspects it",
+                        false => "never-pfail",
                         // A failure is decided only when a report of a master arrives (§6.3.1).
-                        true if agreeing == 1 => "there is only one master to suspect it",
-                        true => "it is suspected and no more",
+                        true if agreeing == 1 => "pfail-with-single-master",
+                        true => "stuck-in-pfail",
                     };
                     report.missed(Invariant::DeadNodesAreDetected, way, rest.at, vec![dead, node]);
                 }
@@ -519,25 +519,25 @@ impl Vacancy {
     /// What has kept all replicas from taking over.
     fn obstacle(&self) -> &'static str {
         match self.refused {
-            _ if self.is_too_old => "its replicas take their data for too old",
+            _ if self.is_too_old => "replica-data-too-old",
             _ if !self.has_asked && !self.is_known => {
-                "its replicas do not learn that it has failed"
+                "replicas-unaware-of-failure"
             }
-            _ if !self.has_asked && self.is_early => "its replica may not ask again so soon",
-            _ if !self.has_asked => "no replica asks for votes",
+            _ if !self.has_asked && self.is_early => "election-retry-pending",
+            _ if !self.has_asked => "no-election",
             Some(Denial::AlreadyVoted) if self.splits == SPLITS && self.is_split() => {
-                "two replicas ask at the same moment again and again"
+                "repeated-split-vote"
             }
-            None => "votes do not come",
-            Some(Denial::OldRequest(_)) => "votes are refused: the epoch is old",
-            Some(Denial::AlreadyVoted) => "votes are refused: another replica has them",
+            None => "no-votes",
+            Some(Denial::OldRequest(_)) => "denied-old-epoch",
+            Some(Denial::AlreadyVoted) => "denied-already-voted",
             Some(Denial::IsMaster | Denial::MasterUnknown) => {
-                "votes are refused: whose replica asks is not known"
+                "denied-master-unknown"
             }
-            Some(Denial::MasterUp) => "votes are refused: the failure is not known",
-            Some(Denial::JustStarted) => "votes are refused: the voters have just been started",
-            Some(Denial::TooSoon(_)) => "votes are refused: another replica has just had them",
-            Some(Denial::OldSlot(..)) => "votes are refused: a slot has a newer owner",
+            Some(Denial::MasterUp) => "denied-master-up",
+            Some(Denial::JustStarted) => "denied-just-started",
+            Some(Denial::TooSoon(_)) => "denied-too-soon",
+            Some(Denial::OldSlot(..)) => "denied-newer-slot-owner",
         }
     }
 }

@@ -162,7 +162,7 @@ impl FailureChecks {
             // What was taken over with the node itself has been decided before.
             FailEvidence::Inherited => return,
             FailEvidence::Message(by) if self.counted.contains(&(by, about)) => None,
-            FailEvidence::Message(_) => Some("by the word of a node that had not counted"),
+            FailEvidence::Message(_) => Some("fail-message-without-quorum"),
             // Where another node answers, this one is not any more, by the rules of later versions.
             FailEvidence::Majority { .. }
                 if its.settings().version.has(Rule::OtherIdMeansFail)
@@ -243,17 +243,17 @@ impl FailureChecks {
         };
         let former = valid.iter().filter(was_master).count();
         Some(if is_majority(valid.len()) && !is_majority(former) {
-            "replicas were counted"
+            "replica-reports-counted"
         } else if is_majority(valid.len()) {
-            "others than masters with slots were counted"
+            "non-owner-reports-counted"
         } else if is_majority(reporters.iter().filter(|&&reporter| counts(reporter)).count()) {
-            "reports were counted that were too old"
+            "expired-reports-counted"
         } else if scene.record.at < first_look + SLACK {
-            "it had not counted the masters since its start"
+            "fail-before-cluster-size"
         } else if valid.len() >= majority(scene.view.node(node).voters().len()) {
-            "it counts other masters than there are, and a minority has reported it"
+            "fail-with-stale-master-set"
         } else {
-            "fewer than a majority were counted"
+            "fail-by-minority"
         })
     }
 
@@ -305,7 +305,7 @@ impl FailureChecks {
         if in_minority && is_master && !counted.is_empty() {
             report.examined(Invariant::MinoritiesStopServing);
             if its.state_ok() {
-                let way = "it serves although it does not reach a majority";
+                let way = "serves-in-minority";
                 report.broken(Invariant::MinoritiesStopServing, way, scene.record, vec![node]);
             }
         }
@@ -346,11 +346,11 @@ impl NodeHistory {
         let has_slept = self.stalled.is_some_and(|end| since < end + delay);
         report.examined(Invariant::RejoiningMastersWait);
         let way = if since < self.looks_from {
-            "right after its start"
+            "served-early-after-start"
         } else if is_early && has_slept {
-            "it was stopped while it should have waited"
+            "served-early-after-stall"
         } else if is_early {
-            "too early after it was in a minority"
+            "served-early-after-minority"
         } else {
             return;
         };

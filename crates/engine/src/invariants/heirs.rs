@@ -135,11 +135,11 @@ impl Heirs {
         }
         report.examined(Invariant::BestReplicaWins);
         let way = if scene.copies.of(winner) != scene.copies.of(old) {
-            "it did not have the data of its master"
+            "winner-lacked-data"
         } else if asked.too_sure {
-            "it has skipped its delay, although another replica had not heard of the failure"
+            "election-delay-skipped"
         } else if asked.too_early {
-            "another replica that had more was about to ask"
+            "better-replica-waiting"
         } else {
             return;
         };
@@ -184,7 +184,7 @@ mod tests {
 
     #[test]
     fn of_two_replicas_that_wait_together_the_better_one_asks_first() {
-        let way = "another replica that had more was about to ask";
+        let way = "better-replica-waiting";
         for (offsets, apart, expected) in [
             ([100, 100], 50, None),
             ([114, 100], 50, None),
@@ -207,7 +207,7 @@ mod tests {
 
     #[test]
     fn a_replica_skips_its_delay_only_if_the_others_know_of_the_failure() {
-        let way = "it has skipped its delay, although another replica had not heard of the failure";
+        let way = "election-delay-skipped";
         for (knows, expected) in [(false, Some(way)), (true, None)] {
             let mut tale = Tale::new();
             repoint(&mut tale, 4, true);
@@ -224,7 +224,7 @@ mod tests {
 
     #[test]
     fn who_takes_over_has_had_the_data_of_its_master() {
-        let way = "it did not have the data of its master";
+        let way = "winner-lacked-data";
         for (is_in_sync, expected) in [(true, None), (false, Some(way))] {
             let mut tale = Tale::new();
             repoint(&mut tale, 4, is_in_sync);

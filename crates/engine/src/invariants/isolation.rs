@@ -268,8 +268,8 @@ impl Isolation {
             report.examined(Invariant::MinoritiesStopServing);
             if its.state_ok() || late == Some(node) {
                 let way = match isolated.counts_others {
-                    true => "it reaches a majority only of the masters that it counts itself",
-                    false => "it has not noticed in time that it is cut off",
+                    true => "serves-with-stale-master-set",
+                    false => "isolation-detected-late",
                 };
                 known.missed = Some(Missed { due: isolated.ends, way, heard: None });
             }
@@ -320,7 +320,7 @@ mod tests {
 
     #[test]
     fn a_master_that_is_cut_off_notices_it_in_time() {
-        let late = ["it has not noticed in time that it is cut off"];
+        let late = ["isolation-detected-late"];
         assert_eq!(cut_off(0, |_| {}), late);
         let notices = |tale: &mut Tale| tale.tell(0, state(false));
         assert_eq!(cut_off(1_600, notices), [""; 0]);
@@ -360,7 +360,7 @@ mod tests {
 
     #[test]
     fn a_third_node_that_reaches_both_sides_vouches_for_the_masters_5_9_2() {
-        let late = "it has not noticed in time that it is cut off";
+        let late = "isolation-detected-late";
         for (others, expected) in [(&[1, 2][..], &[][..]), (&[1, 2, 3, 4, 5], &[late])] {
             let mut tale = Tale::new();
             let way = |&to: &u32| [(0, to), (to, 0)].map(|(a, b)| [a, b].map(NodeNo));
@@ -377,7 +377,7 @@ mod tests {
 
     #[test]
     fn a_master_that_comes_back_makes_up_for_one_that_is_not_missed_yet() {
-        let late = "it has not noticed in time that it is cut off";
+        let late = "isolation-detected-late";
         for (comes_back, expected) in [(false, Some(late)), (true, None)] {
             // Of four masters node 0 reaches itself alone, or one more.
             let mut tale = Tale::new();
@@ -402,7 +402,7 @@ mod tests {
 
     #[test]
     fn a_node_without_slots_may_know_few_masters() {
-        let few = "it reaches a majority only of the masters that it counts itself";
+        let few = "serves-with-stale-master-set";
         for (node, expected) in [(0, vec![few]), (3, vec![])] {
             let mut tale = Tale::new();
             let role = Notice::Role { of: NodeIx(node), role: NodeRole::Master };
@@ -420,7 +420,7 @@ mod tests {
 
     #[test]
     fn a_node_without_slots_has_the_time_to_notice_what_it_has_just_learned() {
-        let late = "it has not noticed in time that it is cut off";
+        let late = "isolation-detected-late";
         for (notices_after, expected) in [(2_000, vec![]), (3_500, vec![late])] {
             let mut tale = Tale::new();
             let role = Notice::Role { of: NodeIx(3), role: NodeRole::Master };

@@ -120,13 +120,13 @@ impl Membership {
                 let is_met = by_order
                     || self.greeting.contains(&name)
                     || scene.view.named(name).is_some_and(is_greeter);
-                (!is_met).then_some("they met although no node was told to")
+                (!is_met).then_some("handshake-without-meet")
             }
             None => {
                 self.comes_back(scene, report, node, until);
                 let is_member = self.clusters.unite(me, name);
                 let is_greeted = *self.is_greeted.of(node) && !self.greeters.is_empty();
-                (!is_member && !is_greeted).then_some("it was told of a node of another cluster")
+                (!is_member && !is_greeted).then_some("foreign-node-gossiped")
             }
         };
         if let Some(way) = way {
@@ -144,8 +144,8 @@ impl Membership {
     ) {
         let Some(until) = until.filter(|until| scene.record.at < *until) else { return };
         let way = match *self.started.of(node) + kept_out(scene, node) > until {
-            true => "its restart had made it forget that, too",
-            false => "others brought it back",
+            true => "blacklist-lost-in-restart",
+            false => "readded-by-gossip",
         };
         report.broken(Invariant::ForgottenNodesStayAway, way, scene.record, vec![node]);
     }
@@ -195,8 +195,8 @@ mod tests {
     fn nobody_gets_in_who_was_not_introduced() {
         let meet = Some(Notice::Ordered(Order::Meet));
         for (meeting, expected) in [
-            (None, Some("it was told of a node of another cluster")),
-            (Some(None), Some("they met although no node was told to")),
+            (None, Some("foreign-node-gossiped")),
+            (Some(None), Some("handshake-without-meet")),
             (Some(meet), None),
         ] {
             let mut tale = Tale::new();
@@ -212,7 +212,7 @@ mod tests {
 
     #[test]
     fn a_node_that_was_told_to_meet_others_may_be_reset_before_they_know_it() {
-        let way = "they met although no node was told to";
+        let way = "handshake-without-meet";
         for (is_told, expected) in [(true, None), (false, Some(way))] {
             let mut tale = Tale::new();
             // Node 5 has another name when it is told to meet node 1, and gets a third one at once.
@@ -231,7 +231,7 @@ mod tests {
     fn a_forgotten_node_of_valkey_introduces_itself_again() {
         let other = NodeIx(5);
         for (version, expected) in
-            [("6.2.3", Some("they met although no node was told to")), ("valkey-9.1", None)]
+            [("6.2.3", Some("handshake-without-meet")), ("valkey-9.1", None)]
         {
             let mut tale = Tale::new();
             let config = Config::of(Version::named(version).unwrap());
@@ -246,7 +246,7 @@ mod tests {
 
     #[test]
     fn a_node_that_dies_at_once_has_forgotten_none() {
-        let (other, way) = (NodeIx(5), "its restart had made it forget that, too");
+        let (other, way) = (NodeIx(5), "blacklist-lost-in-restart");
         for (lives_for, expected) in [(Span::ZERO, None), (Span::millis(1), Some(way))] {
             let mut tale = Tale::new();
             tale.handle(0, [Notice::Ordered(Order::Forget(other)), Notice::Forgotten(other)]);
@@ -264,8 +264,8 @@ mod tests {
         let restart = |tale: &mut Tale| tale.begin(0);
         for (after, then, expected) in [
             (61, None, None),
-            (30, None, Some("others brought it back")),
-            (30, Some(restart), Some("its restart had made it forget that, too")),
+            (30, None, Some("readded-by-gossip")),
+            (30, Some(restart), Some("blacklist-lost-in-restart")),
         ] {
             let mut tale = Tale::new();
             tale.handle(0, [Notice::Ordered(Order::Forget(other)), Notice::Forgotten(other)]);

@@ -19,6 +19,7 @@ mod handled;
 mod heirs;
 mod isolation;
 mod membership;
+mod messages;
 mod moves;
 mod mutual;
 mod per_node;
@@ -35,6 +36,7 @@ mod votes;
 mod writes;
 
 pub use catalogue::{Invariant, InvariantKind};
+pub use messages::{violation_id, violation_message};
 pub use report::{Breach, Report, WritesDone};
 
 use crate::invariants::copies::Copies;

@@ -48,10 +48,10 @@ impl Succession {
     /// What it is called if such a slot is back.
     fn way(self) -> &'static str {
         match self {
-            Succession::Takeover => "a takeover has taken a moved slot back",
-            Succession::Force => "a forced failover has taken a moved slot back",
-            Succession::Election => "a slot is back that a replaced master has given away",
-            Succession::DuringMigration => "a failover has undone an atomic migration",
+            Succession::Takeover => "slot-reverted-by-takeover",
+            Succession::Force => "slot-reverted-by-force",
+            Succession::Election => "slot-moved-by-replaced-master",
+            Succession::DuringMigration => "atomic-migration-reverted",
         }
     }
 }
@@ -350,7 +350,7 @@ impl OrderChecks {
             let Some(due) = ordered.due.filter(|&due| due < now) else { continue };
             ordered.due = None;
             report.examined(Invariant::MovedSlotsStayMoved);
-            let way = "a failover that was confirmed does not come";
+            let way = "accepted-failover-missing";
             report.missed(Invariant::MovedSlotsStayMoved, way, due, vec![node]);
         }
     }
@@ -417,14 +417,14 @@ impl OrderChecks {
                 None => None,
             };
             let way = succession.map(Succession::way).unwrap_or_else(|| match owner {
-                _ if !moved.was_imported => "a slot that was given away without an import is back",
+                _ if !moved.was_imported => "unimported-slot-reverted",
                 Some(other) if rest.is_disowned(slot, other, moved.to) => {
-                    "each of two masters takes a moved slot for that of the other"
+                    "moved-slot-disowned"
                 }
-                None => "a slot that was moved has no owner",
-                owner if owner == moved.from => "a slot that was moved is back",
-                Some(owner) if !before.contains(&owner) => "a slot that was moved is elsewhere",
-                Some(_) => "a failover has taken a moved slot back",
+                None => "moved-slot-unassigned",
+                owner if owner == moved.from => "moved-slot-reverted",
+                Some(owner) if !before.contains(&owner) => "moved-slot-elsewhere",
+                Some(_) => "slot-reverted-by-failover",
             });
             let nodes = [owner, Some(moved.to)].into_iter().flatten();
             let nodes = nodes.filter_map(|name| rest.view.named(name)).collect();
@@ -456,17 +456,17 @@ impl OrderChecks {
                     self.unvoted.get(name).is_some_and(|&epoch| epoch == its.config_epoch_of(*name))
                 };
                 let way = match ordered.order {
-                    Order::TakeOver => "a takeover is undone",
+                    Order::TakeOver => "takeover-reverted",
                     _ if master.as_ref().is_some_and(has_unvoted) => {
-                        "a failover is undone by a newer epoch for which no master has voted"
+                        "failover-reverted-by-epoch-bump"
                     }
                     _ if ordered.is_lost_to_takeover
                         || master.is_some_and(|master| self.has_no_votes(master)) =>
                     {
-                        "a takeover has taken a moved slot back"
+                        "slot-reverted-by-takeover"
                     }
-                    Order::ForceFailOver => "a forced failover is undone",
-                    _ => "a failover is undone",
+                    Order::ForceFailOver => "forced-failover-reverted",
+                    _ => "failover-reverted",
                 };
                 rest.missed(report, Invariant::MovedSlotsStayMoved, way, vec![node]);
             }

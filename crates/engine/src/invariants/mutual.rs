@@ -56,7 +56,7 @@ impl InvariantCheck for Mutual {
                 }
                 report.examined(Invariant::MembershipIsMutual);
                 if !theirs.knows(name) {
-                    let way = "a node does not know one that knows it";
+                    let way = "one-sided-membership";
                     rest.missed(report, Invariant::MembershipIsMutual, way, vec![there, node]);
                 }
             }
@@ -64,7 +64,7 @@ impl InvariantCheck for Mutual {
         for cluster in &rest.clusters {
             self.who_was_forgotten_is_gone(rest, cluster, report);
             if cluster.iter().any(|&node| rest.is_astray(node)) {
-                let way = "nodes have moved at the same time, and no third node connects them";
+                let way = "addresses-changed-together";
                 report.missed(Invariant::MembershipIsMutual, way, rest.at, cluster.clone());
             }
         }
@@ -99,7 +99,7 @@ impl Mutual {
             }
             report.examined(Invariant::MembershipIsMutual);
             if let Some((node, _)) = others().find(|(_, its)| its.knows(name)) {
-                let way = "a node that all have forgotten is back";
+                let way = "forgotten-node-returned";
                 rest.missed(report, Invariant::MembershipIsMutual, way, vec![node]);
             }
         }
@@ -119,7 +119,7 @@ mod tests {
         let mut tale = Tale::new();
         tale.tell(4, Notice::Forgotten(NodeIx(1)));
         tale.disturb();
-        assert_eq!(tale.comes_out(MUTUAL), ["a node does not know one that knows it"]);
+        assert_eq!(tale.comes_out(MUTUAL), ["one-sided-membership"]);
         let mut tale = Tale::new();
         tale.order(4, Order::Forget(NodeIx(1)));
         tale.tell(4, Notice::Forgotten(NodeIx(1)));
@@ -128,7 +128,7 @@ mod tests {
 
     #[test]
     fn a_new_node_does_not_find_one_that_has_moved_since_3_8() {
-        let unknown = "a node does not know one that knows it";
+        let unknown = "one-sided-membership";
         for (moves, knows_others, expected) in
             [(true, false, &[][..]), (false, false, &[unknown]), (true, true, &[unknown])]
         {
@@ -150,7 +150,7 @@ mod tests {
     #[test]
     fn who_was_forgotten_by_all_stays_away() {
         for (told, expected) in [
-            (&[0, 1, 2, 3, 4][..], &["a node that all have forgotten is back"][..]),
+            (&[0, 1, 2, 3, 4][..], &["forgotten-node-returned"][..]),
             (&[0, 1, 2, 3], &[]),
         ] {
             let mut tale = Tale::new();

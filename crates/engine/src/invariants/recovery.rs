@@ -83,14 +83,14 @@ fn nodes_come_to_agree(rest: &CalmChecks<'_>, cluster: &[NodeNo], report: &mut R
         _ => false,
     });
     let way = match (masters_agree, lacks_owner) {
-        _ if are_disowned => "each of two masters takes slots for those of the other",
+        _ if are_disowned => "slots-disowned",
         _ if slots.all(|slot| rest.dealt.was_not_imported(slot)) => {
-            "slots were given away that no node had imported"
+            "slots-assigned-without-import"
         }
-        (true, true) => "slots have no owner for replicas alone",
-        (true, false) => "replicas alone have another owner of slots",
-        (false, true) => "slots have no owner for some nodes",
-        (false, false) => "another owner of slots",
+        (true, true) => "unassigned-on-replicas",
+        (true, false) => "owner-differs-on-replicas",
+        (false, true) => "unassigned-on-some-nodes",
+        (false, false) => "owner-differs",
     };
     rest.missed(report, Invariant::NodesComeToAgree, way, nodes);
 }
@@ -108,7 +108,7 @@ fn disagree_on_roles(rest: &CalmChecks<'_>, cluster: &[NodeNo], report: &mut Rep
                     if theirs.config_epoch_of(name) == config_epoch || !its.owns_slots(name) {
                         continue;
                     }
-                    "an old epoch of a master"
+                    "stale-config-epoch"
                 }
                 (one, other) if one == other => continue,
                 // A new node comes to know no dead one, and so not whose replica it is. It holds it for that of the master that
@@ -118,9 +118,9 @@ fn disagree_on_roles(rest: &CalmChecks<'_>, cluster: &[NodeNo], report: &mut Rep
                 {
                     continue;
                 }
-                (NodeRole::Master, _) => "a master is none for others",
-                (_, NodeRole::Master) => "a replica is a master for others",
-                _ => "a replica has another master for others",
+                (NodeRole::Master, _) => "master-not-recognised",
+                (_, NodeRole::Master) => "replica-seen-as-master",
+                _ => "replica-master-differs",
             };
             rest.missed(report, Invariant::NodesComeToAgree, way, vec![node, other]);
         }
@@ -166,9 +166,9 @@ fn clusters_come_back(rest: &CalmChecks<'_>, cluster: &[NodeNo], report: &mut Re
             continue;
         }
         let way = match () {
-            () if owners.iter().any(|name| failing(&name)) => "an owner of slots fails for it",
-            () if !covers_all(its.slots()) => "slots have no owner for it",
-            () => "it knows of no reason",
+            () if owners.iter().any(|name| failing(&name)) => "down-owner-failing",
+            () if !covers_all(its.slots()) => "down-slots-unassigned",
+            () => "down-without-reason",
         };
         rest.missed(report, Invariant::ClustersComeBack, way, vec![node]);
     }
@@ -208,7 +208,7 @@ fn epochs_come_to_differ(rest: &CalmChecks<'_>, cluster: &[NodeNo], report: &mut
         report.examined(Invariant::EpochsComeToDiffer);
         if pair[0].0 == pair[1].0 && !is_unnoticed(pair[0].1, pair[1].1) {
             let nodes = vec![pair[0].1, pair[1].1];
-            rest.missed(report, Invariant::EpochsComeToDiffer, "two masters have one", nodes);
+            rest.missed(report, Invariant::EpochsComeToDiffer, "epoch-collision", nodes);
         }
     }
 }
@@ -219,10 +219,10 @@ fn fail_is_cleared(rest: &CalmChecks<'_>, cluster: &[NodeNo], report: &mut Repor
         for (other, theirs) in rest.members(cluster).filter(|(_, theirs)| theirs.knows(name)) {
             report.examined(Invariant::FailIsCleared);
             let way = match its.role() {
-                _ if theirs.suspects(name) => "a node that answers is in PFAIL",
+                _ if theirs.suspects(name) => "live-node-in-pfail",
                 _ if !theirs.holds_failed(name) => continue,
-                NodeRole::Master => "a master that answers is in FAIL",
-                _ => "a replica that answers is in FAIL",
+                NodeRole::Master => "live-master-in-fail",
+                _ => "live-replica-in-fail",
             };
             rest.missed(report, Invariant::FailIsCleared, way, vec![node, other]);
         }
@@ -253,9 +253,9 @@ mod tests {
     #[test]
     fn all_have_the_same_owners_of_slots() {
         let lost = moved(1, None);
-        assert_eq!(after(3, lost, AGREE), ["slots have no owner for replicas alone"]);
-        assert_eq!(after(2, lost, AGREE), ["slots have no owner for some nodes"]);
-        assert_eq!(after(2, moved(1, Some(0)), AGREE), ["another owner of slots"]);
+        assert_eq!(after(3, lost, AGREE), ["unassigned-on-replicas"]);
+        assert_eq!(after(2, lost, AGREE), ["unassigned-on-some-nodes"]);
+        assert_eq!(after(2, moved(1, Some(0)), AGREE), ["owner-differs"]);
         let mut tale = Tale::new();
         tale.tell(2, lost);
         tale.disturb();
@@ -268,7 +268,7 @@ mod tests {
     fn a_slot_that_is_being_moved_may_have_two_owners() {
         let (first, last) = share(0);
         let stolen = Notice::Slots { first, last: first, from: None, to: Some(NodeIx(1)) };
-        for (slot, expected) in [(first, &[][..]), (last, &["another owner of slots"])] {
+        for (slot, expected) in [(first, &[][..]), (last, &["owner-differs"])] {
             let mut tale = Tale::new();
             tale.order(1, Order::Import(slot));
             tale.tell(1, stolen);
@@ -281,8 +281,8 @@ mod tests {
         let (first, slots) = (share(0).0, [0, 1].map(NodeIx));
         let given = |to| Notice::Slots { first, last: first, from: None, to: Some(slots[to]) };
         for (own, expected) in [
-            (0, "each of two masters takes slots for those of the other"),
-            (1, "another owner of slots"),
+            (0, "slots-disowned"),
+            (1, "owner-differs"),
         ] {
             // For master 0 the slot is that of master 1. Master 1 takes it for its own, or for that of master 0.
             let mut tale = Tale::new();
@@ -298,10 +298,10 @@ mod tests {
         let first = share(0).0;
         let stolen = Notice::Slots { first, last: first, from: None, to: Some(NodeIx(1)) };
         let gift = Order::GiveSlot(first, NodeIx(1));
-        let given = "slots were given away that no node had imported";
+        let given = "slots-assigned-without-import";
         for (orders, lost, expected) in [
             (&[(1, Order::Import(first))][..], 2, &[][..]),
-            (&[(1, Order::Import(first))], 1, &["another owner of slots"]),
+            (&[(1, Order::Import(first))], 1, &["owner-differs"]),
             (&[(0, gift)], 2, &[]),
             (&[(0, gift), (1, gift)], 2, &[given]),
         ] {
@@ -317,7 +317,7 @@ mod tests {
     fn a_node_that_was_told_that_a_dead_one_has_a_slot_need_not_serve() {
         let slot = share(0).0;
         let gift = Order::GiveSlot(slot, NodeIx(2));
-        let way = "an owner of slots fails for it";
+        let way = "down-owner-failing";
         let import = Order::Import(slot);
         for (order, expected) in [(Some(gift), &[][..]), (Some(import), &[way]), (None, &[way])] {
             let mut tale = Tale::new();
@@ -333,7 +333,7 @@ mod tests {
 
     #[test]
     fn a_replica_whose_dead_master_was_taken_out_of_the_cluster_need_not_serve_9_17() {
-        let way = "an owner of slots fails for it";
+        let way = "down-owner-failing";
         for (forgotten, expected) in [(0, &[][..]), (1, &[way])] {
             // Master 0 is dead, and node 5 has its slots. Its replica 3 has not heard of that.
             let mut tale = Tale::new();
@@ -352,10 +352,10 @@ mod tests {
         let replica = NodeRole::Replica(Some(NodeIx(1)));
         let epoch = |epoch| Notice::ConfigEpoch { of: NodeIx(0), epoch: Epoch(epoch) };
         for (notice, expected) in [
-            (role(0, replica), &["a master is none for others"][..]),
-            (role(4, NodeRole::Master), &["a replica is a master for others"]),
+            (role(0, replica), &["master-not-recognised"][..]),
+            (role(4, NodeRole::Master), &["replica-seen-as-master"]),
             (role(4, replica), &[]),
-            (epoch(7), &["an old epoch of a master"]),
+            (epoch(7), &["stale-config-epoch"]),
             (epoch(1), &[]),
         ] {
             assert_eq!(after(2, notice, AGREE), expected);
@@ -364,7 +364,7 @@ mod tests {
 
     #[test]
     fn the_epoch_of_a_master_matters_if_it_owns_slots_5_8_3() {
-        for (owns_slots, expected) in [(true, &["an old epoch of a master"][..]), (false, &[])] {
+        for (owns_slots, expected) in [(true, &["stale-config-epoch"][..]), (false, &[])] {
             let mut tale = Tale::new();
             if !owns_slots {
                 tale.deal(share(0), Some(1));
@@ -378,7 +378,7 @@ mod tests {
     #[test]
     fn only_its_owner_tells_of_a_slot_5_8() {
         // Master 0 has taken all slots of master 1 and is dead.
-        let way = "another owner of slots";
+        let way = "owner-differs";
         for (misses_epoch, was_moved, expected) in
             [(true, false, &[][..]), (false, false, &[way]), (false, true, &[])]
         {
@@ -399,7 +399,7 @@ mod tests {
 
     #[test]
     fn a_new_node_does_not_know_whose_replica_follows_a_dead_master_3_8() {
-        let way = "a replica has another master for others";
+        let way = "replica-master-differs";
         for (dies, before, expected) in [
             (true, None, &[][..]),
             (true, Some(NodeIx(1)), &[]),
@@ -420,7 +420,7 @@ mod tests {
     #[test]
     fn who_is_served_says_ok() {
         let comes_back = Invariant::ClustersComeBack;
-        assert_eq!(after(4, state(false), comes_back), ["it knows of no reason"]);
+        assert_eq!(after(4, state(false), comes_back), ["down-without-reason"]);
         let mut tale = Tale::new();
         tale.kill(1);
         tale.tell_all(state(false));
@@ -429,7 +429,7 @@ mod tests {
 
     #[test]
     fn what_a_node_without_slots_has_told_as_a_replica_hides_its_epoch_2_8_3() {
-        for (known, expected) in [(0, &["two masters have one"][..]), (2, &[])] {
+        for (known, expected) in [(0, &["epoch-collision"][..]), (2, &[])] {
             let mut tale = Tale::new();
             for node in [4, 5] {
                 let of = NodeIx(node);
@@ -444,7 +444,7 @@ mod tests {
 
     #[test]
     fn masters_come_to_have_different_epochs() {
-        for (epoch, expected) in [(1, &["two masters have one"][..]), (9, &[])] {
+        for (epoch, expected) in [(1, &["epoch-collision"][..]), (9, &[])] {
             let mut tale = Tale::new();
             tale.tell_all(Notice::ConfigEpoch { of: NodeIx(1), epoch: Epoch(epoch) });
             tale.disturb();
@@ -456,7 +456,7 @@ mod tests {
     fn nobody_who_lives_stays_in_fail() {
         let suspects = Notice::Pfail { about: NodeIx(1), why: Suspicion::Inherited };
         let cleared = Invariant::FailIsCleared;
-        assert_eq!(after(0, suspects, cleared), ["a node that answers is in PFAIL"]);
+        assert_eq!(after(0, suspects, cleared), ["live-node-in-pfail"]);
         let mut tale = Tale::new();
         tale.tell(0, suspects);
         tale.disturb();

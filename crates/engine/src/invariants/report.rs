@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use crate::invariants::{Invariant, InvariantKind};
+use crate::invariants::{Invariant, InvariantKind, violation_id, violation_message};
 use crate::network::NodeNo;
 use crate::world::observe::Record;
 use sim_store::time::{EventId, Span, Time};
@@ -18,11 +18,18 @@ pub struct Breach {
     pub at: Time,
     /// The event during which it happened; [`EventId::OUTSIDE`] if it is something that has not happened.
     pub event: EventId,
-    /// In which way, in a few words without names or numbers: two runs in which it is the same have met the
-    /// same weakness.
+    /// A message that describes the violation. The wording may change; match on [`Breach::id`].
     pub way: &'static str,
     /// The nodes that it is about.
     pub nodes: Vec<NodeNo>,
+}
+
+impl Breach {
+    /// Returns the stable ID of this kind of violation, such as `voted-twice`.
+    #[must_use]
+    pub fn id(&self) -> &'static str {
+        violation_id(self.way)
+    }
 }
 
 /// What became of the writes that clients were told are done. Redis promises little of them, so what is lost
@@ -68,29 +75,37 @@ impl Report {
     pub(crate) fn broken(
         &mut self,
         invariant: Invariant,
-        way: &'static str,
+        id: &'static str,
         record: &Record<'_>,
         nodes: Vec<NodeNo>,
     ) {
-        self.add(Breach { invariant, at: record.at, event: record.event, way, nodes });
+        self.add(invariant, id, record.at, record.event, nodes);
     }
 
     /// What had to come has not come by this time.
     pub(crate) fn missed(
         &mut self,
         invariant: Invariant,
-        way: &'static str,
+        id: &'static str,
         at: Time,
         nodes: Vec<NodeNo>,
     ) {
-        self.add(Breach { invariant, at, event: EventId::OUTSIDE, way, nodes });
+        self.add(invariant, id, at, EventId::OUTSIDE, nodes);
     }
 
-    fn add(&mut self, breach: Breach) {
-        let is_known =
-            |other: &Breach| (other.invariant, other.way) == (breach.invariant, breach.way);
+    fn add(
+        &mut self,
+        invariant: Invariant,
+        id: &'static str,
+        at: Time,
+        event: EventId,
+        nodes: Vec<NodeNo>,
+    ) {
+        debug_assert!(violation_message(id).is_some(), "violation `{id}` has no message");
+        let way = violation_message(id).unwrap_or(id);
+        let is_known = |other: &Breach| (other.invariant, other.way) == (invariant, way);
         if !self.breaches.iter().any(is_known) {
-            self.breaches.push(breach);
+            self.breaches.push(Breach { invariant, at, event, way, nodes });
         }
     }
 

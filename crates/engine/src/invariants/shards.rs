@@ -174,22 +174,22 @@ impl Shards {
         its: &NodeView,
         master: Option<NodeIx>,
     ) -> Option<&'static str> {
-        let Some(name) = master else { return Some("it does not know its master") };
+        let Some(name) = master else { return Some("master-unknown") };
         let is_bereft =
             self.bereft.get(&node) == Some(&name) && its.settings().allow_replica_migration;
         match rest.answering(name) {
-            Some(theirs) if theirs.role() != NodeRole::Master => Some("it follows a replica"),
+            Some(theirs) if theirs.role() != NodeRole::Master => Some("follows-replica"),
             Some(theirs) if is_bereft && !owns_slots(theirs, name) => {
-                Some("it follows a master that has lost its slots")
+                Some("follows-empty-master")
             }
             Some(_) => None,
             None if self.misled.get(&node) == Some(&name) => {
-                Some("it has begun to follow a node that does not exist any more")
+                Some("follows-own-old-id")
             }
             None if self.told_so.get(&node) == Some(&name) => None,
             // Where the whole shard is down there is no master to follow. A new node does not hear what a dead one owns.
             None if rest.owns_slots(node, name) => None,
-            None => Some("it follows a dead node that owns nothing"),
+            None => Some("follows-dead-node"),
         }
     }
 
@@ -206,7 +206,7 @@ impl Shards {
         };
         report.examined(Invariant::OldMastersBecomeReplicas);
         if its.role() == NodeRole::Master && !owns_slots(its, *name) {
-            let way = "it stays a master without slots";
+            let way = "stays-empty-master";
             rest.missed(report, Invariant::OldMastersBecomeReplicas, way, vec![node, heir]);
         }
     }
@@ -256,12 +256,12 @@ impl Shards {
             };
             let way = match first {
                 Some(first) if rest.answering(first).is_none() => {
-                    "it is a dead replica's turn to go"
+                    "migration-candidate-dead"
                 }
                 Some(first) if !is_told(first) => {
-                    "it is the turn of a replica that does not know that it had any"
+                    "migration-candidate-unaware"
                 }
-                _ => "no replica goes to it",
+                _ => "no-replica-migrates",
             };
             rest.missed(report, Invariant::OrphansGetReplicas, way, vec![node]);
         }
@@ -294,13 +294,13 @@ impl Shards {
             its.map_or(NodeRole::Unknown, NodeView::role)
         };
         let way = if view.node(node).name() == Some(of) && is_in_circle(of, own_role) {
-            "replicas follow each other in a circle"
+            "replication-cycle"
         } else if !is_in_circle(of, |name| view.node(node).role_of(name)) {
             return;
         } else if own_role(of) == NodeRole::Master && *self.reads_until.of(node) <= scene.record.at
         {
             self.reported.insert(node, of);
-            "a master is taken for a replica of its own replica"
+            "master-seen-in-cycle"
         } else {
             // The old master was heard first, and the news of the new one is under way.
             let due = scene.record.at + view.node(node).node_timeout().span().half() + NEWS;
@@ -340,7 +340,7 @@ impl Shards {
             {
                 return false;
             }
-            let way = "it does not learn which of two nodes is the master";
+            let way = "cycle-not-resolved";
             report.missed(Invariant::ReplicasFollowMasters, way, *due, vec![node]);
             false
         });
@@ -407,7 +407,7 @@ mod tests {
 
     #[test]
     fn a_replica_is_to_follow_whoever_has_its_slots() {
-        let way = "it follows a master that has lost its slots";
+        let way = "follows-empty-master";
         assert_eq!(bereft(0).comes_out(FOLLOW), [way]);
         assert_eq!(bereft(1).comes_out(FOLLOW), NOTHING, "its master has a slot left");
         let mut tale = bereft(0);
@@ -417,7 +417,7 @@ mod tests {
 
     #[test]
     fn a_replica_follows_no_replica() {
-        for (master, expected) in [(4, &["it follows a replica"][..]), (1, &[])] {
+        for (master, expected) in [(4, &["follows-replica"][..]), (1, &[])] {
             let mut tale = Tale::new();
             let role = NodeRole::Replica(Some(NodeIx(master)));
             tale.tell_all(Notice::Role { of: NodeIx(3), role });
@@ -428,7 +428,7 @@ mod tests {
 
     #[test]
     fn a_node_does_not_follow_its_old_self() {
-        let way = "it has begun to follow a node that does not exist any more";
+        let way = "follows-own-old-id";
         for (node, expected) in [(1, &[way][..]), (3, &[])] {
             let mut tale = Tale::new();
             let renamed = tale.rename(1);
@@ -453,7 +453,7 @@ mod tests {
         tale.pass(Span::secs(1));
         assert_eq!(tale.ways(FOLLOW), NOTHING, "the news is under way");
         tale.pass(Span::secs(1));
-        assert_eq!(tale.ways(FOLLOW), ["it does not learn which of two nodes is the master"]);
+        assert_eq!(tale.ways(FOLLOW), ["cycle-not-resolved"]);
         // Nothing gets to a node that is cut off.
         let mut cut = Tale::new();
         cut.fault(&Fault::Partition(vec![vec![NodeNo(1), NodeNo(0)]]));
@@ -466,7 +466,7 @@ mod tests {
         cut.pass(Span::secs(2));
         assert_eq!(cut.ways(FOLLOW), NOTHING, "the connection is made anew");
         cut.pass(Span::secs(2));
-        assert_eq!(cut.ways(FOLLOW), ["it does not learn which of two nodes is the master"]);
+        assert_eq!(cut.ways(FOLLOW), ["cycle-not-resolved"]);
         // The end of a cut is the first that is heard after the time is over.
         let mut healed = Tale::new();
         healed.fault(&Fault::Partition(vec![vec![NodeNo(1), NodeNo(0)]]));
@@ -488,18 +488,18 @@ mod tests {
         // Node 2 has heard of it, and an old message arrives.
         tale.handle(2, [Notice::Role { of: NodeIx(3), role: NodeRole::Master }, follows(0, 3)]);
         tale.tell(2, follows(3, 0));
-        assert_eq!(tale.ways(FOLLOW)[1..], ["a master is taken for a replica of its own replica"]);
+        assert_eq!(tale.ways(FOLLOW)[1..], ["master-seen-in-cycle"]);
         tale.tell(2, follows(0, 3));
         tale.pass(Span::secs(10));
         assert_eq!(tale.ways(FOLLOW).len(), 2, "one circle is reported once");
         tale.tell(3, follows(3, 0));
-        assert_eq!(tale.ways(FOLLOW)[2..], ["replicas follow each other in a circle"]);
+        assert_eq!(tale.ways(FOLLOW)[2..], ["replication-cycle"]);
     }
 
     #[test]
     fn a_master_that_was_replaced_comes_back_as_a_replica() {
         for (role, expected) in [
-            (NodeRole::Master, &["it stays a master without slots"][..]),
+            (NodeRole::Master, &["stays-empty-master"][..]),
             (NodeRole::Replica(Some(NodeIx(3))), &[]),
         ] {
             let mut tale = Tale::new();
@@ -525,13 +525,13 @@ mod tests {
     #[test]
     fn a_master_without_replicas_gets_a_spare_one() {
         let orphans = Invariant::OrphansGetReplicas;
-        assert_eq!(uneven(0).comes_out(orphans), ["no replica goes to it"]);
+        assert_eq!(uneven(0).comes_out(orphans), ["no-replica-migrates"]);
         assert_eq!(uneven(1).comes_out(orphans), NOTHING, "nobody has lost its last one");
         let mut tale = uneven(1);
         let role = NodeRole::Replica(Some(NodeIx(2)));
         tale.tell_all(Notice::Role { of: NodeIx(0), role });
         tale.promote(0, 2, Mandate::Nobody);
-        assert_eq!(tale.comes_out(orphans), ["it is a dead replica's turn to go"]);
+        assert_eq!(tale.comes_out(orphans), ["migration-candidate-dead"]);
         let mut tale = Tale::new();
         tale.kill(3);
         assert_eq!(tale.comes_out(orphans), NOTHING, "nobody has one to spare");
@@ -539,7 +539,7 @@ mod tests {
 
     #[test]
     fn a_master_whose_last_replica_has_left_it_invites_none_2_3() {
-        for (leaves, expected) in [(true, &[][..]), (false, &["no replica goes to it"])] {
+        for (leaves, expected) in [(true, &[][..]), (false, &["no-replica-migrates"])] {
             // Replica 3 takes over from master 0, and master 1 has replicas 4 and 5.
             let mut tale = Tale::new();
             let role = NodeRole::Replica(Some(NodeIx(1)));
@@ -566,7 +566,7 @@ mod tests {
         let role = NodeRole::Replica(Some(NodeIx(1)));
         tale.tell_all(Notice::Role { of: renamed, role });
         tale.tell(5, Notice::Forgotten(NodeIx(3)));
-        let way = "it is the turn of a replica that does not know that it had any";
+        let way = "migration-candidate-unaware";
         assert_eq!(tale.comes_out(Invariant::OrphansGetReplicas), [way]);
     }
 }

@@ -85,7 +85,7 @@ fn newer_claims_win(
     }
     report.examined(Invariant::NewerClaimsWin);
     if its.config_epoch_of(to) <= its.config_epoch_of(from) {
-        let way = "the epoch of the new owner is not greater";
+        let way = "claim-without-higher-epoch";
         report.broken(Invariant::NewerClaimsWin, way, scene.record, vec![node]);
     }
 }
@@ -103,10 +103,10 @@ fn stays_assigned(
     let way = match scene.view.node(node).role_of(from) {
         // It was a replica once, and a message from that time has come late (§3.9.2).
         NodeRole::Replica(_) if scene.view.node(owner).name() == Some(from) => {
-            "their owner was taken for the replica that it had been"
+            "unassigned-by-stale-message"
         }
-        NodeRole::Replica(_) => "their owner gave them up before its successor was heard",
-        _ => "their owner has not given them up",
+        NodeRole::Replica(_) => "unassigned-before-new-claim",
+        _ => "unassigned-while-owned",
     };
     report.broken(Invariant::OwnedSlotsStayAssigned, way, scene.record, vec![node, owner]);
 }
@@ -149,12 +149,12 @@ fn only_masters_own_slots(
     if let Some(&(name, change)) = changed.iter().rfind(is_wrong) {
         let own = scene.view.named(name).map(|node| scene.view.node(node).role());
         let way = match change {
-            SlotChange::GetsSlots => "a replica got slots",
+            SlotChange::GetsSlots => "replica-given-slots",
             // It was a replica once, and a message from that time has come late (§3.9.2).
             SlotChange::BecomesReplica if own == Some(NodeRole::Master) => {
-                "an owner was taken for the replica that it had been"
+                "owner-seen-as-replica"
             }
-            SlotChange::BecomesReplica => "an owner became a replica and kept its slots",
+            SlotChange::BecomesReplica => "demoted-owner-kept-slots",
         };
         report.broken(Invariant::OnlyMastersOwnSlots, way, scene.record, vec![node]);
     }
@@ -171,7 +171,7 @@ mod tests {
     fn slots_go_to_whoever_has_a_greater_epoch() {
         let of = NodeIx(0);
         let learn = |epoch| Notice::ConfigEpoch { of, epoch: Epoch(epoch) };
-        let way = "the epoch of the new owner is not greater";
+        let way = "claim-without-higher-epoch";
         // Their owner has epoch 2.
         for (before, expected) in
             [(learn(3), None), (learn(2), Some(way)), (Notice::Ordered(Order::ChangeSlots), None)]
@@ -186,8 +186,8 @@ mod tests {
     fn slots_are_not_lost_while_somebody_owns_them() {
         let demoted = Notice::Role { of: NodeIx(1), role: NodeRole::Replica(None) };
         let promoted = Notice::Role { of: NodeIx(4), role: NodeRole::Master };
-        let early = "their owner gave them up before its successor was heard";
-        let never = "their owner has not given them up";
+        let early = "unassigned-before-new-claim";
+        let never = "unassigned-while-owned";
         for (successor, notices, expected) in [
             (true, vec![demoted, moved(1, None)], Some(early)),
             (true, vec![demoted, moved(1, Some(4))], None),
@@ -207,13 +207,13 @@ mod tests {
     #[test]
     fn a_replica_has_no_slots() {
         let demoted = Notice::Role { of: NodeIx(1), role: NodeRole::Replica(None) };
-        let kept = "an owner became a replica and kept its slots";
-        let old = "an owner was taken for the replica that it had been";
+        let kept = "demoted-owner-kept-slots";
+        let old = "owner-seen-as-replica";
         for (is_replica, notices, expected) in [
             (true, vec![demoted, moved(1, Some(2))], None),
             (true, vec![demoted], Some(kept)),
             (false, vec![demoted], Some(old)),
-            (false, vec![moved(1, Some(5))], Some("a replica got slots")),
+            (false, vec![moved(1, Some(5))], Some("replica-given-slots")),
         ] {
             let mut tale = Tale::new();
             if is_replica {

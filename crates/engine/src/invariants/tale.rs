@@ -283,7 +283,7 @@ impl Tale {
 
     /// What was found.
     pub(super) fn broken(&self) -> Vec<(Invariant, &'static str)> {
-        self.judge.report.breaches().map(|breach| (breach.invariant, breach.way)).collect()
+        self.judge.report.breaches().map(|breach| (breach.invariant, breach.id())).collect()
     }
 
     /// In which ways an invariant was broken.

@@ -93,8 +93,8 @@ impl Votes {
         let voter = scene.view.named(vote.0);
         let has_forgotten = voter.is_some_and(|voter| *self.started.of(voter) > first);
         let way = match has_forgotten {
-            true => "it had forgotten its vote when it was started again",
-            false => "it has voted twice",
+            true => "vote-lost-in-restart",
+            false => "voted-twice",
         };
         report.broken(Invariant::OneVotePerEpoch, way, scene.record, Vec::from_iter(voter));
     }
@@ -117,8 +117,8 @@ impl Votes {
         let first = self.winners.insert(epoch, (winner, minority.is_none()));
         let again = first.filter(|&(first, _)| first == winner).map(|_| match asked.has_won {
             // The record of an election that is won is never cleared (15.11).
-            true => "it has won again without asking again",
-            false => "it has won again in the same epoch",
+            true => "won-again-without-request",
+            false => "won-twice-in-epoch",
         });
         if let Some(way) = again.or(minority) {
             report.broken(Invariant::ElectedByMajority, way, scene.record, vec![winner]);
@@ -128,9 +128,9 @@ impl Votes {
             let name = scene.view.node(rival).name();
             let has_voted = name.is_some_and(|name| scene.ids.group(from).contains(&name));
             let way = match had_majority && minority.is_none() {
-                true if has_voted => "two winners, and the first one has voted for the second",
-                true => "two winners",
-                false => "two winners, and one without a majority",
+                true if has_voted => "winner-voted-for-rival",
+                true => "two-winners",
+                false => "two-winners-one-by-minority",
             };
             report.broken(Invariant::OneWinnerPerEpoch, way, scene.record, vec![rival, winner]);
         }
@@ -162,11 +162,11 @@ impl Votes {
             return None;
         }
         Some(if are_most(&counted) {
-            "votes of an earlier election were counted"
+            "stale-votes-counted"
         } else if is_own_majority {
-            "it counts other masters than there are, and a minority has voted"
+            "elected-with-stale-master-set"
         } else {
-            "fewer than a majority have voted"
+            "elected-by-minority"
         })
     }
 
@@ -208,16 +208,16 @@ impl Votes {
         let is_same = owner == over && !has_missed;
         let way = match (by, is_same) {
             (Mandate::Nobody, true) => {
-                "it was told to take over, and its master had an epoch as great"
+                "takeover-not-above-master"
             }
             (Mandate::Nobody, false) => {
-                "it was told to take over, and a newer owner had an epoch as great"
+                "takeover-not-above-owner"
             }
-            (Mandate::Votes { .. }, true) => "its master had an epoch that is as great",
+            (Mandate::Votes { .. }, true) => "winner-not-above-master",
             (Mandate::Votes { .. }, false) if self.unelected.contains(&owner) => {
-                "an owner that was told to take over had an epoch as great"
+                "winner-not-above-takeover"
             }
-            (Mandate::Votes { .. }, false) => "a newer owner had an epoch that is as great",
+            (Mandate::Votes { .. }, false) => "winner-not-above-owner",
         };
         report.broken(Invariant::WinnerIsNewest, way, scene.record, vec![winner]);
     }
@@ -257,8 +257,8 @@ mod tests {
         for (epoch, restarts, expected) in [
             (8, false, None),
             (8, true, None),
-            (7, false, Some("it has voted twice")),
-            (7, true, Some("it had forgotten its vote when it was started again")),
+            (7, false, Some("voted-twice")),
+            (7, true, Some("vote-lost-in-restart")),
         ] {
             let mut tale = Tale::new();
             vote(&mut tale, 1, 3, 7);
@@ -275,8 +275,8 @@ mod tests {
 
     #[test]
     fn who_wins_has_the_votes_of_most_masters_and_all_are_new() {
-        let few = "fewer than a majority have voted";
-        let old = "votes of an earlier election were counted";
+        let few = "elected-by-minority";
+        let old = "stale-votes-counted";
         // The epochs in which the other two masters have voted, and whose votes were counted.
         for (epochs, counted, expected) in [
             ([8, 8], &[1, 2][..], None),
@@ -297,7 +297,7 @@ mod tests {
 
     #[test]
     fn a_master_has_its_vote_until_all_can_know_who_was_told_to_take_over() {
-        let few = "it counts other masters than there are, and a minority has voted";
+        let few = "elected-with-stale-master-set";
         for (is_cut, expected) in [(true, None), (false, Some(few))] {
             let mut tale = Tale::new();
             if is_cut {
@@ -331,17 +331,17 @@ mod tests {
         assert_eq!(tale.count(Invariant::OneWinnerPerEpoch), 2);
 
         win(&mut tale, 4, 9, &[1, 2]);
-        let again = (Invariant::ElectedByMajority, "it has won again without asking again");
+        let again = (Invariant::ElectedByMajority, "won-again-without-request");
         assert_eq!(tale.broken(), [again]);
     }
 
     #[test]
     fn two_replicas_win_in_one_epoch_if_a_winner_votes_or_a_minority_is_enough() {
-        let few = (Invariant::ElectedByMajority, "fewer than a majority have voted");
+        let few = (Invariant::ElectedByMajority, "elected-by-minority");
         let one_way = |way| (Invariant::OneWinnerPerEpoch, way);
         for (voters, expected) in [
-            (&[3, 2][..], vec![one_way("two winners, and the first one has voted for the second")]),
-            (&[2], vec![few, one_way("two winners, and one without a majority")]),
+            (&[3, 2][..], vec![one_way("winner-voted-for-rival")]),
+            (&[2], vec![few, one_way("two-winners-one-by-minority")]),
         ] {
             let mut tale = Tale::new();
             for (replica, voters) in [(3, &[0, 1][..]), (4, voters)] {
@@ -367,15 +367,15 @@ mod tests {
             win(&mut tale, 3, 9, &[1, 2]);
         }
         let ways = tale.ways(Invariant::ElectedByMajority);
-        assert_eq!(ways.last(), Some(&"it has won again in the same epoch"));
+        assert_eq!(ways.last(), Some(&"won-twice-in-epoch"));
     }
 
     #[test]
     fn a_new_master_has_a_greater_epoch_than_any_owner_of_its_slots() {
-        let master = "its master had an epoch that is as great";
-        let other = "a newer owner had an epoch that is as great";
-        let missed = "it was told to take over, and a newer owner had an epoch as great";
-        let by_order = "it was told to take over, and its master had an epoch as great";
+        let master = "winner-not-above-master";
+        let other = "winner-not-above-owner";
+        let missed = "takeover-not-above-owner";
+        let by_order = "takeover-not-above-master";
         // Node 2 knows an epoch of the owner. The replica has heard of it only in the last case.
         for (owner, known, has_order, has_heard, expected) in [
             (0, 7, false, false, None),
@@ -408,7 +408,7 @@ mod tests {
 
     #[test]
     fn a_slot_may_get_a_newer_owner_while_the_masters_vote() {
-        let other = "a newer owner had an epoch that is as great";
+        let other = "winner-not-above-owner";
         // The epoch that master 1 takes with the slot, and whether the replica has asked by then.
         for (epoch, has_asked, expected) in
             [(9, true, None), (8, true, Some(other)), (9, false, Some(other))]

@@ -349,7 +349,7 @@ impl Writes {
                     && !self.was_cut_off(loss, event.at)
             };
             if losses.iter().any(|loss| is_its(&loss)) {
-                let way = "the new master lacks acknowledged writes";
+                let way = "new-master-lacks-writes";
                 let nodes = vec![heir];
                 report.missed(Invariant::ManualFailoversLoseNothing, way, event.at, nodes);
             }
@@ -385,40 +385,40 @@ impl Writes {
             self.was_replicated((by, name), at, event.at).then_some((by, name, at))
         };
         match event.cause {
-            Cause::Unseen(node) => Some(("nothing is known that took it", vec![node])),
+            Cause::Unseen(node) => Some(("unexplained-loss", vec![node])),
             Cause::Failover { heir, master, .. } => {
                 was_replicated()?;
                 let way = match self.outlived(loss, event.at) {
                     true if !self.can_have_got(heir, master, loss, event.at) => return None,
                     true if self.has_taken_back(heir, master, event.at) => {
-                        "a takeover has taken its slot back"
+                        "lost-to-takeover"
                     }
-                    true => "the replica that was elected had got it, and has it no more",
-                    false => "a master came back without it before a replica took over",
+                    true => "dropped-by-winner",
+                    false => "master-restarted-without-write",
                 };
                 Some((way, vec![heir]))
             }
             Cause::Restart(node) => {
                 let (_, name, at) = was_replicated()?;
-                let way = "a master came back without it before a replica took over";
+                let way = "master-restarted-without-write";
                 (!self.is_given_up(name, at, event.at)).then_some((way, vec![node]))
             }
             Cause::Merge { master, heir, .. } => {
                 let (at, by) = loss.acknowledged?;
                 if by != master {
                     was_replicated()?;
-                    let way = "its key was moved to a master that was being replaced";
+                    let way = "migrated-to-replaced-master";
                     return Some((way, vec![master, heir]));
                 }
                 if self.was_left_behind((by, at), heir, event.at) {
-                    return Some(("its slot was moved without it", vec![master, heir]));
+                    return Some(("slot-migrated-without-write", vec![master, heir]));
                 }
                 let way = if self.has_ended(heir, at) {
-                    "a master goes on because its successor has died before it was heard"
+                    "successor-died-unannounced"
                 } else if self.has_stood_still(by, at, node_timeout) {
-                    "a master goes on that has stood still while it was replaced"
+                    "paused-master-kept-writing"
                 } else {
-                    "a master goes on long after it was replaced"
+                    "replaced-master-kept-writing"
                 };
                 self.goes_on_too_long(heir, (by, at), event.at, node_timeout)
                     .then_some((way, vec![master, heir]))
@@ -522,7 +522,7 @@ fn one_copy_of_each_key(world: &World, report: &mut Report) {
             for key in its.keys.keys_in_slot(slot) {
                 report.examined(Invariant::OneCopyOfEachKey);
                 if theirs.keys.get(key).is_some() {
-                    let (way, nodes) = ("both masters have a key", vec![source, target]);
+                    let (way, nodes) = ("key-on-both-masters", vec![source, target]);
                     report.missed(Invariant::OneCopyOfEachKey, way, world.now(), nodes);
                 }
             }

@@ -1,4 +1,7 @@
-//! Many plans, and what was found in them.
+//! Runs a fuzzing campaign and turns its violations into deduplicated findings.
+//!
+//! Shrinking is expensive and most violations share a few causes, so a failing test case is first
+//! triaged with a few reruns. It is shrunk only if no earlier finding explains it.
 
 use std::collections::BTreeMap;
 
@@ -19,59 +22,54 @@ use sim_scenario::diagnostic::Rejected;
 use sim_scenario::file::ScenarioFile;
 use sim_store::rng::Seed;
 
-/// Draws plans, runs them, and cuts down what breaks.
+/// Generates and runs test cases, and shrinks the ones that fail.
 #[derive(Debug, Clone)]
 pub struct Campaign {
-    /// What plans are drawn from.
     pub profile: Profile,
-    /// The cluster that they are about, if that is not drawn, too.
+    /// The cluster to test, or `None` to generate a cluster for each seed.
     pub ground: Option<Ground>,
 }
 
-/// A plan, by its seed, and what it breaks.
+/// A violation and the seed of a test case that triggers it.
 pub type Hit = (Signature, u64);
 
-/// What was done before with plans that broke something.
+/// Cached triage and shrinking results, which let a campaign resume without repeating work.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Cut {
-    /// Plans that were cut down. Nothing is left of one that does not break it again.
+    /// The shrunk test cases. `None` means that the violation could not be reproduced.
     pub shrunk: BTreeMap<Hit, Option<Shrunk>>,
-    /// What seems to end it, for each plan that was looked at.
+    /// The rule change that appears to fix each triaged violation, if there is one.
     pub likely: BTreeMap<Hit, Option<RuleChange>>,
-    /// Whether what a plan breaks ends with the remedies of what was found before, for each that was looked at.
+    /// Whether each triaged violation disappears with the fixes for earlier findings.
     pub explained: BTreeMap<Hit, bool>,
-    /// What was found: the plan that was cut down, and what it breaks besides.
+    /// The findings so far, each with the other violations that share its cause.
     pub found: Vec<(Hit, Vec<Signature>)>,
 }
 
 impl Cut {
-    /// Nothing.
     #[must_use]
     pub fn new() -> Cut {
         Cut::default()
     }
 
-    /// Leaves what is so for a plan whatever else was found. So the same plans come to the same, however they were divided.
+    /// Discards the results that depend on earlier findings, so that the outcome is the same
+    /// however the seeds were split across runs.
     pub fn begin_anew(&mut self) {
         self.explained.clear();
         self.found.clear();
     }
 }
 
-/// A weakness that was found.
+/// A shrunk test case that demonstrates one weakness.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Finding {
-    /// Which invariant is broken, and how.
     pub signature: Signature,
-    /// What else it breaks, or in which other ways.
+    /// Other violations with the same cause.
     pub also: Vec<Signature>,
-    /// What has to be done for it.
     pub kinds: Kinds,
-    /// The first plan that was cut down to it.
+    /// The seed of the test case that was shrunk.
     pub seed: Seed,
-    /// What it was cut down to.
     pub shrunk: Shrunk,
-    /// Why it breaks that.
     pub cause: BreachCause,
 }
 
@@ -91,13 +89,14 @@ impl Finding {
         (self.signature.clone(), self.seed.0)
     }
 
-    /// Whether it breaks an invariant in this way, too.
+    /// Returns true if the finding covers this signature.
     #[must_use]
     pub fn breaks(&self, signature: &Signature) -> bool {
         self.signature == *signature || self.also.contains(signature)
     }
 
-    /// Whether it happens too rarely to tell its cause. Another plan may show the same more often.
+    /// Returns true if the violation reproduces too rarely to determine its cause. Another test
+    /// case may reproduce it more reliably.
     fn is_too_rare(&self) -> bool {
         self.cause == BreachCause::Unknown && self.shrunk.versions.is_empty()
     }
@@ -109,17 +108,16 @@ impl Finding {
     }
 }
 
-/// How far the plans that broke something are cut down.
+/// Progress through the queue of failing test cases.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Cutting {
-    /// The plan that is next, counted from 1.
+    /// The 1-based position of the next test case.
     pub number: usize,
-    /// How many there are. Those that resemble a finding are left out.
+    /// The length of the queue, including entries that will be skipped as duplicates.
     pub of: usize,
 }
 
 impl Campaign {
-    /// The plan of a seed.
     #[must_use]
     pub fn plan(&self, seed: Seed) -> ScenarioFile {
         self.case(seed).into_file()
@@ -129,10 +127,10 @@ impl Campaign {
         draw::case(seed, &self.profile, self.ground.as_ref())
     }
 
-    /// Runs the plans of these seeds, on all threads of the pool that this is called in.
+    /// Runs the test cases for `seeds` in parallel on the current rayon pool.
     ///
     /// # Errors
-    /// If a plan cannot be run, which is a mistake in drawing it.
+    /// Fails if a generated test case is invalid, which indicates a bug in the generator.
     pub fn run(
         &self,
         seeds: impl IntoParallelIterator<Item = Seed>,
@@ -144,20 +142,20 @@ impl Campaign {
         seeds.into_par_iter().map(|seed| self.run_one(seed)).try_reduce(Tally::default, both)
     }
 
-    /// Runs the plan of one seed, on this thread.
+    /// Runs the test case for one seed on the current thread.
     ///
     /// # Errors
-    /// If it cannot be run, which is a mistake in drawing it.
+    /// Fails if the generated test case is invalid, which indicates a bug in the generator.
     pub fn run_one(&self, seed: Seed) -> Result<Tally, Box<Rejected>> {
         let case = self.case(seed);
-        // Errors in the file have locations.
+        // On failure, reload the test case from its text to get errors with source locations.
         let plan =
             case.plan().map_err(|error| trial::load(&self.plan(seed)).err().unwrap_or(error))?;
         let mut verdict = trial::judge(&plan);
         if !verdict.broken.is_empty()
             && let Some(settings) = trial::without_defects(&case.settings)
         {
-            // What is broken without the defects, too, is not due to them.
+            // Ignore violations that also occur without the injected defects.
             let sound = trial::judge(&TestCase { settings, ..case }.plan()?);
             verdict.broken.retain(|signature| !sound.broken.contains(signature));
         }
@@ -170,14 +168,15 @@ impl Campaign {
         Ok(tally)
     }
 
-    /// The weaknesses behind what was broken. Plans that have been cut down before are not again.
+    /// Triages and shrinks the failing test cases in `tally`, reusing the results cached in `cut`.
     ///
-    /// `go_on` is asked before each of them; without it the rest is left for another time.
+    /// `go_on` is called before each expensive step. If it returns false, the findings so far are
+    /// returned and a later call can resume.
     pub fn findings(&self, tally: &Tally, cut: &mut Cut, go_on: impl Fn() -> bool) -> Vec<Finding> {
         self.cut_down(tally, cut, |_| go_on())
     }
 
-    /// The same. `go_on` hears how far it has got, too.
+    /// Like [`Campaign::findings`], but also passes the current progress to the callback.
     pub fn cut_down(
         &self,
         tally: &Tally,
@@ -223,8 +222,8 @@ impl Campaign {
         found.findings.iter().filter(|it| !found.explains(it)).cloned().collect()
     }
 
-    /// Looks for what comes of rules that nodes were told to change. That may be rare, and would hide behind known weaknesses
-    /// that break the same.
+    /// Shrinks the violations caused by rule overrides in the profile. These go first because they
+    /// can be rare, and known weaknesses with the same signature would otherwise mask them.
     fn cut_down_altered(
         &self,
         tally: &Tally,
@@ -232,12 +231,12 @@ impl Campaign {
         cut: &mut Cut,
         goes_on: impl Fn() -> bool,
     ) {
-        /// So many plans are cut down at most for each way to break an invariant.
+        /// The maximum number of test cases to shrink per signature.
         const TRIES: usize = 3;
         let mut breaches = PlanBreach::all(&tally.altered, TRIES);
         let plan = breaches.first().and_then(|first| self.case(first.seed).plan().ok());
         let changes = plan.as_ref().map(alterations).unwrap_or_default();
-        // A rule that is missing shows best by the weakness that it was made for.
+        // Start with the violations that the overridden rules were designed to prevent.
         breaches.sort_by_key(|it| {
             !Weakness::remedies_for(it.signature).any(|it| changes.contains(&it))
         });
@@ -261,9 +260,9 @@ impl Campaign {
         }
     }
 
-    /// Finds out what seems to end the first of these breaches, and some others at the same time.
+    /// Triages the first of `breaches`, along with a batch of later ones in parallel.
     fn look_at_some(&self, breaches: &[PlanBreach<'_>], found: &FoundSoFar<'_>, cut: &mut Cut) {
-        /// How many plans that is. It must not depend on the machine: what is known is written.
+        /// The batch size. It must not depend on the thread count, because the results are stored.
         const AT_ONCE: usize = 16;
         let mut plans: BTreeMap<u64, Vec<&Signature>> = BTreeMap::new();
         for breach in breaches {
@@ -299,7 +298,7 @@ impl Campaign {
     }
 }
 
-/// A way in which a plan breaks an invariant.
+/// A violation in one test case.
 #[derive(Clone, Copy)]
 struct PlanBreach<'a> {
     signature: &'a Signature,
@@ -308,8 +307,8 @@ struct PlanBreach<'a> {
 }
 
 impl<'a> PlanBreach<'a> {
-    /// The simplest plans for each way of breaking an invariant: first one for each way, then a second one, and so on. So
-    /// different findings come soon. Each way has `most` of them at most.
+    /// Returns up to `most` of the simplest test cases for each signature, interleaved so that
+    /// distinct findings appear early.
     fn all(broken: &'a BTreeMap<Signature, Hits>, most: usize) -> Vec<PlanBreach<'a>> {
         let ranked = broken.iter().flat_map(|(signature, hits)| {
             let hits = hits.in_order().into_iter().take(most).enumerate();
@@ -325,19 +324,20 @@ impl<'a> PlanBreach<'a> {
     }
 }
 
-/// The findings of a campaign while its plans are looked at.
+/// The deduplication state for one pass over the failing test cases.
 #[derive(Default)]
 struct FoundSoFar<'a> {
     findings: Vec<Finding>,
-    /// What seems to end a breach, for each plan that was cut down. One plan for each cause is enough, even if what was left
-    /// of it turned out to show another one.
+    /// The pairs of signature and likely fix that were already shrunk. One attempt per pair is
+    /// enough, even if the shrunk test case turned out to have a different cause.
     looked_at: Vec<(&'a Signature, RuleChange)>,
-    /// How many plans break something for several reasons, and were cut down to one that was found before.
+    /// For each signature, the number of test cases without a single fix that shrank to an existing
+    /// finding.
     fruitless: BTreeMap<&'a Signature, u32>,
 }
 
 impl<'a> FoundSoFar<'a> {
-    /// What was found before.
+    /// Restores the findings of an earlier pass.
     fn of(cut: &Cut) -> FoundSoFar<'a> {
         let finding = |(hit, also): &(Hit, Vec<Signature>)| {
             let shrunk = cut.shrunk.get(hit)?.as_ref()?;
@@ -347,7 +347,7 @@ impl<'a> FoundSoFar<'a> {
         FoundSoFar { findings, ..FoundSoFar::default() }
     }
 
-    /// Whether the same was found for a reason that no rule ends, when the same things were done.
+    /// Returns true if a finding without a single fix has this signature and similar fault kinds.
     fn has_one_like(&self, signature: &Signature, kinds: Kinds) -> bool {
         let is_like = |finding: &Finding| {
             finding.signature == *signature
@@ -358,13 +358,13 @@ impl<'a> FoundSoFar<'a> {
         self.findings.iter().any(is_like)
     }
 
-    /// What ends that which was found.
     fn remedies(&self) -> Vec<RuleChange> {
         self.findings.iter().filter_map(|finding| finding.cause.ends()).collect()
     }
 
-    /// Whether a finding that is too rare to tell its cause ends with the remedies of the others, one of which breaks the same.
-    /// It may have been found before them.
+    /// Returns true if `rare` has no known cause, shares its signature with another finding, and
+    /// disappears with the fixes for the other findings. Triage misses this case if `rare` was
+    /// found first.
     fn explains(&self, rare: &Finding) -> bool {
         if !rare.is_too_rare() {
             return false;
@@ -381,13 +381,15 @@ impl<'a> FoundSoFar<'a> {
         self.findings.iter().any(|finding| finding.cause == *cause)
     }
 
-    /// Whether something was found that breaks the same.
+    /// Returns true if any finding covers this signature.
     fn has(&self, signature: &Signature) -> bool {
         self.findings.iter().any(|finding| finding.breaks(signature))
     }
 
-    /// Whether no more plans need to be cut down that break this and end with this change. Without a change there are several
-    /// reasons: what would be left is mostly the most frequent one.
+    /// Returns true if a test case with this signature and likely fix does not need to be shrunk.
+    ///
+    /// A violation without a single fix has several causes and usually shrinks to the most common
+    /// one, so such test cases are skipped after a few duplicates.
     fn is_enough_for(&mut self, signature: &'a Signature, ends: Option<RuleChange>) -> bool {
         const FRUITLESS: u32 = 3;
         let Some(change) = ends else {
@@ -406,16 +408,17 @@ impl<'a> FoundSoFar<'a> {
         is_looked_at
     }
 
-    /// Adds a finding, or what it breaks to the one that it is another case of. Says whether it is new.
+    /// Adds a finding, or merges it into an existing one with the same cause. Returns true if the
+    /// finding is new.
     fn add(&mut self, new: Finding) -> bool {
         let is_same = |old: &&mut Finding| match (&new.cause, &old.cause) {
-            (BreachCause::Known(one), BreachCause::Known(other)) => one.name == other.name,
+            (BreachCause::Known(one), BreachCause::Known(other)) => one.id == other.id,
             _ if new.cause.ends().is_some() => new.cause == old.cause,
             _ => old.signature == new.signature && new.kinds.resemble(old.kinds),
         };
         if let Some(old) = self.findings.iter_mut().find(is_same) {
             old.add(&new.signature);
-            // A search that goes on comes by its own findings again.
+            // A resumed campaign rediscovers its own findings, which are not duplicates.
             return old.hit() == new.hit();
         }
         self.findings.push(new);

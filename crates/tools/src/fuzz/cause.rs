@@ -1,8 +1,8 @@
-//! Why a plan breaks an invariant: which single rule of its nodes would have prevented it.
+//! Root cause analysis: finds the version rule that would have prevented a violation.
 //!
-//! A breach is run again with one rule changed, everything else being the same. If it is gone with all seeds with which it
-//! was there, the rule is its cause. A change of a rule changes the course of a run in other ways, too, and a race that
-//! is lost once in ten runs would be gone by chance. So there have to be enough breaches without the change.
+//! The test case is rerun with one rule changed. If the violation disappears for every seed that
+//! triggered it, that rule is the cause. Any rule change also perturbs the timing of a run and can
+//! hide a rare race by chance, so a verdict requires several failing seeds.
 
 use std::fmt;
 
@@ -22,48 +22,47 @@ use sim_scenario::file::ScenarioFile;
 use sim_scenario::plan::Plan;
 use sim_store::rules::{Defect, Defects, Rule, Version};
 
-/// How many seeds are tried for enough breaches.
+/// The maximum number of seeds to try when collecting failing runs.
 const SEEDS: u64 = 256;
-/// How many are tried for a breach that is rarer, if nothing else tells its cause, and how many events they may have together:
-/// that takes some seconds.
+/// The seed and event budgets for a rare violation that no cheaper method explains. The event
+/// budget takes a few seconds to use up.
 const SEEDS_FOR_RARE: u64 = 4_096;
 const EVENTS_FOR_RARE: u64 = 10_000_000;
-/// Of so many breaches the greater part has one cause, if a change leaves no more than an eighth of them.
+/// The sample size for a statistical verdict. A rule change counts as the main cause if it removes
+/// at least seven eighths of these violations.
 const MANY_BREACHES: usize = 16;
-/// How many seeds are tried for these.
+/// The maximum number of seeds to try when collecting `MANY_BREACHES` failing runs.
 const MANY_SEEDS: u64 = 1_024;
 
-/// Why a plan breaks an invariant.
+/// The root cause of a violation.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum BreachCause {
-    /// Nodes were told to follow this wrong rule.
+    /// An injected defect.
     Defect(Defect),
-    /// Nodes were told to change this rule of their version, and it ends when that is taken back.
+    /// A rule override in the scenario. Holds the change that reverts the override.
     Altered(RuleChange),
-    /// Nodes were told to follow the remedies of all known weaknesses, and it ends when this one is taken back, or only when
-    /// several are.
+    /// A side effect of enabling the fixes for all known weaknesses. Holds the change that reverts
+    /// the responsible fix, or `None` if several fixes must be reverted.
     SideEffect(Option<RuleChange>),
-    /// A known weakness.
     Known(&'static Weakness),
-    /// Any of several known weaknesses: it ends only if the nodes follow the remedies of all of them.
+    /// Several known weaknesses, each of which is enough to cause the violation.
     Several(Vec<&'static Weakness>),
-    /// It ends with this change, and no weakness is known that does and can break this invariant.
+    /// A new weakness: this rule change removes the violation, but no known weakness matches.
     Rule(RuleChange),
-    /// No single rule ends it, or it happens too rarely to say.
+    /// No single rule change removes the violation, or it is too rare to analyse.
     Unknown,
 }
 
-/// Where a breach comes from.
+/// The cause of a violation and the versions that it affects.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct BreachOrigin {
-    /// Why there is one.
     pub cause: BreachCause,
-    /// The versions that have it.
+    /// The affected versions. Empty if the violation is too rare to reproduce with other seeds.
     pub versions: Vec<&'static str>,
 }
 
 impl BreachOrigin {
-    /// Why a plan breaks an invariant in this way, and which versions do, too.
+    /// Determines why `file` triggers `target`, and which versions are affected.
     #[must_use]
     pub fn of(file: &ScenarioFile, target: &Signature) -> BreachOrigin {
         let unknown = |cause| BreachOrigin { cause, versions: Vec::new() };
@@ -90,8 +89,8 @@ impl BreachOrigin {
 }
 
 impl BreachCause {
-    /// The limit of the protocol that `find` knows for this. What comes of wrong rules, or of rules that were taken out of a
-    /// version, is none.
+    /// Looks up the protocol limitation for `target` with `find`. Violations that depend on
+    /// injected defects or disabled rules do not count as limitations.
     fn limit(
         plan: &Plan,
         target: &Signature,
@@ -100,7 +99,8 @@ impl BreachCause {
         find(target).filter(|_| is_broken_with_all_rules(plan, target)).map(BreachCause::Known)
     }
 
-    /// The cause of a rare breach: a rule that was taken out of a version, or the remedy of a known weakness.
+    /// Attributes a rare violation to a rule override or a known weakness by reseeding the run at
+    /// the point where a rule first takes effect.
     fn that_acts_there(plan: &Plan, target: &Signature) -> Option<BreachCause> {
         if let Some(back) = without_remedies(plan) {
             return last_that_prevents(plan, target, &back)
@@ -116,7 +116,7 @@ impl BreachCause {
         Weakness::that_ends(change).map(BreachCause::Known)
     }
 
-    /// What [`fmt::Display`] says.
+    /// Parses the output of [`fmt::Display`].
     #[must_use]
     pub fn named(text: &str) -> Option<BreachCause> {
         if text == "unknown" {
@@ -134,7 +134,9 @@ impl BreachCause {
                 BreachCause::Several(name.split(' ').map(weakness).collect::<Option<_>>()?)
             }
             "limit" => {
-                let is_it = |it: &&Weakness| it.ends.is_none() && it.link == name;
+                // Campaigns in format 1 store the link instead of the ID.
+                let is_it =
+                    |it: &&Weakness| it.ends.is_none() && (it.id == name || it.link == name);
                 BreachCause::Known(Weakness::all().iter().find(is_it)?)
             }
             "rule" => BreachCause::Rule(RuleChange::named(name)?),
@@ -142,7 +144,7 @@ impl BreachCause {
         })
     }
 
-    /// The single change that ends it.
+    /// Returns the single rule change that removes the violation, if there is one.
     #[must_use]
     pub fn ends(&self) -> Option<RuleChange> {
         match self {
@@ -154,7 +156,7 @@ impl BreachCause {
     }
 }
 
-/// As the file of a campaign has it.
+/// Formats the cause as it is stored in `campaign.json`.
 impl fmt::Display for BreachCause {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
@@ -164,7 +166,7 @@ impl fmt::Display for BreachCause {
             BreachCause::SideEffect(None) => write!(f, "side-effect several"),
             BreachCause::Known(weakness) => match weakness.ends {
                 Some(change) => write!(f, "known {change}"),
-                None => write!(f, "limit {}", weakness.link),
+                None => write!(f, "limit {}", weakness.id),
             },
             BreachCause::Several(weaknesses) => {
                 let ends = weaknesses.iter().filter_map(|weakness| weakness.ends);
@@ -177,12 +179,12 @@ impl fmt::Display for BreachCause {
     }
 }
 
-/// How much it tells if a change ends a breach for which it is no known remedy.
+/// The strength of the evidence when a rule change that is not a known fix removes a violation.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Telling {
     Much,
-    /// A known limit explains more. Without a rule about time a race may only be lost less often, and the remedy of another
-    /// weakness may only change the course of the run.
+    /// A known limitation is a better explanation. A timing rule may only make a race less likely,
+    /// and the fix for an unrelated weakness may only perturb the run.
     Little,
 }
 
@@ -196,7 +198,8 @@ impl Telling {
 }
 
 impl BreachRuns<'_> {
-    /// Why a plan breaks an invariant. `versions` are those that do so, too.
+    /// Tries each kind of explanation in order of reliability. `versions` lists the affected
+    /// versions.
     fn cause(&self, plan: &Plan, versions: &[&str]) -> BreachCause {
         self.defect(plan)
             .map(BreachCause::Defect)
@@ -217,12 +220,12 @@ impl BreachRuns<'_> {
             .unwrap_or(BreachCause::Unknown)
     }
 
-    /// What ends the known weaknesses that can break this invariant.
+    /// Returns the fixes for the known weaknesses that can cause the target violation.
     fn remedies(&self) -> impl Iterator<Item = RuleChange> {
         Weakness::remedies_for(self.target)
     }
 
-    /// The wrong rule that nodes were told to follow.
+    /// Returns the injected defect that causes the violation.
     fn defect(&self, plan: &Plan) -> Option<Defect> {
         let is_followed =
             |defect: &Defect| plan.nodes.iter().any(|node| node.config.defects.has(*defect));
@@ -233,8 +236,8 @@ impl BreachRuns<'_> {
         }
     }
 
-    /// What nodes break because they follow the remedies of all known weaknesses. If they break it without them as well, it
-    /// counts for what it is there, if that is known.
+    /// Checks for a side effect of enabling all known fixes. If the violation also occurs without
+    /// the fixes, returns its cause in that configuration, provided that the cause is known.
     fn side_effect(&self, plan: &Plan) -> Option<BreachCause> {
         let back = without_remedies(plan)?;
         if let Some(change) = self.first(plan, &back) {
@@ -249,27 +252,27 @@ impl BreachRuns<'_> {
         matches!(cause, BreachCause::Known(_) | BreachCause::Several(_)).then_some(cause)
     }
 
-    /// The known weakness that can happen only after a rare event of this plan.
+    /// Looks for a known weakness that requires a rare event. Such weaknesses take priority.
     fn special(&self, plan: &Plan) -> Option<&'static Weakness> {
         let changes: Vec<RuleChange> = Weakness::special_remedies_for(self.target).collect();
         self.first(plan, &changes).and_then(Weakness::that_ends)
     }
 
-    /// The known weakness that ends with a rule which just those versions have that do not break the invariant. Another
-    /// remedy may end it as well, but does not tell the difference between versions.
+    /// Looks for a known weakness whose fix is present in exactly the unaffected versions. Other
+    /// fixes may also work, but would not explain the difference between versions.
     fn mended(&self, plan: &Plan, versions: &[&str]) -> Option<&'static Weakness> {
         let changes: Vec<RuleChange> =
             self.remedies().filter(|it| it.is_in_all_but(versions)).collect();
         self.first(plan, &changes).and_then(Weakness::that_ends)
     }
 
-    /// A known weakness that ends with a single remedy. `versions` are those that break the invariant, too: what they have
-    /// although it breaks is not the cause, and may only delay something. So it comes last.
+    /// Looks for a known weakness whose fix alone removes the violation. Fixes that an affected
+    /// version already has are tried last, because they probably only change the timing.
     fn known(&self, plan: &Plan, versions: &[&str]) -> Option<&'static Weakness> {
         let mut changes: Vec<RuleChange> = self.remedies().collect();
         changes.sort_by_key(|change| change.versions().iter().any(|it| versions.contains(it)));
         let with = |count: usize| with_changes(plan, changes[..count].iter().copied());
-        // The one with which a single breach ends if all before it are made, too, is mostly the first that ends all of them.
+        // Bisect with a single failing seed to find the most likely fix, and try that fix first.
         let likely = first_end(changes.len(), |count| !self.breaks(&with(count), self.broken[0]));
         likely
             .and_then(|at| self.first(plan, &changes[at..=at]))
@@ -277,7 +280,8 @@ impl BreachRuns<'_> {
             .and_then(Weakness::that_ends)
     }
 
-    /// Another known weakness whose remedy ends it, if the remedy of this one is about time and only makes it rarer.
+    /// Looks for a better explanation if the fix for `weakness` is a timing rule that only makes
+    /// the violation rarer.
     fn surer_than(&self, plan: &Plan, weakness: &Weakness) -> Option<&'static Weakness> {
         let changed = with_change(plan, weakness.ends.filter(|it| it.rule.is_about_time())?)?;
         let others: Vec<RuleChange> =
@@ -287,7 +291,8 @@ impl BreachRuns<'_> {
         Weakness::that_ends(other).filter(|_| is_left)
     }
 
-    /// The known weakness that almost all breaches are. With some seeds the same may have another cause.
+    /// Looks for a known weakness that explains most failing seeds. A few seeds may trigger the
+    /// same violation for a different reason.
     fn mostly_known(&self, plan: &Plan) -> Option<&'static Weakness> {
         let more = BreachRuns::gather(
             plan,
@@ -312,7 +317,8 @@ impl BreachRuns<'_> {
         Weakness::that_ends(change)
     }
 
-    /// A few known weaknesses, if it ends with the remedies of all of them and not with fewer.
+    /// Looks for a small set of known weaknesses whose fixes remove the violation only in
+    /// combination.
     fn several_known(&self, plan: &Plan) -> Option<Vec<&'static Weakness>> {
         const FEW: usize = 4;
         let changes: Vec<RuleChange> = self.remedies().collect();
@@ -324,7 +330,7 @@ impl BreachRuns<'_> {
             return None;
         }
         while needed.len() < FEW {
-            // Without this one it does not end, even if all before it are made.
+            // Bisect for the next fix that is still required when all earlier ones are applied.
             let is_over = |count| {
                 let changed = with(&needed, count);
                 !self.broken.iter().any(|&seed| self.breaks(&changed, seed))
@@ -337,7 +343,8 @@ impl BreachRuns<'_> {
         None
     }
 
-    /// Any other change of a rule. What one of the `versions` has so that break the invariant, too, is not the cause.
+    /// Looks for any other rule change that removes the violation, skipping changes that one of the
+    /// affected `versions` already has.
     fn other(&self, plan: &Plan, telling: Telling, versions: &[&str]) -> Option<RuleChange> {
         let has = |rule: Rule| plan.nodes.iter().any(|node| node.config.version.has(rule));
         let all = Rule::ALL.iter().map(|&rule| RuleChange { rule, has: !has(rule) });
@@ -352,14 +359,14 @@ impl BreachRuns<'_> {
         self.first(plan, &others)
     }
 
-    /// Whether nodes of another version break it, too.
+    /// Returns true if the violation also occurs when the nodes run `version`.
     fn is_in(&self, plan: &Plan, version: Version) -> bool {
         let mut other = plan.clone();
         other.nodes.iter_mut().for_each(|node| node.config.upgrade(version));
         self.broken.iter().any(|&seed| self.breaks(&other, seed))
     }
 
-    /// The first of these changes that ends it.
+    /// Returns the first of `changes` that removes the violation.
     fn first(&self, plan: &Plan, changes: &[RuleChange]) -> Option<RuleChange> {
         find_first(changes, |&change| {
             with_change(plan, change).is_some_and(|changed| self.ends(&changed)).then_some(change)
@@ -367,7 +374,7 @@ impl BreachRuns<'_> {
     }
 }
 
-/// Whether a breach needs no wrong rule, and is there as well if the nodes follow all rules of their versions.
+/// Returns true if the violation needs neither an injected defect nor a disabled version rule.
 fn is_broken_with_all_rules(plan: &Plan, target: &Signature) -> bool {
     let missing: Vec<RuleChange> = taken_back(plan).filter(|change| change.has).collect();
     let is_broken = |plan| !trial::broken_of(&plan, &[target]).is_empty();
@@ -392,6 +399,14 @@ mod tests {
         ];
         for cause in Weakness::all().iter().map(BreachCause::Known).chain(others) {
             assert_eq!(BreachCause::named(&cause.to_string()), Some(cause));
+        }
+    }
+
+    #[test]
+    fn limitations_can_be_identified_by_link() {
+        for weakness in Weakness::all().iter().filter(|weakness| weakness.ends.is_none()) {
+            let stored = format!("limit {}", weakness.link);
+            assert_eq!(BreachCause::named(&stored), Some(BreachCause::Known(weakness)));
         }
     }
 }

@@ -1,4 +1,4 @@
-//! A change of one rule, and plans whose nodes follow other rules.
+//! Enables and disables version rules in a plan.
 
 use std::fmt;
 
@@ -8,23 +8,22 @@ use sim_scenario::step::Step;
 use sim_store::rng::Seed;
 use sim_store::rules::{Defect, Defects, Rule, Version};
 
-/// A rule that nodes follow from now on, or not any more.
+/// An override that enables or disables one version rule.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct RuleChange {
-    /// The rule.
     pub rule: Rule,
-    /// Whether nodes follow it.
+    /// True to enable the rule, false to disable it.
     pub has: bool,
 }
 
 impl RuleChange {
-    /// Every rule, once followed and once not.
+    /// Returns both changes for every rule.
     pub fn all() -> impl Iterator<Item = RuleChange> {
         Rule::ALL.iter().flat_map(|&rule| [true, false].map(|has| RuleChange { rule, has }))
     }
 
-    /// What ends all known weaknesses of a version, as far as it does not have that already. If one weakness ends with a
-    /// rule and another one without it, the first counts.
+    /// Returns the changes that fix all known weaknesses of `version`. If one fix enables a rule
+    /// and another disables it, the first in `known.toml` wins.
     #[must_use]
     pub fn remedies(version: Version) -> Vec<RuleChange> {
         let (mut changed, mut remedies) = (version, Vec::<RuleChange>::new());
@@ -40,7 +39,7 @@ impl RuleChange {
         remedies
     }
 
-    /// What is said like this: `+votes-are-not-spaced`.
+    /// Parses a change such as `+votes-are-not-spaced`.
     #[must_use]
     pub fn named(text: &str) -> Option<RuleChange> {
         let change = |name, has| Rule::named(name).map(|rule| RuleChange { rule, has });
@@ -49,8 +48,8 @@ impl RuleChange {
             .or_else(|| text.strip_prefix('-').and_then(|name| change(name, false)))
     }
 
-    /// A version with this change. None, if it changes nothing. Of two rules that exclude each other one takes the place of the
-    /// other, and gives it back when it is taken away.
+    /// Applies the change to `version`, or returns `None` if it has no effect. Enabling one of two
+    /// mutually exclusive rules disables the other, and reverting the change restores it.
     fn of(self, version: Version) -> Option<Version> {
         if version.has(self.rule) == self.has {
             return None;
@@ -63,14 +62,14 @@ impl RuleChange {
         })
     }
 
-    /// The versions that have it.
+    /// Returns the names of the versions that already include this change.
     #[must_use]
     pub fn versions(self) -> Vec<&'static str> {
         let having = Version::ALL.iter().filter(|(_, version)| version.has(self.rule) == self.has);
         having.map(|(name, _)| *name).collect()
     }
 
-    /// Whether some versions have it, and just these do not.
+    /// Returns true if every version except `versions` includes this change, and at least one does.
     pub(super) fn is_in_all_but(self, versions: &[&str]) -> bool {
         let names = Version::ALL.iter().map(|(name, _)| *name);
         let others: Vec<&str> = names.filter(|name| !versions.contains(name)).collect();
@@ -84,16 +83,16 @@ impl fmt::Display for RuleChange {
     }
 }
 
-/// What takes back that the nodes of a plan were told to change rules of their versions.
+/// Returns the changes that revert all rule overrides in `plan`.
 pub(super) fn taken_back(plan: &Plan) -> impl Iterator<Item = RuleChange> {
     let changes = || plan.nodes.iter().flat_map(|node| node.config.version.changes());
     let changed = move |&rule: &Rule| changes().find(|(it, _)| *it == rule);
     Rule::ALL.iter().filter_map(changed).map(|(rule, has)| RuleChange { rule, has: !has })
 }
 
-/// The same, but for the remedies of known weaknesses if the nodes follow all of them.
+/// Like `taken_back`, but leaves the known fixes in place if the plan enables all of them.
 pub(super) fn alterations(plan: &Plan) -> Vec<RuleChange> {
-    // Each plan of a search that breaks anything is asked, and most have no changes.
+    // Fast path: this runs for every failing test case, and most have no overrides.
     if plan.nodes.iter().all(|node| node.config.version.changes().next().is_none()) {
         return Vec::new();
     }
@@ -101,7 +100,7 @@ pub(super) fn alterations(plan: &Plan) -> Vec<RuleChange> {
     taken_back(plan).filter(|it| !remedies.contains(it)).collect()
 }
 
-/// What takes the remedies of all known weaknesses back. None, if the nodes of a plan do not follow all of them.
+/// Returns the changes that revert all known fixes, or `None` unless the plan enables all of them.
 pub(super) fn without_remedies(plan: &Plan) -> Option<Vec<RuleChange>> {
     let version = plan.nodes.first()?.config.version;
     let usual = version.changes().fold(version, |usual, (rule, has)| match has {
@@ -115,19 +114,19 @@ pub(super) fn without_remedies(plan: &Plan) -> Option<Vec<RuleChange>> {
         .then(|| remedies.iter().rev().map(back).collect())
 }
 
-/// The same plan with another seed.
 pub(super) fn with_seed(mut plan: Plan, seed: u64) -> Plan {
     plan.header.seed = Seed(seed);
     plan
 }
 
-/// The same plan with a change of a rule, for all nodes and what they are upgraded to. None, if that changes nothing.
+/// Returns a copy of `plan` with `change` applied to all nodes and upgrade targets, or `None` if
+/// the change has no effect.
 pub(super) fn with_change(plan: &Plan, change: RuleChange) -> Option<Plan> {
     let mut changed = plan.clone();
     make(&mut changed, change).then_some(changed)
 }
 
-/// The same plan with some changes of rules, as far as they change anything.
+/// Returns a copy of `plan` with all `changes` applied.
 pub(super) fn with_changes(plan: &Plan, changes: impl Iterator<Item = RuleChange>) -> Plan {
     let mut changed = plan.clone();
     for change in changes {
@@ -136,7 +135,7 @@ pub(super) fn with_changes(plan: &Plan, changes: impl Iterator<Item = RuleChange
     changed
 }
 
-/// Makes a change of a rule in a plan. Says whether that changes anything.
+/// Applies `change` in place. Returns true if the plan was modified.
 fn make(plan: &mut Plan, change: RuleChange) -> bool {
     let mut is_changed = false;
     for node in &mut plan.nodes {
@@ -156,7 +155,7 @@ fn make(plan: &mut Plan, change: RuleChange) -> bool {
     is_changed
 }
 
-/// The same plan without a wrong rule.
+/// Returns a copy of `plan` without the given injected defect.
 pub(super) fn without(plan: &Plan, defect: Defect) -> Plan {
     let mut sound = plan.clone();
     for node in &mut sound.nodes {
@@ -185,7 +184,7 @@ mod tests {
         for (name, version) in Version::ALL {
             let mut remedies = RuleChange::remedies(version);
             let plan = plan_with(name, remedies.clone());
-            let back = without_remedies(&plan).expect("all are followed");
+            let back = without_remedies(&plan).expect("all fixes are enabled");
             let usual = with_changes(&plan, back.into_iter());
             assert!(usual.nodes.iter().all(|node| node.config.version == version), "{name}");
             remedies.pop();

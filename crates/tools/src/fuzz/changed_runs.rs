@@ -1,4 +1,4 @@
-//! A quick look at what ends a breach, before its plan is cut down.
+//! Triage: a cheap search for the fix that removes a violation, run before shrinking.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,18 +10,20 @@ use crate::fuzz::trial;
 use sim_scenario::file::ScenarioFile;
 use sim_scenario::plan::Plan;
 
-/// With how many seeds besides its own a plan has to hold, for a change to seem the cause.
+/// The number of extra seeds that must also pass before a rule change counts as the likely fix.
 const OTHER_SEEDS: u64 = 4;
 
-/// Which of some breaches a plan has when its nodes follow other rules: with its own seed and a few others.
-/// [`BreachOrigin`](super::cause::BreachOrigin) looks more closely, at what was cut down.
+/// Reruns a test case with known fixes applied, using its own seed and a few others.
+///
+/// [`BreachOrigin`](super::cause::BreachOrigin) does a more thorough analysis after shrinking.
 pub(super) struct ChangedRuns<'a> {
-    /// None, if it cannot be run.
+    /// `None` if the test case fails to load.
     plan: Option<Plan>,
-    /// The remedies of known weaknesses that change something.
+    /// The known fixes that have an effect on this test case.
     changes: Vec<RuleChange>,
     targets: &'a [&'a Signature],
-    /// By the places of the changes that were made, and the seed. Each run is made once, whichever breach it is about.
+    /// The violations of each run, keyed by the indices of the applied changes and the seed. All
+    /// targets share this cache.
     broken: BTreeMap<(Vec<usize>, u64), BTreeSet<Signature>>,
 }
 
@@ -35,30 +37,32 @@ impl<'a> ChangedRuns<'a> {
         ChangedRuns { plan, changes, targets, broken: BTreeMap::new() }
     }
 
-    /// Whether a breach ends with these remedies together. Many plans are asked that, and a weakness shows in several of them, so
-    /// its own seed is enough.
+    /// Returns true if the violation disappears when all `remedies` are applied together. Only the
+    /// original seed is tried, since this check runs often and a missed weakness usually appears in
+    /// other test cases.
     pub(super) fn end_with(&mut self, remedies: &[RuleChange], target: &Signature) -> bool {
         let places = self.places_of(remedies);
         !places.is_empty() && self.end(&places, 0, target)
     }
 
-    /// Where those of these remedies stand that change something.
+    /// Returns the indices of `remedies` in `self.changes`.
     fn places_of(&self, remedies: &[RuleChange]) -> Vec<usize> {
         (0..self.changes.len()).filter(|&at| remedies.contains(&self.changes[at])).collect()
     }
 
-    /// The remedy that seems to end a breach alone.
+    /// Returns a fix that appears to remove the violation on its own.
     pub(super) fn first_that_ends(&mut self, target: &Signature) -> Option<RuleChange> {
         let own = self.plan.as_ref()?.header.seed.0;
         let fitting: Vec<RuleChange> = Weakness::remedies_for(target).collect();
         let all = self.places_of(&fitting);
-        // The change with which it ends if all those before it are made, too, is mostly the one that ends it alone.
+        // Bisect for the shortest prefix of fixes that works. Its last fix usually works alone.
         let last = first_end(all.len(), |count| !self.breaks(&all[..count], own, target))?;
         let mut likely = std::iter::once(all[last]).chain(all);
         likely.find(|&at| self.end(&[at], OTHER_SEEDS, target)).map(|at| self.changes[at])
     }
 
-    /// Whether these changes end a breach, with the plan's own seed and so many others.
+    /// Returns true if `changes` remove the violation for the original seed and `others` more
+    /// seeds.
     fn end(&mut self, changes: &[usize], others: u64, target: &Signature) -> bool {
         let Some(own) = self.plan.as_ref().map(|plan| plan.header.seed.0) else { return false };
         !own_seed_and_others(own, others).any(|seed| self.breaks(changes, seed, target))
@@ -75,8 +79,8 @@ impl<'a> ChangedRuns<'a> {
     }
 }
 
-/// Those breaches of a plan that are not there if its nodes follow just the rules of their version, with its own seed and a few
-/// others.
+/// Returns the violations in `broken` that are caused by rule overrides: without the overrides,
+/// neither the original seed nor a few others trigger them.
 pub(super) fn due_to_alterations(
     plan: &Plan,
     mut broken: BTreeSet<Signature>,
@@ -96,8 +100,10 @@ pub(super) fn due_to_alterations(
     broken
 }
 
-/// The place of the change with which a breach ends if all those before it are made, too. None, if it does not end with all
-/// of them. `ends` says whether it does with so many.
+/// Bisects for the shortest prefix of `all` changes that removes a violation, and returns the index
+/// of its last change. Returns `None` if even the full list fails.
+///
+/// `ends(n)` must return true if the first `n` changes remove the violation.
 pub(super) fn first_end(all: usize, mut ends: impl FnMut(usize) -> bool) -> Option<usize> {
     if !ends(all) {
         return None;

@@ -1,4 +1,4 @@
-//! What each rule does to all that plans break: how much would end with it, and what would begin.
+//! Measures how each rule change affects the violations of a set of test cases (`--with-each`).
 
 use std::collections::BTreeSet;
 
@@ -11,33 +11,30 @@ use crate::fuzz::trial;
 use sim_scenario::diagnostic::Rejected;
 use sim_store::rng::Seed;
 
-/// What a change of a rule does.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct RuleEffect {
-    /// The change.
     pub change: RuleChange,
-    /// How many breaches end with it.
+    /// The number of violations that the change removes.
     pub ended: u64,
-    /// How many breaches there are only with it.
+    /// The number of violations that the change introduces.
     pub begun: u64,
 }
 
-/// What plans break, and what changes of rules would do to that. A breach counts once for each plan and way.
+/// The effects of all rule changes. Each signature counts once per test case.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct RuleEffects {
-    /// How many plans were run.
     pub plans: u64,
-    /// How many breaches there are without any change.
+    /// The number of violations without any rule change.
     pub breaches: u64,
-    /// Each change that changes something, those that end most in front.
+    /// The applicable changes, sorted by the number of violations removed, highest first.
     pub effects: Vec<RuleEffect>,
 }
 
 impl Campaign {
-    /// Runs plans as they are, and once more with each rule that their nodes do not follow, and without each that they do.
+    /// Runs each test case unmodified, and then once for each version rule with that rule toggled.
     ///
     /// # Errors
-    /// If a plan cannot be run, which is a mistake in drawing it.
+    /// Fails if a generated test case is invalid, which indicates a bug in the generator.
     pub fn effects(&self, seeds: &[Seed]) -> Result<RuleEffects, Box<Rejected>> {
         let plans = seeds.par_iter().map(|&seed| {
             let plan = self.case(seed).plan()?;
@@ -67,7 +64,7 @@ impl Campaign {
     }
 }
 
-/// What a plan breaks, and what it breaks with each change.
+/// The violations of one test case, first unmodified and then with each rule change.
 type PlanResults = (BTreeSet<Signature>, Vec<(RuleChange, BTreeSet<Signature>)>);
 
 impl RuleEffects {

@@ -1,4 +1,4 @@
-//! Runs of a plan with other seeds, which tell a change that ends a breach from luck.
+//! Reruns a test case with many seeds to distinguish a real fix from chance.
 
 use rayon::prelude::*;
 
@@ -10,25 +10,25 @@ use sim_scenario::plan::Plan;
 use sim_store::rng::Seed;
 use sim_store::time::Time;
 
-/// So many runs that break an invariant are enough to tell a cause: the odds that a change that does nothing ends all of
-/// them are below one in a thousand.
+/// The number of failing runs to collect. The probability that an irrelevant change makes all of
+/// them pass is below 0.1%.
 pub(super) const BREACHES: usize = 8;
-/// With fewer nothing is said.
+/// The minimum number of failing runs needed to determine a cause.
 const BREACHES_MIN: usize = 5;
 
-/// The seed of a plan, and so many others.
+/// Yields `own`, followed by the seeds in `1..=others` that differ from it.
 pub(super) fn own_seed_and_others(own: u64, others: u64) -> impl Iterator<Item = u64> {
     std::iter::once(own).chain((1..=others).filter(move |&seed| seed != own))
 }
 
-/// From when on runs differ from that of the plan.
+/// The point at which a rerun switches to a different seed.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum OtherSeeds {
     Throughout,
     From(Time),
 }
 
-/// The runs that break an invariant, and all that were tried for them.
+/// The seeds tried for a test case, split by whether they trigger the target violation.
 pub(super) struct BreachRuns<'a> {
     pub target: &'a Signature,
     seeds: OtherSeeds,
@@ -37,7 +37,7 @@ pub(super) struct BreachRuns<'a> {
 }
 
 impl BreachRuns<'_> {
-    /// Runs of a plan with so many seeds at most, until enough of them break an invariant.
+    /// Runs `plan` with up to `count` seeds, stopping once `enough` of them trigger `target`.
     pub(super) fn gather<'a>(
         plan: &Plan,
         target: &'a Signature,
@@ -50,7 +50,7 @@ impl BreachRuns<'_> {
             own_seed_and_others(plan.header.seed.0, count.saturating_sub(1)).collect();
         let mut left = &seeds[..];
         while evidence.broken.len() < enough && !left.is_empty() {
-            // So many are needed at least, and no thread is to be idle.
+            // Run at least as many seeds as are still needed, and enough to keep all threads busy.
             let count = (enough - evidence.broken.len()).max(rayon::current_num_threads());
             let (some, others) = left.split_at(count.min(left.len()));
             left = others;
@@ -65,12 +65,11 @@ impl BreachRuns<'_> {
         evidence
     }
 
-    /// Whether there are enough breaches to say anything.
     pub(super) fn are_enough(&self) -> bool {
         self.broken.len() >= BREACHES_MIN
     }
 
-    /// Whether a run of this plan with this seed breaks the invariant.
+    /// Returns true if `plan` triggers the target violation with this seed.
     pub(super) fn breaks(&self, plan: &Plan, seed: u64) -> bool {
         match self.seeds {
             OtherSeeds::Throughout => {
@@ -82,9 +81,9 @@ impl BreachRuns<'_> {
         }
     }
 
-    /// Whether nothing is left of it in this plan.
+    /// Returns true if none of the sampled seeds triggers the violation in `plan`.
     pub(super) fn ends(&self, plan: &Plan) -> bool {
-        // Those that broke it before tell most, so they come first.
+        // Try the failing seeds first, since they are the most likely to fail again.
         !self.broken.iter().chain(&self.held).any(|&seed| self.breaks(plan, seed))
     }
 }

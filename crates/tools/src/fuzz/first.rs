@@ -1,12 +1,13 @@
-//! Looking for the first of several things with all threads.
+//! A deterministic parallel search.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Mutex, PoisonError};
 
-/// What `look` finds at the first item at which it finds anything, however many threads there are.
+/// Returns the result for the first item for which `look` returns `Some`, regardless of the number
+/// of threads.
 ///
-/// Threads take the items one after another, so that few are looked at in vain behind that one. The `find_first` of rayon
-/// begins in the middle, too.
+/// Threads claim items in order, so little work is wasted past the first match. Rayon's
+/// `find_first` splits the slice and also starts in the middle.
 pub(super) fn find_first<T: Sync, R: Send>(
     items: &[T],
     look: impl Fn(&T) -> Option<R> + Sync,
@@ -48,7 +49,7 @@ mod tests {
         let jobs = rayon::ThreadPoolBuilder::new().num_threads(4).build().unwrap();
         for first in [0, 1, 7, 50, 99] {
             let look = |&item: &u64| {
-                // Those behind the first one are ready before it.
+                // Make later matches finish before the first one.
                 std::thread::sleep(std::time::Duration::from_micros(
                     u64::from(item == first) * 500,
                 ));

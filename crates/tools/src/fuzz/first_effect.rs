@@ -1,8 +1,8 @@
-//! The cause of a breach that is too rare to come again with other seeds.
+//! Finds the cause of a violation that is too rare to reproduce with other seeds.
 //!
-//! A run in which the nodes follow another rule is the same run until this rule makes a difference. So the run is kept up to that
-//! moment, and goes on from there with other seeds. If the breach comes again with enough of them, and with none when the nodes
-//! follow the rule, then the rule is its cause.
+//! A run with a changed rule is identical to the original until the rule first takes effect. The
+//! original run is therefore replayed up to that point and then reseeded. If enough of the new
+//! seeds trigger the violation, and none does with the rule changed, the rule is the cause.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -19,12 +19,13 @@ use sim_scenario::plan::Plan;
 use sim_store::id::Ids;
 use sim_store::time::{EventId, Span, Time};
 
-/// Differences within this time begin together.
+/// Runs that diverge within this interval of each other are treated as tied.
 const TOGETHER: Span = Span::millis(50);
-/// With how many seeds a run goes on at most.
+/// The maximum number of seeds to try from each point of divergence.
 const LATE_SEEDS: u64 = 128;
 
-/// The change that keeps an invariant from being broken and begins to act last. Of those that begin together it is the first one.
+/// Returns the change that prevents the violation and takes effect latest. Ties go to the earlier
+/// entry in `changes`.
 pub(super) fn last_that_prevents(
     plan: &Plan,
     target: &Signature,
@@ -44,7 +45,7 @@ pub(super) fn last_that_prevents(
         let (begin, change, changed) = left.remove(next);
         let seeds = OtherSeeds::From(begin + Span::micros(1));
         let runs = BreachRuns::gather(plan, target, seeds, LATE_SEEDS, BREACHES);
-        // From an earlier moment on it would come again even less often.
+        // Reseeding at an earlier point would reproduce the violation even less often.
         if !runs.are_enough() {
             return None;
         }
@@ -55,7 +56,7 @@ pub(super) fn last_that_prevents(
     None
 }
 
-/// The course of a run of this plan, and whether the invariant is broken in it.
+/// Runs `plan`, and returns its event trace and whether it triggered `target`.
 fn follow(plan: &Plan, target: &Signature, course: TimedEvents) -> (TimedEvents, bool) {
     let course = Rc::new(RefCell::new(course));
     let report = trial::watch(plan, Box::new(Rc::clone(&course)));
@@ -63,13 +64,13 @@ fn follow(plan: &Plan, target: &Signature, course: TimedEvents) -> (TimedEvents,
     (course.take(), is_broken)
 }
 
-/// What happens in a run, told by times and numbers of events alone.
+/// A trace of event times and IDs, used to find where two runs diverge.
 #[derive(Default)]
 struct TimedEvents {
     events: Vec<(Time, EventId)>,
-    /// Another run to compare with.
+    /// The trace to compare against.
     original: Option<Arc<Vec<(Time, EventId)>>>,
-    /// When something has happened first that is different there.
+    /// The time of the first difference from `original`.
     differs_from: Option<Time>,
 }
 

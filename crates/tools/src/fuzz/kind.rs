@@ -1,27 +1,25 @@
-//! What can be done to a cluster in a plan.
+//! The kinds of fault and admin command that the fuzzer can generate.
 
 use std::fmt;
 
 use sim_scenario::file::{ScenarioFile, ScriptStep};
 
-/// What does something: chance, or an administrator.
+/// The source of a fault.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Doer {
-    /// The network loses, holds up or parts.
     Network,
-    /// A process, a disk or a clock fails.
+    /// A process, disk or clock failure.
     Machine,
-    /// An administrator types a command.
     Administrator,
 }
 
-/// The name, doer, default weight and description of a kind.
+/// A fault kind with its name, source, default weight and description.
 type Facts = (FaultKind, &'static str, Doer, u32, &'static str);
 
-/// Declares [`FaultKind`] and its facts from one list, so that they have the same order.
+/// Declares [`FaultKind`] and `FACTS` from a single list, which keeps their order in sync.
 macro_rules! fault_kinds {
     ($($kind:ident($name:literal, $doer:ident, $weight:literal): $sentence:literal,)+) => {
-        /// A kind of fault, or of an order that an administrator gives.
+        /// A kind of fault or admin command.
         #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
         pub enum FaultKind {
             $(#[doc = concat!("`", $name, "`: ", $sentence, ".")] $kind,)+
@@ -38,7 +36,7 @@ fault_kinds! {
     OneWay("one-way", Network, 4): "drops traffic from one node to some others, in one direction only",
     Flap("flap", Network, 4): "repeatedly partitions and reconnects some nodes",
     Swizzle("swizzle", Network, 2): "disconnects nodes one by one, then reconnects them one by one",
-    // TCP loses no single message: a profile that wants to see what would come of it has to say so.
+    // Disabled by default, because TCP never drops individual messages.
     LoseMessage("lose-message", Network, 0): "drops a few bus messages of one type between two nodes",
     HoldMessage("hold-message", Network, 4): "holds back a bus message of one type between two nodes",
     SlowPath("slow-path", Network, 4): "adds latency between two nodes",
@@ -79,16 +77,17 @@ fault_kinds! {
         "runs an atomic slot migration, on versions that support it",
 }
 
-/// The last of the kinds that version 0.1.0 had at first. Its profiles name all kinds up to this one.
+/// The last fault kind in the first 0.1.0 release. Profiles written by that release list every kind
+/// up to this one.
 const LAST_AT_FIRST: FaultKind = FaultKind::Reset;
 
 impl FaultKind {
-    /// The kinds that there were at first. A profile that weighs each of them was written by `sim fuzz --out`.
+    /// Returns the fault kinds of the first release. A profile with a weight for each of them is
+    /// assumed to have been written by `sim fuzz --out`.
     pub(in crate::fuzz) fn first() -> impl Iterator<Item = FaultKind> {
         FaultKind::all().take_while(|&kind| kind <= LAST_AT_FIRST)
     }
 
-    /// All kinds.
     pub fn all() -> impl ExactSizeIterator<Item = FaultKind> {
         FACTS.iter().map(|(kind, ..)| *kind)
     }
@@ -97,37 +96,35 @@ impl FaultKind {
         &FACTS[self as usize]
     }
 
-    /// What profiles call it.
+    /// Returns the name used in profiles.
     #[must_use]
     pub fn name(self) -> &'static str {
         self.facts().1
     }
 
-    /// What does it.
     #[must_use]
     pub fn doer(self) -> Doer {
         self.facts().2
     }
 
-    /// How often it is drawn, compared with others, unless a profile says otherwise.
+    /// Returns the relative frequency of this kind in the default profile.
     #[must_use]
     pub fn usual_weight(self) -> u32 {
         self.facts().3
     }
 
-    /// What it does.
     #[must_use]
     pub fn sentence(self) -> &'static str {
         self.facts().4
     }
 
-    /// The kind of this name.
     #[must_use]
     pub fn named(name: &str) -> Option<FaultKind> {
         FaultKind::all().find(|kind| kind.name() == name)
     }
 
-    /// The kind that it is once it stands in a script: however many sides a partition has, it is one.
+    /// Returns the kind that `FaultKind::of` reports for the generated steps. All partitions use
+    /// the same step, so they cannot be told apart.
     #[must_use]
     pub fn in_a_script(self) -> FaultKind {
         match self {
@@ -136,8 +133,8 @@ impl FaultKind {
         }
     }
 
-    /// The kind that stands for all those with which a weakness is still the same one: a node that does not
-    /// answer, whatever the reason, or a replica that takes over in good order or by force.
+    /// Maps similar kinds to one representative for deduplicating findings. For example, it rarely
+    /// matters why a node is unresponsive.
     fn alike(self) -> FaultKind {
         match self {
             FaultKind::KillForGood
@@ -156,7 +153,7 @@ impl FaultKind {
         }
     }
 
-    /// What a line of a script does to the cluster, if it does anything.
+    /// Classifies a script line, or returns `None` if the line is not a fault.
     #[must_use]
     pub fn of(line: &str) -> Option<FaultKind> {
         let words: Vec<&str> = line.split(' ').collect();
@@ -220,12 +217,12 @@ impl fmt::Display for FaultKind {
     }
 }
 
-/// Some of the kinds.
+/// A set of fault kinds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct Kinds(u64);
 
 impl Kinds {
-    /// What is done in a plan.
+    /// Returns the fault kinds used in a scenario's script.
     #[must_use]
     pub fn of(file: &ScenarioFile) -> Kinds {
         let kind = |step: &ScriptStep| match step {
@@ -235,32 +232,29 @@ impl Kinds {
         file.script.value.steps.iter().filter_map(|step| kind(&step.value)).collect()
     }
 
-    /// How many they are.
     #[must_use]
     pub fn len(self) -> u32 {
         self.0.count_ones()
     }
 
-    /// Whether there is none.
     #[must_use]
     pub fn is_empty(self) -> bool {
         self.0 == 0
     }
 
-    /// Whether all of these others are among them.
+    /// Returns true if this set is a superset of `others`.
     #[must_use]
     pub fn include(self, others: Kinds) -> bool {
         others.0 & !self.0 == 0
     }
 
-    /// Whether something like each of these others is among them, so that what it breaks may be the same.
+    /// Like `include`, but treats similar kinds as equal.
     #[must_use]
     pub fn resemble(self, others: Kinds) -> bool {
         let alike = |kinds: Kinds| kinds.iter().map(FaultKind::alike).collect::<Kinds>();
         alike(self).include(alike(others))
     }
 
-    /// The kinds.
     pub fn iter(self) -> impl Iterator<Item = FaultKind> {
         FaultKind::all().filter(move |&kind| self.0 & (1 << kind as u64) != 0)
     }

@@ -1,4 +1,4 @@
-//! Weaknesses that are known, so that they can be told from new ones.
+//! The catalogue of known weaknesses, loaded from `known.toml`.
 
 use std::sync::LazyLock;
 
@@ -9,32 +9,35 @@ use crate::fuzz::cause::{BreachCause, RuleChange};
 use crate::fuzz::signature::Signature;
 use sim_engine::invariants::Invariant;
 
-/// A weakness of the real protocol that has been reported or explained.
+/// A weakness of the real protocol that has been reported upstream or analysed here.
 #[derive(Debug, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Weakness {
-    /// What it is, in a sentence.
+    /// A stable identifier. Entries for alternative fixes of one weakness share an ID.
+    pub id: String,
+    /// A one-sentence description.
     pub name: String,
-    /// Where one can read about it: a public report, or the scenario that shows it.
+    /// The URL of an upstream report, or the path of a scenario or manual page.
     pub link: String,
-    /// What ends it; nothing, for a limit of the protocol.
+    /// The rule change that fixes the weakness, or `None` for a protocol limitation.
     pub ends: Option<RuleChange>,
-    /// What it can break. If its rule ends another breach, the rule has only changed the course of the run, or there is
-    /// something new.
+    /// The violations that this weakness can cause. If its fix removes any other violation, that is
+    /// either a timing coincidence or a new weakness.
     #[serde(default)]
     can_break: Vec<Breakable>,
-    /// Whether it can happen only after a rare event, so that it is looked for before all others.
+    /// Whether the weakness requires a rare event, in which case it is checked before all others.
     #[serde(default)]
     is_special: bool,
-    /// By what a limit is recognised.
+    /// For a limitation, the signatures that match if no rule change removes the violation.
     #[serde(default)]
     breaks: Vec<Signature>,
-    /// By what it is recognised even if a rule ends that.
+    /// For a limitation, the signatures that match even if an unrelated rule change removes the
+    /// violation.
     #[serde(default)]
     always: Vec<Signature>,
 }
 
-/// An invariant that is broken in any way, or in one.
+/// Matches either all violations of an invariant or a single signature.
 #[derive(Debug, PartialEq, Eq, Deserialize)]
 #[serde(untagged)]
 enum Breakable {
@@ -51,7 +54,7 @@ impl Breakable {
     }
 }
 
-/// All of them; the first that fits counts.
+/// All known weaknesses in priority order.
 static ALL: LazyLock<Vec<Weakness>> = LazyLock::new(|| {
     #[derive(Deserialize)]
     struct KnownFile {
@@ -62,29 +65,29 @@ static ALL: LazyLock<Vec<Weakness>> = LazyLock::new(|| {
 });
 
 impl Weakness {
-    /// All of them, in the order in which they are looked for.
+    /// Returns all known weaknesses in priority order.
     #[must_use]
     pub fn all() -> &'static [Weakness] {
         &ALL
     }
 
-    /// The one that a change of a rule ends.
+    /// Returns the weakness that `change` fixes.
     #[must_use]
     pub fn that_ends(change: RuleChange) -> Option<&'static Weakness> {
         ALL.iter().find(|weakness| weakness.ends == Some(change))
     }
 
-    /// The changes of rules that end one, each weakness in its turn.
+    /// Returns the fixes for all known weaknesses in priority order.
     pub(super) fn remedies() -> impl Iterator<Item = RuleChange> {
         ALL.iter().filter_map(|weakness| weakness.ends)
     }
 
-    /// Those of them that end a weakness which can break this.
+    /// Returns the fixes for the weaknesses that can cause `signature`.
     pub(super) fn remedies_for(signature: &Signature) -> impl Iterator<Item = RuleChange> {
         Weakness::that_can_break(signature).filter_map(|weakness| weakness.ends)
     }
 
-    /// Those of them that are looked for first.
+    /// Like `remedies_for`, but only for weaknesses that require a rare event.
     pub(super) fn special_remedies_for(signature: &Signature) -> impl Iterator<Item = RuleChange> {
         let special = Weakness::that_can_break(signature).filter(|weakness| weakness.is_special);
         special.filter_map(|weakness| weakness.ends)
@@ -94,20 +97,20 @@ impl Weakness {
         ALL.iter().filter(|weakness| weakness.can_break.iter().any(|it| it.includes(signature)))
     }
 
-    /// The limit of the protocol that breaks this.
+    /// Returns the protocol limitation that explains `signature`.
     #[must_use]
     pub fn that_breaks(signature: &Signature) -> Option<&'static Weakness> {
         let breaks = |it: &&Weakness| it.breaks.contains(signature);
         Weakness::that_always_breaks(signature).or_else(|| ALL.iter().find(breaks))
     }
 
-    /// The limit of the protocol that breaks this whatever rule may end it.
+    /// Returns the protocol limitation that explains `signature` even if a rule change removes it.
     #[must_use]
     pub fn that_always_breaks(signature: &Signature) -> Option<&'static Weakness> {
         ALL.iter().find(|weakness| weakness.always.contains(signature))
     }
 
-    /// The one that a finding is, if it is known.
+    /// Returns the known weakness behind a finding, or the first one if there are several.
     #[must_use]
     pub fn of(finding: &Finding) -> Option<&'static Weakness> {
         match &finding.cause {
@@ -136,7 +139,23 @@ mod tests {
             assert!(link.starts_with("https://") || root.join(link).exists(), "{link}");
             assert_eq!(ends.is_none(), !breaks.is_empty() || !always.is_empty(), "{link}");
             let is_new = ends.is_none() || ALL[..place].iter().all(|before| before.ends != *ends);
-            assert!(is_new, "{ends:?} stands twice");
+            assert!(is_new, "{ends:?} is listed twice");
+        }
+    }
+
+    #[test]
+    fn ids_are_consistent() {
+        for weakness in Weakness::all() {
+            let Weakness { id, name, can_break, breaks, always, .. } = weakness;
+            assert!(id.bytes().all(|byte| byte.is_ascii_lowercase() || byte == b'-'), "{id}");
+            assert!(ALL.iter().all(|other| (other.id == *id) == (other.name == *name)), "{id}");
+            let specific = can_break.iter().filter_map(|breakable| match breakable {
+                Breakable::AnyWay(_) => None,
+                Breakable::OneWay(signature) => Some(signature),
+            });
+            for signature in specific.chain(breaks).chain(always) {
+                assert_ne!(signature.id(), signature.way, "unknown violation ID in {id}");
+            }
         }
     }
 

@@ -1,10 +1,19 @@
-//! The search for weaknesses: plans are drawn, run and judged, and what breaks is cut down.
+//! The fuzzer: generates fault schedules, checks the invariants, and shrinks the failures.
 //!
-//! A plan is a [scenario file](sim_scenario::file::ScenarioFile) and nothing else: it can be printed,
-//! edited, saved and run with `sim run`. A [`Signature`] says when two of them have found the same.
+//! A test case is an ordinary [scenario file](sim_scenario::file::ScenarioFile), so it can be
+//! printed, edited and replayed with `sim run`. A [`campaign`] has five stages:
 //!
-//! *Architecture invariant:* what is found depends on the profile and the seeds alone, never on how many
-//! threads or machines there are.
+//! 1. `draw` generates a test case from a seed and a [`profile`].
+//! 2. [`trial`] runs it under the invariant checker. Each violation is reduced to a [`Signature`],
+//!    which omits times and nodes so that it can be compared across runs.
+//! 3. [`tally`] groups the failing seeds by signature and keeps those with the fewest fault kinds.
+//! 4. [`shrink`] removes clients, steps, nodes and settings from a failing test case and rounds its
+//!    durations, keeping each change only if the same signature still occurs.
+//! 5. [`cause`] reruns the shrunk test case with one version rule changed at a time. The rule that
+//!    removes the violation identifies the finding as a [`known`] weakness or a new one.
+//!
+//! *Architecture invariant:* results depend only on the profile and the seeds, never on the number
+//! of threads or machines.
 
 pub mod campaign;
 pub mod cause;
@@ -17,6 +26,7 @@ mod first;
 mod first_effect;
 pub mod kind;
 pub mod known;
+pub(crate) mod legacy;
 mod names;
 pub mod profile;
 pub mod reached;

@@ -1,4 +1,5 @@
-//! Which rules of the protocol have come into play, so that silence can be judged.
+//! Protocol coverage: counts the decisions that nodes make, to show what a campaign never
+//! exercised.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -13,7 +14,7 @@ use sim_store::id::Ids;
 /// Declares [`RuleHit`], the list of its variants and their descriptions.
 macro_rules! rule_hits {
     ($($(#[$doc:meta])* $hit:ident: $text:literal,)+) => {
-        /// Something that a node decides by a rule.
+        /// A protocol decision that is tracked for coverage.
         #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
         #[serde(rename_all = "kebab-case")]
         pub enum RuleHit {
@@ -21,7 +22,7 @@ macro_rules! rule_hits {
         }
 
         impl RuleHit {
-            /// All of them, in the order of the report.
+            /// All variants, in report order.
             pub const ALL: [RuleHit; [$($text),+].len()] = [$(RuleHit::$hit),+];
         }
 
@@ -34,50 +35,50 @@ macro_rules! rule_hits {
 }
 
 rule_hits! {
-    /// A silent node is suspected (§6.1).
-    Suspicion: "a node is suspected",
-    /// It answers before a majority has said so (§6.5).
-    SuspicionOver: "a suspicion ends before a majority shares it",
-    /// A majority is counted (§6.3).
-    Failure: "a majority is counted for a failure",
-    /// The word of a node that has counted is enough (§5.10).
-    FailureTold: "a failure is believed by a FAIL message",
-    /// A node is in FAIL no more (§6.5).
-    FailureOver: "a node is in FAIL no more",
-    /// A node that does not reach most masters stops serving (§6.6).
-    Minority: "a minority stops serving",
-    /// A node that misses slots stops serving (§6.6).
+    /// An unresponsive node is flagged as PFAIL (§6.1).
+    Suspicion: "a node is flagged as PFAIL",
+    /// The node responds before a quorum is reached (§6.5).
+    SuspicionOver: "PFAIL is cleared before a quorum is reached",
+    /// Failure reports reach the quorum (§6.3).
+    Failure: "a quorum of failure reports turns PFAIL into FAIL",
+    /// A FAIL message marks the node as failed without a local quorum (§5.10).
+    FailureTold: "a node is marked as FAIL by a FAIL message",
+    /// The FAIL flag is cleared (§6.5).
+    FailureOver: "FAIL is cleared",
+    /// A node that cannot reach a majority of masters stops serving (§6.6).
+    Minority: "a node in a minority stops serving",
+    /// A node stops serving because some slots are not covered (§6.6).
     MissingSlots: "a node stops serving because slots are not covered",
-    /// A replica finds its data too old to take over (§8.2.2).
-    DataTooOld: "a replica's data is too old",
-    /// A replica lets others go first (§8.2.4).
-    Rank: "a replica lets another one go first",
-    /// A replica asks for votes (§8.2.8).
-    Election: "a replica asks for votes",
-    /// Too few have voted in time (§8.3b).
-    ElectionLost: "an election brings too few votes",
-    /// A replica takes over with the votes of a majority (§8.6).
+    /// A replica's data is too old for a failover (§8.2.2).
+    DataTooOld: "a replica's data is too old for a failover",
+    /// A replica delays its election because of its rank (§8.2.4).
+    Rank: "a replica delays its election because of its rank",
+    /// A replica requests votes (§8.2.8).
+    Election: "a replica requests votes",
+    /// An election times out without a majority (§8.3b).
+    ElectionLost: "an election times out",
+    /// A replica wins a majority of the votes (§8.6).
     Elected: "a replica is elected",
-    /// A replica takes over without any (§9.15).
+    /// A replica is promoted by CLUSTER FAILOVER TAKEOVER (§9.15).
     Takeover: "a replica takes over without votes",
-    /// A vote is refused: the request is of an epoch that is over (§8.4).
-    OldRequest: "a vote is refused: the epoch is over",
-    /// A vote is refused: it was given to another replica (§8.4).
-    AlreadyVoted: "a vote is refused: it was given",
-    /// A vote is refused: a master asks (§8.4).
-    MasterAsks: "a vote is refused: a master asks",
-    /// A vote is refused: whose replica asks is not known (§8.4).
-    MasterUnknown: "a vote is refused: whose replica asks is not known",
-    /// A vote is refused: the master has not failed (§8.4).
-    MasterUp: "a vote is refused: the master is up",
-    /// A vote is refused: another replica has just had one (§8.4).
-    TooSoon: "a vote is refused: another replica has just had one",
-    /// A vote is refused: a newer owner has a slot (§8.4).
-    OldSlot: "a vote is refused: a slot has a newer owner",
-    /// A replica goes to a master that has none (§8.7).
-    Migration: "a replica goes to a master that has none",
-    /// A replica drops its data for its master's (A.9).
-    FullSync: "a replica drops its data for its master's",
+    /// A vote is denied because the request has an old epoch (§8.4).
+    OldRequest: "a vote is denied because the request has an old epoch",
+    /// A vote is denied because the master already voted in this epoch (§8.4).
+    AlreadyVoted: "a vote is denied because the master already voted in this epoch",
+    /// A vote is denied because the requester is a master (§8.4).
+    MasterAsks: "a vote is denied because the requester is a master",
+    /// A vote is denied because the requester's master is unknown (§8.4).
+    MasterUnknown: "a vote is denied because the requester's master is unknown",
+    /// A vote is denied because the requester's master is not marked as FAIL (§8.4).
+    MasterUp: "a vote is denied because the requester's master is up",
+    /// A vote is denied because the master recently voted for the same shard (§8.4).
+    TooSoon: "a vote is denied because of a recent vote for the same shard",
+    /// A vote is denied because a claimed slot has an owner with a higher epoch (§8.4).
+    OldSlot: "a vote is denied because a slot has a newer owner",
+    /// A replica migrates to an orphaned master (§8.7).
+    Migration: "a replica migrates to an orphaned master",
+    /// A replica completes a full resync (A.9).
+    FullSync: "a replica completes a full resync",
 }
 
 impl RuleHit {
@@ -104,7 +105,7 @@ impl RuleHit {
                 Denial::MasterUp => RuleHit::MasterUp,
                 Denial::TooSoon(_) => RuleHit::TooSoon,
                 Denial::OldSlot(..) => RuleHit::OldSlot,
-                // Only some versions have this rule.
+                // Not tracked, because only some versions have this rule.
                 Denial::JustStarted => return None,
             },
             Notice::Migrated { .. } => RuleHit::Migration,
@@ -114,7 +115,7 @@ impl RuleHit {
     }
 }
 
-/// Counts turns.
+/// An observer that counts each `RuleHit`.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Reached(pub BTreeMap<RuleHit, u64>);
 

@@ -1,34 +1,113 @@
-//! When two findings are the same one.
+//! Signatures, which identify violations across runs.
 
 use std::borrow::Cow;
+use std::cmp::Ordering;
 use std::fmt;
 
-use sim_engine::invariants::{Breach, Invariant};
+use serde::de::Error as _;
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-/// An invariant and the way in which it was broken.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
+use crate::fuzz::legacy;
+use sim_engine::invariants::{Breach, Invariant, violation_id, violation_message};
+
+/// An invariant and the kind of violation, without times or nodes.
+///
+/// A signature is displayed as `invariant: message` and stored as `invariant: id`.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Signature {
-    /// The invariant.
     pub invariant: Invariant,
-    /// How it was broken, in a few words.
+    /// The violation message. The wording may change; match on [`Signature::id`].
     pub way: Cow<'static, str>,
 }
 
 impl Signature {
-    /// That of a breach.
     #[must_use]
     pub fn of(breach: &Breach) -> Signature {
         Signature { invariant: breach.invariant, way: breach.way.into() }
     }
 
-    /// Whether a breach has it.
+    /// Returns the stable ID of this kind of violation, such as `voted-twice`.
+    #[must_use]
+    pub fn id(&self) -> &str {
+        violation_id(&self.way)
+    }
+
+    /// Parses `invariant: id`. A current or former message is accepted in place of the ID.
+    pub(super) fn parse(text: &str) -> Option<Signature> {
+        let (invariant, kind) = text.split_once(": ")?;
+        let message = violation_message(legacy::id(kind).unwrap_or(kind));
+        let way = message.map_or_else(|| kind.to_owned().into(), Cow::Borrowed);
+        Some(Signature { invariant: Invariant::named(invariant)?, way })
+    }
+
     pub(super) fn is_of(&self, breach: &Breach) -> bool {
         breach.invariant == self.invariant && breach.way == self.way
+    }
+
+    /// Returns the key that orders the signatures of one invariant.
+    ///
+    /// The order decides which test cases are shrunk first, and therefore what a campaign finds. It
+    /// uses the frozen legacy messages so that rewording a message does not change any results.
+    fn sort_key(&self) -> (&str, &str) {
+        let id = self.id();
+        (legacy::messages(id).next().unwrap_or(id), &self.way)
+    }
+}
+
+impl Ord for Signature {
+    fn cmp(&self, other: &Signature) -> Ordering {
+        self.invariant.cmp(&other.invariant).then_with(|| self.sort_key().cmp(&other.sort_key()))
+    }
+}
+
+impl PartialOrd for Signature {
+    fn partial_cmp(&self, other: &Signature) -> Option<Ordering> {
+        Some(self.cmp(other))
     }
 }
 
 impl fmt::Display for Signature {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}: {}", self.invariant, self.way)
+    }
+}
+
+impl Serialize for Signature {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_str(&format_args!("{}: {}", self.invariant, self.id()))
+    }
+}
+
+impl<'de> Deserialize<'de> for Signature {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Signature, D::Error> {
+        let text = String::deserialize(deserializer)?;
+        Signature::parse(&text)
+            .ok_or_else(|| D::Error::custom(format!("invalid signature `{text}`")))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn signature(kind: &str) -> Signature {
+        Signature::parse(&format!("one-vote-per-epoch: {kind}")).unwrap()
+    }
+
+    #[test]
+    fn signatures_are_stored_by_id() {
+        // An unknown ID, such as one from a newer build, is preserved.
+        for id in ["voted-twice", "unknown-id"] {
+            let stored = toml::Value::try_from(signature(id)).unwrap();
+            assert_eq!(stored.as_str(), Some(&*format!("one-vote-per-epoch: {id}")));
+            assert_eq!(stored.try_into::<Signature>().unwrap(), signature(id));
+        }
+    }
+
+    #[test]
+    fn order_does_not_depend_on_current_messages() {
+        let [first, second] = ["config-epoch-sent-unsaved", "vote-request-sent-unsaved"];
+        assert!(signature(first).way < signature(second).way);
+        assert!(signature(first) > signature(second));
     }
 }

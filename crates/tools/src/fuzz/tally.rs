@@ -1,4 +1,4 @@
-//! What many plans have come to.
+//! Aggregates the results of many test cases.
 
 use std::collections::BTreeMap;
 
@@ -11,38 +11,35 @@ use crate::fuzz::trial::TrialResult;
 use sim_engine::invariants::{Invariant, WritesDone};
 use sim_store::rng::Seed;
 
-/// What many plans have come to. However they are divided and in whatever order they are run: tallies that
-/// are merged are that of all their plans.
+/// The combined results of a set of test cases. Merging is associative and commutative, so the
+/// result does not depend on how the seeds were split or ordered.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Tally {
-    /// How many plans were run.
+    /// The number of test cases run.
     pub plans: u64,
-    /// In how many of them each kind of thing was done.
+    /// The number of test cases that used each fault kind.
     pub kinds: BTreeMap<FaultKind, u64>,
-    /// What became of what clients have written.
+    /// Counts of acknowledged and lost writes.
     #[serde(default)]
     pub writes: WritesDone,
-    /// Where two masters served the same slots for some time.
     #[serde(default)]
     pub served_twice: ServedTwice,
-    /// How often each rule has come into play.
+    /// The number of times that each protocol decision was made.
     #[serde(default)]
     pub reached: BTreeMap<RuleHit, u64>,
-    /// How often each invariant had something to be held against.
+    /// The number of times that each invariant was checked.
     pub examined: BTreeMap<Invariant, u64>,
-    /// What was broken.
     pub broken: BTreeMap<Signature, Hits>,
-    /// What of that holds if nodes that were told to change rules follow just those of their version.
+    /// The subset of `broken` that occurs only with the profile's rule overrides.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub altered: BTreeMap<Signature, Hits>,
 }
 
-/// Plans in which two masters served the same slots for some time.
+/// Statistics on test cases in which two masters served the same slots at once.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ServedTwice {
-    /// How many they are.
     pub plans: u64,
-    /// The longest of these times, in microseconds.
+    /// The longest overlap, in microseconds.
     pub longest_us: u64,
 }
 
@@ -53,15 +50,14 @@ impl ServedTwice {
     }
 }
 
-/// The plans that have broken the same invariant in the same way.
+/// The test cases that triggered one signature.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Hits {
-    /// How many they are.
     pub count: u64,
-    /// The simplest ones: by what is done in them, the smallest seed. Where something less is enough, it is
-    /// taken to be the cause in the others, too.
+    /// The lowest seed for each minimal set of fault kinds. Supersets are discarded, on the
+    /// assumption that the smaller set also explains them.
     pub simplest: BTreeMap<Kinds, u64>,
-    /// The smallest seed of all of them. Earlier programs have not written it.
+    /// The lowest failing seed. Missing in campaigns written by older builds.
     #[serde(default)]
     pub first: Option<u64>,
 }
@@ -93,7 +89,7 @@ impl Hits {
         self.simplest.retain(|&one, _| is_simplest(one));
     }
 
-    /// The simplest plans, those in which the least is done in front.
+    /// Returns the simplest test cases, sorted by the number of fault kinds and then by seed.
     #[must_use]
     pub fn in_order(&self) -> Vec<(Kinds, Seed)> {
         let mut all: Vec<(Kinds, Seed)> =
@@ -104,7 +100,7 @@ impl Hits {
 }
 
 impl Tally {
-    /// One more plan was run.
+    /// Records the result of one test case.
     pub fn add(&mut self, seed: Seed, kinds: Kinds, verdict: &TrialResult) {
         self.plans += 1;
         for kind in kinds.iter() {
@@ -124,7 +120,6 @@ impl Tally {
         }
     }
 
-    /// Other plans were run, too.
     pub fn merge(&mut self, other: &Tally) {
         self.plans += other.plans;
         for (&kind, count) in &other.kinds {
@@ -146,7 +141,7 @@ impl Tally {
         }
     }
 
-    /// The invariants that never had anything to be held against.
+    /// Returns the invariants that no test case exercised.
     pub fn untested(&self) -> impl Iterator<Item = Invariant> {
         let count = |invariant| self.examined.get(&invariant).copied().unwrap_or(0);
         Invariant::ALL.into_iter().filter(move |&invariant| count(invariant) == 0)

@@ -1,4 +1,4 @@
-//! A plan is run, and invariants are held against it.
+//! Runs a single test case under the invariant checker.
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;
@@ -16,38 +16,33 @@ use sim_scenario::plan::{Plan, PlannedStep};
 use sim_scenario::step::Step;
 use sim_store::time::{EventId, Time};
 
-/// What came of a plan.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TrialResult {
-    /// How the run ended.
     pub ending: Ending,
-    /// What was broken.
     pub broken: BTreeSet<Signature>,
-    /// What was found.
     pub report: Report,
-    /// Which rules have come into play.
+    /// The protocol decisions that the run exercised.
     pub reached: Reached,
 }
 
-/// Makes a plan of what a file says.
+/// Validates a scenario by serialising and reloading it, so that errors have source locations.
 ///
 /// # Errors
-/// If it is none.
+/// Fails if the scenario is invalid.
 pub fn load(file: &ScenarioFile) -> Result<Plan, Box<Rejected>> {
     read(&text(file))
 }
 
-/// The text that a plan is run as.
 pub(super) fn text(file: &ScenarioFile) -> String {
     file.to_toml().unwrap_or_default()
 }
 
-/// Makes a plan of its text.
 pub(super) fn read(text: &str) -> Result<Plan, Box<Rejected>> {
     sim_scenario::load("plan.toml", text.as_bytes(), &[])
 }
 
-/// The invariants that a plan expects to hold: those of its last step that expects any, or else all.
+/// Returns the invariants named by the last `expect invariants` step, or all invariants if there is
+/// no such step.
 #[must_use]
 pub fn expected(plan: &Plan) -> Vec<Invariant> {
     let which = |step: &PlannedStep| match &step.step {
@@ -57,7 +52,7 @@ pub fn expected(plan: &Plan) -> Vec<Invariant> {
     plan.steps.iter().rev().find_map(which).unwrap_or_else(|| Invariant::ALL.to_vec())
 }
 
-/// The same plan with nodes that follow every rule. None, if they do already.
+/// Returns a copy of `file` without injected defects, or `None` if it has none.
 #[must_use]
 pub fn without_defects(file: &ScenarioFile) -> Option<ScenarioFile> {
     let mut sound = file.clone();
@@ -70,45 +65,49 @@ pub fn without_defects(file: &ScenarioFile) -> Option<ScenarioFile> {
     (sound != *file).then_some(sound)
 }
 
-/// The same plan with nodes that follow just the rules of their version. None, if they do already.
+/// Returns a copy of `file` without rule overrides, or `None` if it has none.
 pub(super) fn without_changed_rules(file: &ScenarioFile) -> Option<ScenarioFile> {
     let mut usual = file.clone();
     usual.cluster.as_mut()?.value.rules.take()?;
     Some(usual)
 }
 
-/// Runs a plan, no longer than anything could come of it.
+/// Runs a test case, stopping early once the cluster is quiescent.
 #[must_use]
 pub fn judge(plan: &Plan) -> TrialResult {
     run(plan, true)
 }
 
-/// Runs a plan to its end, as `sim run` does.
+/// Runs a test case to the end of its script, as `sim run` does.
 #[must_use]
 pub fn judge_to_the_end(plan: &Plan) -> TrialResult {
     run(plan, false)
 }
 
-/// Which of these a plan breaks, as [`judge`] finds. It is run no longer than until all of them are broken.
+/// Returns the subset of `targets` that [`judge`] would report, stopping as soon as all of them
+/// have occurred.
 pub(super) fn broken_of(plan: &Plan, targets: &[&Signature]) -> BTreeSet<Signature> {
     run_for(plan, targets, options(true), None).broken
 }
 
-/// Whether a plan breaks an invariant in this way if its run goes on with another seed.
+/// Returns true if `plan` triggers `target` when it is reseeded partway through the run.
 pub(super) fn breaks_with(plan: &Plan, target: &Signature, late_seed: LateSeed) -> bool {
     !run_for(plan, &[target], options(true), Some(late_seed)).broken.is_empty()
 }
 
-/// Whether a plan breaks an invariant in this way until then, both as [`judge`] and as [`judge_to_the_end`] find.
+/// Returns true if both [`judge`] and [`judge_to_the_end`] would report `target` by the time
+/// `until`.
 pub(super) fn breaks(plan: &Plan, target: &Signature, until: Option<Time>) -> bool {
     let run =
         |ends_at_rest| run_for(plan, &[target], Options { until, ..options(ends_at_rest) }, None);
     let early = run(true);
-    // What is broken before a run could end early is also broken in the whole run: until then they are the same.
+    // The two runs are identical until the first one would stop early, so a violation before that
+    // point needs no second run.
     !early.broken.is_empty() && (early.is_cut_short || !run(false).broken.is_empty())
 }
 
-/// When an event of a plan breaks an invariant in this way. Nothing, if it is broken because something does not happen.
+/// Returns the time at which `plan` triggers `target`, or `None` if it does not. Returns
+/// `Some(None)` if the violation is a missed deadline and is not tied to an event.
 pub(super) fn find_breach(plan: &Plan, target: &Signature) -> Option<Option<Time>> {
     let is_broken = |report: &Report| report.breaches().any(|it| target.is_of(it));
     let report = runner::run_until_broken(plan, &options(true), None, &is_broken).report?;
@@ -116,16 +115,16 @@ pub(super) fn find_breach(plan: &Plan, target: &Signature) -> Option<Option<Time
     Some((breach.event != EventId::OUTSIDE).then_some(breach.at))
 }
 
-/// How many events a run of a plan has.
+/// Returns the number of events in a run of `plan`.
 pub(super) fn length(plan: &Plan) -> u64 {
     runner::run(plan, &options(true), &mut Silence).summary.stats.events
 }
 
-/// What came of a run that was to show only whether some invariants are broken.
+/// The result of a run that looks only for specific violations.
 struct SoughtBreaches {
-    /// Those of them that were.
+    /// The targets that occurred.
     broken: BTreeSet<Signature>,
-    /// All of them were broken before the run was over.
+    /// Whether the run stopped early because all targets had occurred.
     is_cut_short: bool,
 }
 
@@ -151,7 +150,7 @@ fn options(ends_at_rest: bool) -> Options {
     Options { judged: true, without_logs: true, ends_at_rest, ..Options::default() }
 }
 
-/// Which invariants a plan breaks while something else observes it.
+/// Runs `plan` with an extra observer and returns the invariant report.
 pub(super) fn watch(plan: &Plan, observer: Box<dyn Observer>) -> Report {
     let finished = runner::run_watched(plan, &options(true), &mut Silence, Some(observer));
     finished.report.unwrap_or_default()

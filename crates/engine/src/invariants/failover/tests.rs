@@ -11,7 +11,7 @@ use sim_store::time::Millis;
 fn a_dead_node_comes_to_be_in_fail() {
     let mut tale = Tale::new();
     tale.die(5);
-    let way = "no node suspects it";
+    let way = "never-pfail";
     assert_eq!(tale.comes_out(Invariant::DeadNodesAreDetected), [way]);
     let mut tale = Tale::new();
     tale.kill(5);
@@ -28,19 +28,19 @@ fn bereft(then: impl FnOnce(&mut Tale)) -> Vec<&'static str> {
 
 #[test]
 fn a_replica_takes_over_from_a_dead_master() {
-    assert_eq!(bereft(|_| {}), ["no replica asks for votes"]);
+    assert_eq!(bereft(|_| {}), ["no-election"]);
     assert_eq!(bereft(|tale| tale.promote(3, 0, Mandate::Nobody)), [""; 0]);
     let refused = |tale: &mut Tale| {
         let (to, epoch) = (NodeIx(3), sim_node::wire::packet::Epoch(9));
         tale.tell(3, Notice::Election { epoch, rank: 0, delay: Millis(500), offset: 0 });
         tale.tell(1, Notice::VoteRefused { to, epoch, why: Denial::AlreadyVoted });
     };
-    assert_eq!(bereft(refused), ["votes are refused: another replica has them"]);
+    assert_eq!(bereft(refused), ["denied-already-voted"]);
 }
 
 #[test]
 fn a_voter_may_miss_the_news_of_a_failure_right_after_a_fault_3_7() {
-    let way = "votes are refused: the failure is not known";
+    let way = "denied-master-up";
     for (after, expected) in [(Span::ZERO, &[][..]), (Span::secs(1), &[way])] {
         let mut tale = Tale::new();
         tale.die(0);
@@ -60,7 +60,7 @@ fn a_voter_may_miss_the_news_of_a_failure_right_after_a_fault_3_7() {
 
 #[test]
 fn two_replicas_that_ask_in_different_epochs_split_the_votes_8_4_2() {
-    let way = "votes are refused: the epoch is old";
+    let way = "denied-old-epoch";
     for (other, expected) in [(Epoch(10), &[][..]), (Epoch(8), &[way])] {
         // Master 0 has replicas 3 and 4.
         let mut tale = Tale::new();
@@ -82,7 +82,7 @@ fn two_replicas_that_ask_in_different_epochs_split_the_votes_8_4_2() {
 
 #[test]
 fn elections_at_about_the_same_time_are_one_round_that_may_be_lost() {
-    let way = "votes are refused: another replica has them";
+    let way = "denied-already-voted";
     for (pauses, expected) in [([100, 2_100, 5_800], None), ([2_100, 2_100, 5_800], Some(way))] {
         let mut tale = Tale::new();
         let settings = Settings { replica_validity_factor: 0, ..Settings::from(&config()) };
@@ -100,7 +100,7 @@ fn elections_at_about_the_same_time_are_one_round_that_may_be_lost() {
 
 #[test]
 fn a_replica_is_not_elected_if_it_does_not_reach_the_successor_of_a_voter() {
-    for (is_replaced, expected) in [(false, Some("no replica asks for votes")), (true, None)] {
+    for (is_replaced, expected) in [(false, Some("no-election")), (true, None)] {
         let mut tale = Tale::new();
         tale.fault(&Fault::Cut(vec![(NodeNo(3).into(), NodeNo(4).into())]));
         tale.die(0);
@@ -117,7 +117,7 @@ fn a_replica_is_not_elected_if_it_does_not_reach_the_successor_of_a_voter() {
 
 #[test]
 fn a_replica_that_was_told_to_ask_in_vain_has_to_wait_8_2_4() {
-    let way = "its replica may not ask again so soon";
+    let way = "election-retry-pending";
     for (is_told, has_won, expected) in
         [(true, false, &[][..]), (false, false, &[way]), (true, true, &[way])]
     {
@@ -152,7 +152,7 @@ fn a_replica_that_masters_have_forgotten_is_not_elected() {
 fn a_replica_that_was_told_of_one_master_more_needs_more_votes() {
     let slot = share(0).0;
     let given = Notice::Slots { first: slot, last: slot, from: None, to: Some(NodeIx(1)) };
-    for (is_told, expected) in [(false, &["no replica asks for votes"][..]), (true, &[])] {
+    for (is_told, expected) in [(false, &["no-election"][..]), (true, &[])] {
         let mut tale = Tale::new();
         tale.kill(1);
         tale.promote(4, 1, Mandate::Nobody);
@@ -168,7 +168,7 @@ fn a_replica_that_was_told_of_one_master_more_needs_more_votes() {
 
 #[test]
 fn a_node_that_hears_late_of_a_failure_finds_it_by_gossip_4_4() {
-    let way = "it is suspected and no more";
+    let way = "stuck-in-pfail";
     for (is_known, learns_after, expected) in
         [(true, 12, &[][..]), (true, 60, &[way]), (false, 12, &[way])]
     {
@@ -190,7 +190,7 @@ fn a_node_that_hears_late_of_a_failure_finds_it_by_gossip_4_4() {
 
 #[test]
 fn masters_do_not_notice_a_node_that_they_have_forgotten_as_a_replica_2_9() {
-    let way = "its replicas do not learn that it has failed";
+    let way = "replicas-unaware-of-failure";
     for (forgets_first, expected) in [(true, &[][..]), (false, &[way])] {
         // Replica 3 takes over from master 0, which follows it, and dies.
         let mut tale = Tale::new();
@@ -212,8 +212,8 @@ fn masters_do_not_notice_a_node_that_they_have_forgotten_as_a_replica_2_9() {
 
 #[test]
 fn two_replicas_may_split_the_votes_again_and_again() {
-    let split = "two replicas ask at the same moment again and again";
-    let refused = "votes are refused: another replica has them";
+    let split = "repeated-split-vote";
+    let refused = "denied-already-voted";
     for (is_rival, way) in [(true, split), (false, refused)] {
         // Master 0 has replicas 3 and 4, and their data are never too old.
         let mut tale = Tale::new();
@@ -249,13 +249,13 @@ fn one_master_of_two_cannot_replace_the_other() {
 fn a_replica_has_to_hear_that_its_master_is_dead() {
     let mut tale = Tale::new();
     tale.die(0);
-    let way = "its replicas do not learn that it has failed";
+    let way = "replicas-unaware-of-failure";
     assert_eq!(tale.comes_out(Invariant::ShardsGetNewMasters), [way]);
 }
 
 #[test]
 fn a_replica_takes_over_unless_its_data_are_too_old_8_2_2() {
-    for (seconds, expected) in [(1, &["no replica asks for votes"][..]), (60, &[])] {
+    for (seconds, expected) in [(1, &["no-election"][..]), (60, &[])] {
         let mut tale = Tale::new();
         tale.tell(3, Notice::MasterLink { up: false });
         tale.pass(Span::secs(seconds));

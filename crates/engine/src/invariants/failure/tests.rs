@@ -35,17 +35,17 @@ fn counted(reporters: &[u32], suspecting: &[u32], ceased: Option<(u32, u64)>) ->
 #[test]
 fn most_masters_have_to_say_that_a_node_fails() {
     assert_eq!(counted(&[1, 2], &[1, 2], None), [""; 0]);
-    assert_eq!(counted(&[1], &[1, 2], None), ["fewer than a majority were counted"]);
+    assert_eq!(counted(&[1], &[1, 2], None), ["fail-by-minority"]);
     // A report counts for two node timeouts.
     assert_eq!(counted(&[1, 2], &[1, 2], Some((2, 1))), [""; 0]);
-    let too_old = ["reports were counted that were too old"];
+    let too_old = ["expired-reports-counted"];
     assert_eq!(counted(&[1, 2], &[1, 2], Some((2, 3))), too_old);
-    assert_eq!(counted(&[1, 4], &[1, 4], None), ["replicas were counted"]);
+    assert_eq!(counted(&[1, 4], &[1, 4], None), ["replica-reports-counted"]);
 }
 
 #[test]
 fn the_report_that_comes_with_the_first_slots_of_a_master_counts_6_6_4() {
-    let way = "others than masters with slots were counted";
+    let way = "non-owner-reports-counted";
     for (is_known, expected) in [(false, &[][..]), (true, &[way])] {
         // Node 4 becomes a fourth master.
         let mut tale = Tale::new();
@@ -67,7 +67,7 @@ fn the_report_that_comes_with_the_first_slots_of_a_master_counts_6_6_4() {
 
 #[test]
 fn a_new_master_counts_until_it_hears_of_the_next_one_if_votes_are_not_spaced_8_4() {
-    let way = "others than masters with slots were counted";
+    let way = "non-owner-reports-counted";
     let mended = Version::default().with(Rule::VotesAreNotSpaced);
     for (version, expected) in [(mended, &[][..]), (Version::default(), &[way])] {
         let mut tale = Tale::new();
@@ -92,7 +92,7 @@ fn a_new_master_counts_until_it_hears_of_the_next_one_if_votes_are_not_spaced_8_
 #[test]
 fn a_fail_message_comes_from_somebody_who_has_counted() {
     for (has_counted, expected) in
-        [(true, None), (false, Some("by the word of a node that had not counted"))]
+        [(true, None), (false, Some("fail-message-without-quorum"))]
     {
         let mut tale = Tale::new();
         tale.tell(1, suspect(0));
@@ -109,7 +109,7 @@ fn a_fail_message_comes_from_somebody_who_has_counted() {
 
 #[test]
 fn who_does_not_reach_most_masters_refuses_commands() {
-    let way = "it serves although it does not reach a majority";
+    let way = "serves-in-minority";
     for (node, notices, expected) in [
         (0, vec![suspect(1)], None),
         (0, vec![suspect(1), suspect(2)], Some(way)),
@@ -125,7 +125,7 @@ fn who_does_not_reach_most_masters_refuses_commands() {
 
 #[test]
 fn a_master_that_imports_slots_looks_at_its_state_in_its_next_pass_6_6() {
-    let way = "it serves although it does not reach a majority";
+    let way = "serves-in-minority";
     let valkey = Version::named("valkey-9.1").unwrap();
     let role = NodeRole::Replica(Some(NodeIx(0)));
     let follows = Notice::Role { of: NodeIx(4), role };
@@ -165,14 +165,14 @@ fn rejoined(after: u64, stalled: Option<Notice>) -> Vec<&'static str> {
 #[test]
 fn a_master_waits_before_it_serves_again() {
     assert_eq!(rejoined(950, None), [""; 0]);
-    assert_eq!(rejoined(850, None), ["too early after it was in a minority"]);
+    assert_eq!(rejoined(850, None), ["served-early-after-minority"]);
     let stalled = Some(Notice::Stalled(Millis(5_000)));
-    assert_eq!(rejoined(850, stalled), ["it was stopped while it should have waited"]);
+    assert_eq!(rejoined(850, stalled), ["served-early-after-stall"]);
 }
 
 #[test]
 fn a_master_does_not_look_at_its_state_while_it_saves() {
-    for (pause, expected) in [(0, None), (500, Some("too early after it was in a minority"))] {
+    for (pause, expected) in [(0, None), (500, Some("served-early-after-minority"))] {
         let mut tale = Tale::new();
         tale.handle(0, [suspect(1), suspect(2), state(false)]);
         tale.pass(Span::secs(5));
@@ -202,7 +202,7 @@ fn a_master_does_not_notice_a_minority_that_ends_before_it_looks() {
 
 #[test]
 fn a_replica_does_not_wait_and_may_take_over_at_once_6_6_6() {
-    let way = "too early after it was in a minority";
+    let way = "served-early-after-minority";
     let promoted = Notice::Promoted { over: NodeIx(0), epoch: Epoch(8), by: Mandate::Nobody };
     let role = Notice::Role { of: NodeIx(3), role: NodeRole::Master };
     for (notices, expected) in
@@ -220,7 +220,7 @@ fn a_replica_does_not_wait_and_may_take_over_at_once_6_6_6() {
 
 #[test]
 fn a_slow_disk_does_not_keep_a_new_master_from_counting_the_others() {
-    let way = "too early after it was in a minority";
+    let way = "served-early-after-minority";
     for (after, expected) in [(1_000, None), (800, Some(way))] {
         // Node 3 reaches master 2 alone, and with that one it is a majority when it takes the place of master 0.
         let mut tale = Tale::new();
@@ -238,7 +238,7 @@ fn a_slow_disk_does_not_keep_a_new_master_from_counting_the_others() {
 
 #[test]
 fn a_master_waits_after_its_start() {
-    let way = "right after its start";
+    let way = "served-early-after-start";
     for (loads, after, expected) in
         [(0, 2_000, None), (0, 1_900, Some(way)), (10, 2_000, None), (10, 1_900, Some(way))]
     {

@@ -28,7 +28,7 @@ fn moved(told: &[u32]) -> Tale {
 #[test]
 fn a_slot_does_not_go_back() {
     assert_eq!(moved(&[1, 0]).comes_out(MOVED), NOTHING);
-    let back = "a slot that was moved is back";
+    let back = "moved-slot-reverted";
     for (told, expected) in [(&[1, 0][..], &[back][..]), (&[1], &[])] {
         let mut tale = moved(told);
         tale.deal((share(0).0, share(0).0), Some(0));
@@ -38,7 +38,7 @@ fn a_slot_does_not_go_back() {
 
 #[test]
 fn a_moved_slot_may_be_claimed_by_none() {
-    let way = "each of two masters takes a moved slot for that of the other";
+    let way = "moved-slot-disowned";
     let slot = share(0).0;
     let mut tale = moved(&[1, 0]);
     tale.deal((slot, slot), Some(0));
@@ -50,7 +50,7 @@ fn a_moved_slot_may_be_claimed_by_none() {
 fn a_slot_that_has_moved_with_all_its_keys_does_not_go_back() {
     let (slot, [from, to]) = (share(0).0, [0, 1].map(NodeIx));
     let gone = Notice::Slots { first: slot, last: slot, from: Some(from), to: Some(to) };
-    let back = "a slot that was moved is back";
+    let back = "moved-slot-reverted";
     // As long as the old owner has not heard of it, the slot may still be its own.
     for (hear, expected) in [(&[1, 0][..], &[back][..]), (&[1], &[])] {
         let mut tale = Tale::new();
@@ -65,8 +65,8 @@ fn a_slot_that_has_moved_with_all_its_keys_does_not_go_back() {
 #[test]
 fn who_takes_over_from_the_old_owner_does_not_get_a_moved_slot() {
     for (needed, way) in [
-        (2, "a failover has taken a moved slot back"),
-        (0, "a takeover has taken a moved slot back"),
+        (2, "slot-reverted-by-failover"),
+        (0, "slot-reverted-by-takeover"),
     ] {
         let mut tale = moved(&[1, 0]);
         tale.kill(0);
@@ -80,7 +80,7 @@ fn who_takes_over_from_the_old_owner_does_not_get_a_moved_slot() {
     [1, 0].iter().for_each(|&node| tale.order(node, Order::GiveSlot(slot, NodeIx(1))));
     tale.deal((slot, slot), Some(1));
     tale.promote(3, 0, Mandate::Nobody);
-    assert_eq!(tale.comes_out(MOVED), ["a takeover has taken a moved slot back"]);
+    assert_eq!(tale.comes_out(MOVED), ["slot-reverted-by-takeover"]);
     let mut tale = moved(&[1, 0]);
     tale.kill(1);
     tale.promote(4, 1, Mandate::Nobody);
@@ -92,13 +92,13 @@ fn who_takes_over_from_the_old_owner_does_not_get_a_moved_slot() {
 fn a_confirmed_failover_comes() {
     let mut tale = Tale::new();
     tale.order(3, Order::FailOver);
-    assert_eq!(tale.comes_out(MOVED), ["a failover that was confirmed does not come"]);
+    assert_eq!(tale.comes_out(MOVED), ["accepted-failover-missing"]);
 }
 
 #[test]
 fn a_replica_that_the_others_were_told_to_forget_gets_no_votes_5_1() {
     for (forgotten, expected) in
-        [(true, &[][..]), (false, &["a failover that was confirmed does not come"])]
+        [(true, &[][..]), (false, &["accepted-failover-missing"])]
     {
         let mut tale = Tale::new();
         if forgotten {
@@ -112,7 +112,7 @@ fn a_replica_that_the_others_were_told_to_forget_gets_no_votes_5_1() {
 #[test]
 fn a_replica_is_refused_votes_while_a_slot_is_given_away_8_4_6() {
     let slot = share(0).0;
-    let late = "a failover that was confirmed does not come";
+    let late = "accepted-failover-missing";
     // Master 1 gets a slot of master 0, whose replica is told to take over.
     for (told, is_late) in [(&[2][..], false), (&[2, 0], false), (&[2, 0, 1], true)] {
         let mut tale = Tale::new();
@@ -124,7 +124,7 @@ fn a_replica_is_refused_votes_while_a_slot_is_given_away_8_4_6() {
 
 #[test]
 fn a_failover_needs_connections_that_are_made_anew_after_a_fault_3_7() {
-    let late = "a failover that was confirmed does not come";
+    let late = "accepted-failover-missing";
     let pause = [Fault::Pause(NodeNo(3)), Fault::Resume(NodeNo(3))];
     let cut = [Fault::Partition(vec![vec![NodeNo(3)]]), Fault::Heal];
     for (after, expected) in [(Span::ZERO, &[][..]), (Span::secs(2), &[late][..])] {
@@ -150,7 +150,7 @@ fn a_failover_needs_connections_that_are_made_anew_after_a_fault_3_7() {
 
 #[test]
 fn of_two_orders_about_a_shard_the_last_one_counts() {
-    let undone = "a failover is undone";
+    let undone = "failover-reverted";
     for (is_ordered, again, expected) in
         [(true, false, &[][..]), (true, true, &[]), (false, false, &[undone])]
     {
@@ -178,7 +178,7 @@ fn of_two_orders_about_a_shard_the_last_one_counts() {
 #[test]
 fn when_a_master_has_failed_any_replica_may_be_elected_8_2() {
     for (order, expected) in
-        [(Order::FailOver, &[][..]), (Order::ForceFailOver, &["a forced failover is undone"])]
+        [(Order::FailOver, &[][..]), (Order::ForceFailOver, &["forced-failover-reverted"])]
     {
         let mut tale = Tale::new();
         tale.tell_all(follows(4, 0));
@@ -194,7 +194,7 @@ fn when_a_master_has_failed_any_replica_may_be_elected_8_2() {
 
 #[test]
 fn a_second_replica_may_win_before_it_hears_of_the_first_if_votes_are_not_spaced() {
-    let undone = &["a forced failover is undone"][..];
+    let undone = &["forced-failover-reverted"][..];
     for (is_spaced, has_heard, expected) in
         [(false, false, &[][..]), (false, true, undone), (true, false, undone)]
     {
@@ -218,7 +218,7 @@ fn a_second_replica_may_win_before_it_hears_of_the_first_if_votes_are_not_spaced
 
 #[test]
 fn the_first_replica_may_get_its_last_vote_when_the_second_has_won_if_votes_are_not_spaced() {
-    let undone = &["a forced failover is undone"][..];
+    let undone = &["forced-failover-reverted"][..];
     for (has_heard, expected) in [(false, &[][..]), (true, undone)] {
         let mut tale = Tale::new();
         let version = Version::default().with(Rule::VotesAreNotSpaced);
@@ -263,8 +263,8 @@ fn of_two_orders_a_takeover_counts_that_came_later_though_the_first_replica_wins
 fn of_two_orders_at_once_the_first_may_win_last_if_votes_are_not_spaced_8_4() {
     for (is_spaced, has_heard, expected) in [
         (false, false, &[][..]),
-        (false, true, &["a failover is undone"]),
-        (true, false, &["a failover is undone"]),
+        (false, true, &["failover-reverted"]),
+        (true, false, &["failover-reverted"]),
     ] {
         // Master 0 has replicas 3 and 4, and replica 4 is told first.
         let mut tale = Tale::new();
@@ -287,7 +287,7 @@ fn of_two_orders_at_once_the_first_may_win_last_if_votes_are_not_spaced_8_4() {
 
 #[test]
 fn a_replica_waits_for_what_a_long_cut_has_held_back_3_9_2() {
-    let late = "a failover that was confirmed does not come";
+    let late = "accepted-failover-missing";
     for (after, expected) in [(5, &[][..]), (25, &[late])] {
         let mut tale = Tale::new();
         tale.fault(&Fault::Partition(vec![vec![NodeNo(3)]]));
@@ -301,7 +301,7 @@ fn a_replica_waits_for_what_a_long_cut_has_held_back_3_9_2() {
 
 #[test]
 fn a_replica_does_not_take_over_when_all_slots_of_its_master_have_moved_8_4_6() {
-    let late = "a failover that was confirmed does not come";
+    let late = "accepted-failover-missing";
     let (first, last) = share(0);
     let (from, to) = (NodeIx(0), NodeIx(1));
     for (has_moved, expected) in [(true, &[][..]), (false, &[late])] {
@@ -318,7 +318,7 @@ fn a_replica_does_not_take_over_when_all_slots_of_its_master_have_moved_8_4_6() 
 
 #[test]
 fn an_order_is_over_when_another_node_takes_the_place() {
-    for (is_replaced, expected) in [(true, &[][..]), (false, &["a takeover is undone"])] {
+    for (is_replaced, expected) in [(true, &[][..]), (false, &["takeover-reverted"])] {
         let mut tale = Tale::new();
         tale.order(3, Order::TakeOver);
         tale.promote(3, 0, Mandate::Nobody);
@@ -346,7 +346,7 @@ fn of_two_replicas_that_are_to_take_over_one_is_enough() {
 
 #[test]
 fn a_moved_slot_may_be_with_any_successor_of_its_owner() {
-    let elsewhere = "a slot that was moved is elsewhere";
+    let elsewhere = "moved-slot-elsewhere";
     for (has_other_place, expected) in [(false, &[][..]), (true, &[elsewhere])] {
         let (mut tale, slot) = (moved(&[1, 0]), share(0).0);
         tale.promote(4, 1, Mandate::Nobody);
@@ -366,12 +366,12 @@ fn a_takeover_may_take_a_slot_from_a_shard_that_it_never_belonged_to() {
     let (mut tale, slot) = (moved(&[1, 0]), share(0).0);
     tale.promote(5, 2, Mandate::Nobody);
     tale.deal((slot, slot), Some(5));
-    assert_eq!(tale.comes_out(MOVED), ["a takeover has taken a moved slot back"]);
+    assert_eq!(tale.comes_out(MOVED), ["slot-reverted-by-takeover"]);
 }
 
 #[test]
 fn an_order_that_is_refused_does_not_end_an_earlier_one() {
-    let way = "a failover that was confirmed does not come";
+    let way = "accepted-failover-missing";
     for (is_obeyed, expected) in [(false, Some(way)), (true, None)] {
         let mut tale = Tale::new();
         tale.order(3, Order::FailOver);
@@ -387,8 +387,8 @@ fn an_order_that_is_refused_does_not_end_an_earlier_one() {
 #[test]
 fn a_takeover_has_taken_a_slot_back_though_it_was_replaced_since() {
     let (back, taken) = (
-        "a slot that was given away without an import is back",
-        "a takeover has taken a moved slot back",
+        "unimported-slot-reverted",
+        "slot-reverted-by-takeover",
     );
     // The third node is told to take over while the slot is given away, before that, or not at all.
     for (at, expected) in [(1, taken), (0, taken), (2, back)] {
@@ -415,10 +415,10 @@ fn a_master_may_give_slots_away_that_an_order_has_just_taken_8_5_1() {
         _ => Mandate::Votes { from: tale.group(&[1, 2]), needed },
     };
     for (order, needed, way) in [
-        (Some(Order::TakeOver), 0, "a takeover has taken a moved slot back"),
-        (Some(Order::ForceFailOver), 2, "a forced failover has taken a moved slot back"),
-        (Some(Order::FailOver), 2, "a failover has undone an atomic migration"),
-        (None, 2, "a slot is back that a replaced master has given away"),
+        (Some(Order::TakeOver), 0, "slot-reverted-by-takeover"),
+        (Some(Order::ForceFailOver), 2, "slot-reverted-by-force"),
+        (Some(Order::FailOver), 2, "atomic-migration-reverted"),
+        (None, 2, "slot-moved-by-replaced-master"),
     ] {
         let mut tale = Tale::new();
         tale.order(1, Order::ImportSlots);
@@ -447,13 +447,13 @@ fn a_takeover_stays() {
     tale.tell_all(Notice::Role { of: NodeIx(0), role: NodeRole::Master });
     tale.tell_all(follows(3, 0));
     tale.deal(share(0), Some(0));
-    assert_eq!(tale.comes_out(MOVED), ["a takeover is undone"]);
+    assert_eq!(tale.comes_out(MOVED), ["takeover-reverted"]);
 }
 
 #[test]
 fn a_takeover_that_came_before_a_failover_undoes_it() {
     for (is_voted, expected) in
-        [(false, "a takeover has taken a moved slot back"), (true, "a failover is undone")]
+        [(false, "slot-reverted-by-takeover"), (true, "failover-reverted")]
     {
         let mut tale = Tale::new();
         let from = tale.group(&[1, 2]);
@@ -472,7 +472,7 @@ fn a_takeover_that_came_before_a_failover_undoes_it() {
 #[test]
 fn a_master_whose_slots_have_all_moved_may_follow_their_new_owner() {
     let ([from, to], (first, last)) = ([3, 1].map(NodeIx), share(0));
-    for (is_ordered, expected) in [(true, vec![]), (false, vec!["a takeover is undone"])] {
+    for (is_ordered, expected) in [(true, vec![]), (false, vec!["takeover-reverted"])] {
         let mut tale = Tale::new();
         tale.tell(3, Notice::Ordered(Order::TakeOver));
         tale.promote(3, 0, Mandate::Nobody);
@@ -524,7 +524,7 @@ fn slots_that_have_moved_on_leave_their_first_owner_behind_all_the_same() {
 #[test]
 fn a_takeover_that_was_never_saved_or_heard_is_not_missed() {
     for (is_saved, is_heard, expected) in
-        [(true, true, vec!["a takeover is undone"]), (false, true, vec![]), (true, false, vec![])]
+        [(true, true, vec!["takeover-reverted"]), (false, true, vec![]), (true, false, vec![])]
     {
         let mut tale = Tale::new();
         tale.tell(3, Notice::Ordered(Order::TakeOver));

@@ -42,8 +42,8 @@ fn a_failover_in_good_order_loses_nothing() {
         let writes = Writes { promotions, starts, ..Writes::default() };
         let mut report = Report::default();
         writes.manual_failovers_lose_nothing(&[event], std::slice::from_ref(&loss), &mut report);
-        let ways: Vec<&str> = report.breaches().map(|breach| breach.way).collect();
-        let expected = ["the new master lacks acknowledged writes"];
+        let ways: Vec<&str> = report.breaches().map(|breach| breach.id()).collect();
+        let expected = ["new-master-lacks-writes"];
         assert_eq!(ways, expected[..usize::from(is_broken)]);
     }
 }

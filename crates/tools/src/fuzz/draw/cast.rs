@@ -1,4 +1,4 @@
-//! The nodes that a plan is about.
+//! Tracks the nodes of a test case during generation.
 
 use std::net::SocketAddr;
 
@@ -7,36 +7,32 @@ use sim_scenario::file::{ClusterTable, NodeTable, ScenarioFile};
 use sim_scenario::located::Located;
 use sim_scenario::roster::HOME;
 
-/// The port of the first node.
 pub(in crate::fuzz) const FIRST_PORT: u32 = 7000;
 
-/// The greatest port that a node can have: its bus port is 10,000 higher.
+/// The highest client port that leaves room for the bus port, which is 10,000 higher.
 const LAST_PORT: u32 = u16::MAX as u32 - BUS_PORT;
 const BUS_PORT: u32 = 10_000;
 
-/// The nodes that a plan is about: the masters first, then a replica of each, and so on; behind them those that the
-/// plan adds to the cluster.
+/// The nodes of a test case, indexed in this order: the masters, the first replica of each master,
+/// any further replicas, and then the nodes that the test case adds.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct PlanNodes {
     first_port: u32,
     pub(super) masters: u32,
     pub(super) replicas: u32,
-    /// The ports of other nodes that the scenario has.
+    /// The ports used by the scenario's `[[node]]` tables.
     taken: Vec<u32>,
-    /// The number of nodes of the scenario that are outside the cluster. The added nodes follow them in the roster.
+    /// The number of scenario nodes outside the cluster. Added nodes follow them in the roster.
     outsiders: u32,
     added: Vec<AddedNode>,
-    /// Those that were removed from the cluster.
     removed: Vec<u32>,
 }
 
-/// A node that the plan adds to the cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct AddedNode {
     port: u32,
-    /// The shard that it becomes a part of, or gets its slots from.
+    /// The shard that the node joins or takes its slots from.
     shard: u32,
-    /// How many slots it gets.
     slots: u32,
 }
 
@@ -46,7 +42,6 @@ impl PlanNodes {
         PlanNodes { first_port: FIRST_PORT, masters, replicas, taken, outsiders: 0, added, removed }
     }
 
-    /// Those of a scenario with this cluster.
     pub(super) fn of(file: &ScenarioFile, table: &ClusterTable) -> PlanNodes {
         let replicas = table.replicas_per_master.as_ref().map_or(0, |replicas| replicas.value);
         PlanNodes {
@@ -57,7 +52,7 @@ impl PlanNodes {
         }
     }
 
-    /// How many nodes the cluster has when the plan begins.
+    /// Returns the initial number of nodes in the cluster.
     pub(super) fn count(&self) -> u32 {
         self.masters * (1 + self.replicas)
     }
@@ -84,7 +79,7 @@ impl PlanNodes {
         nodes.iter().map(|&node| self.number(node)).collect()
     }
 
-    /// Every node of a shard, its first master in front.
+    /// Returns the current members of a shard, starting with its original master.
     pub(super) fn shard(&self, shard: u32) -> Vec<u32> {
         let first = (0..=self.replicas).map(|round| round * self.masters + shard);
         let added = self.added.iter().zip(self.count()..);
@@ -92,24 +87,23 @@ impl PlanNodes {
         first.chain(added).filter(|node| !self.removed.contains(node)).collect()
     }
 
-    /// The shard that a node is a part of.
     pub(super) fn shard_of(&self, node: u32) -> u32 {
         self.added(node).map_or(node % self.masters, |added| added.shard)
     }
 
-    /// Every node of the cluster, those that were added to it behind the others.
+    /// Returns all nodes that have not been removed.
     pub(super) fn members(&self) -> Vec<u32> {
         let mut members = self.all();
         members.retain(|node| !self.removed.contains(node));
         members
     }
 
-    /// Every node that is or was in the cluster.
+    /// Returns all nodes, including removed ones.
     pub(super) fn all(&self) -> Vec<u32> {
         (0..self.count() + self.added.len() as u32).collect()
     }
 
-    /// One more node for this shard. None, if no port is left for it.
+    /// Adds a node to `shard`. Returns `None` if no port is available.
     pub(super) fn add(&mut self, shard: u32) -> Option<u32> {
         let node = self.count() + self.added.len() as u32;
         let after = self.added.last().map_or(self.first_port + self.count(), |last| last.port + 1);
@@ -119,7 +113,7 @@ impl PlanNodes {
         Some(node)
     }
 
-    /// Notes how many slots a node gets that was added as a master.
+    /// Records the number of slots assigned to a newly added master.
     pub(super) fn give_slots(&mut self, node: u32, slots: u32) {
         let place = node.checked_sub(self.count()).map(|place| place as usize);
         if let Some(added) = place.and_then(|place| self.added.get_mut(place)) {
@@ -127,7 +121,6 @@ impl PlanNodes {
         }
     }
 
-    /// How many slots a node has been given since it was added.
     pub(super) fn given_slots(&self, node: u32) -> u32 {
         self.added(node).map_or(0, |added| added.slots)
     }
@@ -140,8 +133,8 @@ impl PlanNodes {
         self.removed.push(node);
     }
 
-    /// The nodes that the plan adds, as a scenario has them. Steps can name the id of a node that was never started
-    /// only if the file says it.
+    /// Returns a `[[node]]` table for each added node. The IDs are fixed so that steps can refer to
+    /// a node that was never started.
     pub(super) fn tables(&self) -> impl Iterator<Item = Located<NodeTable>> {
         let table = |added: &AddedNode| NodeTable {
             port: Located::new(added.port as u16),
@@ -157,12 +150,13 @@ pub(in crate::fuzz) fn is_outsider(node: &Located<NodeTable>) -> bool {
     !node.value.member.as_ref().is_some_and(|is| is.value)
 }
 
-/// The id of the node that is added at this port: one that is easy to find in what nodes print.
+/// Returns the ID for a node added at `port`. It starts with the port, so it is easy to spot in
+/// logs.
 pub(in crate::fuzz) fn id(port: u32) -> String {
     format!("{port:0<40}")
 }
 
-/// Whether one of the two ports of a node is one of those of another node.
+/// Returns true if the client or bus ports of two nodes collide.
 fn share_a_port(one: u32, other: u32) -> bool {
     matches!(one.abs_diff(other), 0 | BUS_PORT)
 }

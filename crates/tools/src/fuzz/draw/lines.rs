@@ -23,17 +23,17 @@ use sim_store::rng::SmallStream;
 use sim_store::rules::majority;
 use sim_store::time::Span;
 
-/// The types of messages that can be lost or held, the more often the more they decide.
+/// The message types that can be dropped or held. PONG is listed twice because it matters most.
 const TYPES: [MessageType; 8] = [Ping, Pong, Pong, Fail, AuthRequest, AuthAck, Update, MfStart];
 
-/// How long after one thing the next one of the same step is done, where that has to come behind.
+/// The delay between consecutive actions of one fault.
 pub(super) const SHORTLY: Span = Span::millis(20);
 
-/// How long gossip takes to tell all nodes of a new one, or of another role.
+/// The time for gossip to spread a new node or a role change to the whole cluster.
 const SPREAD: Span = Span::secs(4);
 
-/// How many requests a reshard sends to a cluster of so many nodes before it opens the first slot: it asks the node
-/// that it was given for INFO, and all nodes for their lists, twice.
+/// Returns the number of requests that `redis-cli` sends before a reshard opens its first slot: one
+/// INFO to the entry node, and two CLUSTER NODES to every node.
 pub(in crate::fuzz) fn requests_before_a_move(nodes: u32) -> u32 {
     1 + 2 * nodes
 }
@@ -44,27 +44,26 @@ pub(super) struct PlanWriter<'a> {
     pub(super) timeout: Span,
     pub(super) draws: &'a mut SmallStream,
     pub(super) steps: Vec<TimedStep>,
-    /// When the last step is done.
+    /// The start time of the most recent fault.
     now: Span,
-    /// When the last effect of any step is over.
+    /// The time at which all faults so far have ended.
     pub(super) end: Span,
-    /// The shard that the last step was about.
+    /// The shard targeted by the most recent fault.
     pub(super) shard: u32,
-    /// The nodes that are dead for good, and when they died.
+    /// The permanently killed nodes and their times of death.
     dead: Vec<(u32, Span)>,
-    /// How many may be.
     dead_max: u32,
-    /// Until when an administrator adds, removes or restarts nodes.
+    /// The end of the current maintenance operation (adding, removing or restarting nodes).
     maintained_until: Span,
-    /// The versions that the nodes can be upgraded from and to.
+    /// The upgrades that are possible for this cluster.
     pub(super) upgrades: Vec<Upgrade>,
-    /// The one that was chosen.
+    /// The selected upgrade. A test case has at most one.
     pub(super) upgrade: Option<Upgrade>,
-    /// How slots are moved at once, if the nodes can do that.
+    /// The command for atomic slot migration, or `None` if the version lacks it.
     pub(super) moves: Option<MoveCommand>,
-    /// Whether they are: then no node may be of an earlier version.
+    /// Whether the test case uses atomic slot migration. That rules out an upgrade, since the older
+    /// version might not support it.
     pub(super) moves_slots: bool,
-    /// The replicas that are told to be elected together with another one.
     pub(super) rivals: Option<Rivals>,
 }
 
@@ -95,7 +94,7 @@ impl PlanWriter<'_> {
         }
     }
 
-    /// Does something of one of these kinds.
+    /// Appends a fault of a kind picked at random from `kinds`.
     pub(super) fn add(&mut self, kinds: &[FaultKind]) {
         let follows = !self.steps.is_empty() && self.draws.below(2) == 0;
         let pause = if follows { Span::secs(1) } else { self.timeout.times(2) };
@@ -109,47 +108,47 @@ impl PlanWriter<'_> {
         self.step(kind, lasts);
     }
 
-    /// A time in whole milliseconds, as people write them.
+    /// Returns a random duration, truncated to whole milliseconds for readability.
     pub(super) fn time(&mut self, low: Span, high: Span) -> Span {
         Span::millis(self.draws.span(low, high).as_micros() / 1_000)
     }
 
-    /// From an eighth of the node timeout to four of them, short and long ones as often.
+    /// Returns a roughly log-uniform duration between 1/8 and 4 node timeouts.
     pub(super) fn duration(&mut self) -> Span {
         let longest = Span((self.timeout.0 / 4) << self.draws.below(5));
         self.time(Span(longest.0 / 2), longest).max(Span::millis(1))
     }
 
-    /// A node of the shard that the step is about.
+    /// Picks a node in the current shard.
     fn member(&mut self) -> u32 {
         let nodes = self.cast.shard(self.shard);
         let place = pick(self.draws, nodes.len().max(1));
         nodes.get(place).copied().unwrap_or(self.shard)
     }
 
-    /// One that was a replica when all began, if there is any.
+    /// Picks a node in the current shard other than its original master, if there is one.
     pub(super) fn replica(&mut self) -> u32 {
         let nodes = self.cast.shard(self.shard);
         let place = 1 + pick(self.draws, nodes.len().saturating_sub(1).max(1));
         nodes.get(place).copied().unwrap_or(self.shard)
     }
 
-    /// A node that is not this one.
+    /// Picks any node except `than`.
     fn other(&mut self, than: u32) -> u32 {
         (than + 1 + self.draws.below(self.cast.count() - 1)) % self.cast.count()
     }
 
-    /// Picks the other end of a path.
+    /// Picks a random peer of `node` as the other end of a network fault.
     fn peer(&mut self, node: u32) -> NodeNo {
         NodeNo(self.other(node))
     }
 
-    /// A master of another shard, as all began.
+    /// Picks the original master of a different shard.
     pub(super) fn other_master(&mut self) -> u32 {
         (self.shard + 1 + self.draws.below((self.cast.masters - 1).max(1))) % self.cast.masters
     }
 
-    /// Some nodes, this one among them, but never all.
+    /// Picks a random proper subset of the nodes that contains `with`.
     fn some(&mut self, with: u32) -> Vec<u32> {
         let all = self.cast.members();
         let count = all.len();
@@ -177,7 +176,7 @@ impl PlanWriter<'_> {
         Step::Process(action, vec![self.cast.number(node)])
     }
 
-    /// `redis-cli -p PORT COMMAND…`
+    /// Builds a `redis-cli -p PORT ...` invocation for `node`.
     pub(super) fn command(&self, node: u32, command: Vec<String>) -> RedisCli {
         RedisCli::new([argv!["-p", self.cast.port(node)], command].concat(), Manner::Whole)
     }
@@ -186,17 +185,17 @@ impl PlanWriter<'_> {
         self.command(node, argv!["cluster", "meet", HOME, self.cast.port(other)])
     }
 
-    /// So long from now on something may still be under way.
+    /// Extends the schedule so that it lasts at least `time` beyond the current fault's start.
     pub(super) fn takes(&mut self, time: Span) {
         self.end = self.end.max(self.now + time);
     }
 
-    /// Whether an administrator is adding, removing or restarting nodes. The next such work begins when this is done.
+    /// Returns true if a maintenance operation is in progress. Such operations never overlap.
     pub(super) fn is_maintained(&self) -> bool {
         self.now < self.maintained_until
     }
 
-    /// Such work begins, and takes this long. The next one waits until all nodes have heard of what has changed.
+    /// Starts a maintenance operation, and blocks the next one until gossip has spread the result.
     pub(super) fn maintain(&mut self, time: Span) {
         self.maintained_until = self.now + time + SPREAD;
         self.takes(time);
@@ -330,7 +329,8 @@ impl PlanWriter<'_> {
         }
     }
 
-    /// Whether the cluster can do without one more node: one that dies out keeps no promises.
+    /// Returns true if the cluster can survive losing `node` permanently. Liveness invariants say
+    /// nothing about a cluster that cannot recover.
     fn may_die(&self, node: u32) -> bool {
         if self.dead.len() >= self.dead_max as usize || self.is_dead(node) {
             return false;
@@ -340,7 +340,7 @@ impl PlanWriter<'_> {
             return true;
         }
         let has_heir = shard.iter().any(|&other| other != node && !self.is_dead(other));
-        // Replicas take over only if most masters can vote.
+        // A failover needs votes from a majority of masters.
         let replaced_after = self.timeout.times(3) + Span::secs(2);
         let is_missed = |&&(dead, at): &&(u32, Span)| {
             dead < self.cast.masters && self.now < at + replaced_after
@@ -354,8 +354,8 @@ impl PlanWriter<'_> {
         self.dead.iter().any(|(dead, _)| *dead == node)
     }
 
-    /// Most points lie in a failover, so the master of the shard dies first. What leads to the others may come soon,
-    /// or never.
+    /// Arms a crash point. Most points are only reached during a failover, so this also kills the
+    /// shard's master. The point is disarmed later in case it is never reached.
     fn crash_point(&mut self, node: u32, lasts: Span) {
         let (node, point) = match self.draws.below(7) {
             0 => (self.other_master(), Point::AfterVote),
@@ -377,8 +377,8 @@ impl PlanWriter<'_> {
         self.end = self.end.max(self.now + patience + lasts);
     }
 
-    /// The node does not start with what is left, until the file is removed and the node is introduced to the others
-    /// again.
+    /// Corrupts nodes.conf, which prevents the node from starting. The file is then deleted and the
+    /// node rejoins with CLUSTER MEET.
     fn tear_config(&mut self, node: u32, lasts: Span) {
         let (number, other) = (self.cast.number(node), self.other(node));
         self.emit_for(lasts + SHORTLY + SHORTLY, self.process(PowerOff, node));
@@ -389,7 +389,8 @@ impl PlanWriter<'_> {
         self.emit_later(noticed + Span::secs(1), self.meet(node, other));
     }
 
-    /// The node that has lost its address comes up at that of the other one, or never.
+    /// Restarts another node at the address of `node`, which either takes the other node's address
+    /// or stays down.
     fn reuse_address(&mut self, node: u32, lasts: Span) {
         let other = self.other(node);
         let is_replaced = self.may_die(node) && self.draws.below(2) == 0;
@@ -418,7 +419,7 @@ impl PlanWriter<'_> {
         let slots = [1, 5, 20, 100][pick(self.draws, 4)];
         let to = self.other_master();
         self.emit(self.reshard_from_to(self.shard, to, slots));
-        // Each slot is some questions and answers.
+        // Allow for a few round trips per slot.
         self.end = self.end.max(self.now + Span::secs(2 + u64::from(slots) / 10));
     }
 
@@ -430,11 +431,12 @@ impl PlanWriter<'_> {
         RedisCli::cluster_manager(command)
     }
 
-    /// It dies at any request that changes something, or between two of them. Some administrators repair what
-    /// is left.
+    /// Kills `redis-cli` at a random request of a reshard. Half of the time, `--cluster fix` runs
+    /// afterwards.
     fn abort_reshard(&mut self) {
         let (to, slots) = (self.other_master(), 1 + self.draws.below(3));
-        // Two for each slot open it, one asks for keys, and each master is told that it has moved.
+        // Each slot takes two SETSLOT requests to open it, one GETKEYSINSLOT, and one SETSLOT NODE
+        // per master.
         let moving = slots * (3 + self.cast.masters);
         let answered =
             requests_before_a_move(self.cast.members().len() as u32) + self.draws.below(moving);
@@ -447,7 +449,8 @@ impl PlanWriter<'_> {
         }
     }
 
-    /// As the manual has it: the new owner first, then the old one, then the others.
+    /// Sends CLUSTER SETSLOT NODE in the order that the Redis documentation recommends: the target,
+    /// the source, then the other masters.
     fn set_slot(&mut self) {
         let (from, to) = (self.shard, self.other_master());
         let range = sim_store::slot::deal(self.cast.masters as usize).nth(from as usize);
@@ -459,7 +462,7 @@ impl PlanWriter<'_> {
         }
     }
 
-    /// A node that is gone for good is taken out of all tables.
+    /// Kills a node permanently and sends CLUSTER FORGET to all other nodes.
     fn forget(&mut self, node: u32) {
         self.kill_for_good(node);
         let gone = match self.dead.last() {
@@ -473,7 +476,7 @@ impl PlanWriter<'_> {
         }
     }
 
-    /// A replica begins anew, and is brought back.
+    /// Resets a replica and adds it back with CLUSTER MEET.
     fn reset(&mut self) {
         let (replica, master) = (self.replica(), self.other_master());
         self.emit(self.command(replica, argv!["cluster", "reset", "hard"]));

@@ -1,4 +1,4 @@
-//! Nodes that an administrator adds to the cluster, and removes from it.
+//! Generates steps that add and remove cluster nodes.
 
 use crate::fuzz::draw::lines::PlanWriter;
 use crate::fuzz::draw::pick;
@@ -6,20 +6,20 @@ use sim_scenario::argv;
 use sim_scenario::step::{ProcessAction, RedisCli};
 use sim_store::time::Span;
 
-/// How long a server takes until it accepts clients, at most.
+/// An upper bound on the time until a new server accepts connections.
 const STARTED: Span = Span::millis(100);
-/// How long redis-cli and the nodes take until all know a new one.
+/// The time allowed for `add-node` to finish and for all nodes to learn of the new one.
 const JOINED: Span = Span::secs(2);
-/// How long redis-cli takes to make all nodes forget one: it asks each of them several things.
+/// The time allowed for `del-node`, which sends several requests to every node.
 const FORGOTTEN: Span = Span::secs(4);
 
 impl PlanWriter<'_> {
-    /// A new node that replicates the first master of the shard.
+    /// Adds a replica to the original master of the current shard.
     pub(super) fn add_replica(&mut self) {
         self.add_node(argv!["--cluster-slave", "--cluster-master-id", self.cast.id_of(self.shard)]);
     }
 
-    /// A new master that gets some slots of the shard as soon as all nodes know it.
+    /// Adds a master and, once it has joined, moves some of the current shard's slots to it.
     pub(super) fn add_master(&mut self) {
         let Some(node) = self.add_node(Vec::new()) else { return };
         let slots = [1, 5, 20][pick(self.draws, 3)];
@@ -42,7 +42,8 @@ impl PlanWriter<'_> {
         Some(node)
     }
 
-    /// A replica, or an added master, which has to give its slots back first. The shard keeps another node.
+    /// Removes a replica, or an added master after moving its slots back. The last live node of a
+    /// shard is never removed.
     pub(super) fn remove_node(&mut self) {
         if self.is_maintained() {
             return;

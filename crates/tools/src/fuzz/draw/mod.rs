@@ -1,8 +1,9 @@
-//! Plans, drawn from a seed.
+//! Generates a test case from a seed.
 //!
-//! Each seed first draws which kinds of faults and orders there are at all, so that some plans are full of
-//! one kind. What pays is an order of an administrator and a failure within a second, in the same shard: so
-//! half of the steps follow closely upon the one before, and stay in its shard.
+//! Each seed first enables a random subset of the fault kinds (swarm testing), so some test cases
+//! concentrate on a single kind. Most bugs need an admin command and a failure to hit the same
+//! shard within a second, so half of the steps closely follow the previous step and target its
+//! shard.
 
 mod cast;
 mod lines;
@@ -35,25 +36,23 @@ use sim_store::rng::{Purpose, Seed, SmallStream};
 use sim_store::rules::Version;
 use sim_store::time::Span;
 
-/// The directive that says how long a node may be silent.
 pub(super) const TIMEOUT: &str = "cluster-node-timeout";
 
-/// With more nodes than this, a single plan takes hours.
+/// The largest supported cluster. Beyond this size a single test case takes hours.
 const NODES_MAX: u64 = 1_000;
 
-/// With a longer one, a plan would take hours until all have found out what has happened.
+/// The longest supported node timeout. Beyond this a test case takes hours to converge.
 pub(super) const TIMEOUT_MAX: Span = Span::secs(600);
 
-/// The version of nodes for which nothing else is said.
+/// The default version when neither the profile nor the scenario specifies one.
 pub(super) const OLDEST: &str = "6.2.3";
 
-/// How many keys clients write: in every shard there are some, and each is written more than once.
+/// The number of workload keys, chosen so that every shard has some and each is written repeatedly.
 const KEYS: u32 = 100;
 
-/// What the workload of a plan is called.
 const CLIENTS: &str = "writers";
 
-/// What a plan begins with: a cluster that is well, its settings and its clients.
+/// The starting point of a test case: a healthy cluster, its configuration and its workloads.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Ground {
     file: ScenarioFile,
@@ -61,28 +60,24 @@ pub struct Ground {
     timeout: Span,
 }
 
-/// Why plans cannot be drawn for a scenario.
+/// The reason why a scenario cannot be used as the base for fuzzing.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum NoGround {
-    /// It has no cluster when it begins.
-    #[error("it needs a `[cluster]` with `formed = true`: plans begin with a cluster that is well")]
+    #[error("test cases start from a healthy cluster; add a `[cluster]` table with `formed = true`")]
     NotFormed,
-    /// There is only one node.
-    #[error("it needs two nodes, at least")]
+    #[error("the cluster must have at least two nodes")]
     Alone,
-    /// It has too many nodes.
-    #[error("it has more than 1,000 nodes")]
+    #[error("the cluster must have at most 1,000 nodes")]
     Crowded,
-    /// Its nodes wait too long for each other.
-    #[error("its `cluster-node-timeout` is longer than 10 minutes")]
+    #[error("`cluster-node-timeout` must be at most 10 minutes")]
     Patient,
 }
 
 impl Ground {
-    /// That of a scenario: everything but its script.
+    /// Uses everything in `file` except its script as the base for test cases.
     ///
     /// # Errors
-    /// If it does not begin with a cluster.
+    /// Fails if the scenario has no formed cluster, or if its size or node timeout is out of range.
     pub fn of(file: ScenarioFile) -> Result<Ground, NoGround> {
         let table = file.cluster.as_ref().map(|cluster| &cluster.value);
         let is_formed = |table: &&ClusterTable| table.formed.as_ref().is_some_and(|is| is.value);
@@ -102,21 +97,20 @@ impl Ground {
         Ok(Ground { file, cast, timeout })
     }
 
-    /// The scenario that it is of.
     #[must_use]
     pub fn file(&self) -> &ScenarioFile {
         &self.file
     }
 
-    /// The version of its nodes, unless the profile has another one.
+    /// Returns the version that the nodes run. `given` overrides the version in the scenario.
     fn version<'a>(&'a self, given: Option<&'a str>) -> &'a str {
         let own = self.file.cluster.as_ref().and_then(|cluster| cluster.value.version.as_ref());
         let own = own.and_then(|own| Version::resolve(&own.value).ok());
         given.or(own.map(|own| own.name)).unwrap_or(OLDEST)
     }
 
-    /// The upgrades that are possible from its version. A cluster that is drawn may begin with an earlier one, while the
-    /// settings of a scenario may need the version that it has.
+    /// Returns the possible upgrades. A generated cluster may start from an older version, but a
+    /// user's scenario may have settings that require its own version.
     fn upgrades(&self, version: Option<&str>, is_drawn: bool) -> Vec<Upgrade> {
         let version = self.version(version);
         let mut upgrades = Upgrade::of(version);
@@ -175,7 +169,7 @@ impl TestCase {
     }
 }
 
-/// Generates the test case of a seed, for the given cluster or for a generated one.
+/// Generates the test case for `seed`. Also generates the cluster if no base scenario is given.
 pub(super) fn case(seed: Seed, profile: &Profile, ground: Option<&Ground>) -> TestCase {
     let mut draws = seed.small_stream(Purpose::Plan, 0, 0);
     let is_drawn = ground.is_none();
@@ -195,7 +189,8 @@ pub(super) fn case(seed: Seed, profile: &Profile, ground: Option<&Ground>) -> Te
     steps.sort_by_key(|step| step.after);
     let rest = profile.rest.max(ground.timeout.times(8));
     let mut file = ground.file;
-    // What a run takes beside its script is less than the rest at its end.
+    // The overhead outside the script is shorter than the final quiet period, so reserve that
+    // period twice.
     leave_time(&mut file, end + rest.times(2));
     file.title = Some(Located::new(format!("Plan {}", seed.0)));
     file.seed = Some(Located::new(seed.0));
@@ -215,7 +210,8 @@ pub(super) fn case(seed: Seed, profile: &Profile, ground: Option<&Ground>) -> Te
     if let Some(version) = upgrade.and_then(|upgrade| Version::named(upgrade.to)) {
         steps.insert(0, Step::Upgrade(cast.numbers(&cast.all()), version).into());
     }
-    // The faults run beside the script. It waits for their end, and then for the cluster to converge.
+    // Faults run in the background, so wait for the last one to end and then for the cluster to
+    // converge.
     steps.push(Step::wait(end).into());
     let names = file.workload.iter().map(|workload| workload.value.name.value.clone());
     steps.extend(names.map(|name| Step::StopWorkload(name).into()));
@@ -226,7 +222,7 @@ pub(super) fn case(seed: Seed, profile: &Profile, ground: Option<&Ground>) -> Te
     TestCase { settings: file, steps }
 }
 
-/// Raises the limit of a run that would reach it.
+/// Raises the scenario's time limit to `needed` if it is lower.
 fn leave_time(file: &mut ScenarioFile, needed: Span) {
     let given = file.limit.as_ref().and_then(|limit| units::duration(&limit.value).ok());
     if needed > given.unwrap_or(LIMIT) {
@@ -234,7 +230,7 @@ fn leave_time(file: &mut ScenarioFile, needed: Span) {
     }
 }
 
-/// Lets nodes follow the wrong rules of the profile, besides those that they have.
+/// Adds the profile's injected defects to those in the scenario.
 fn add_defects(file: &mut ScenarioFile, profile: &Profile) {
     let Some(cluster) = file.cluster.as_mut().filter(|_| !profile.defects.is_empty()) else {
         return;
@@ -247,7 +243,7 @@ fn add_defects(file: &mut ScenarioFile, profile: &Profile) {
     }
 }
 
-/// Lets nodes follow the rules of the profile, besides those that they have.
+/// Adds the profile's rule overrides to those in the scenario.
 fn add_rules(file: &mut ScenarioFile, profile: &Profile) {
     let Some(cluster) = file.cluster.as_mut().filter(|_| !profile.rules.is_empty()) else { return };
     let rules = &mut cluster.value.rules.get_or_insert_with(|| Located::new(Vec::new())).value;
@@ -262,7 +258,8 @@ fn pick(draws: &mut SmallStream, count: usize) -> usize {
     draws.below(count as u32) as usize
 }
 
-/// About a third of the kinds that the profile has, each as often as its weight says; at least one.
+/// Picks about a third of the enabled fault kinds, and at least one. Each kind is repeated
+/// according to its weight, so that a uniform pick from the result is weighted.
 fn some_kinds(profile: &Profile, can_move_slots: bool, draws: &mut SmallStream) -> Vec<FaultKind> {
     let mut all: Vec<(FaultKind, u32)> = FaultKind::all()
         .map(|kind| (kind, profile.weight(kind)))
@@ -302,7 +299,7 @@ mod tests {
         let text = "[cluster]\nmasters = 3\nreplicas-per-master = 1\nformed = true\nversion = 'valkey-9.1'\n\
                     [[node]]\nport = 7006\n[[node]]\nport = 7001\nmember = true\n[script]\nsteps = []";
         let ground = Ground::of(sim_scenario::parse("a", text.as_bytes(), &[]).unwrap()).unwrap();
-        // The value of a step with placeholders is only an example.
+        // Steps with placeholders hold dummy values until they run, so only their text is compared.
         let steps = |plan: Plan| -> Vec<_> {
             let steps = plan.steps.into_iter();
             steps.map(|it| (it.lines(), it.lasts, (!it.has_names).then_some(it.step))).collect()

@@ -1,4 +1,4 @@
-//! Slots that move with all their keys at once.
+//! Generates atomic slot migrations.
 
 use crate::fuzz::draw::lines::PlanWriter;
 use crate::fuzz::draw::pick;
@@ -17,20 +17,20 @@ const MOVE_COMMAND: ByRelease<Option<MoveCommand>> = ByRelease(
     ],
 );
 
-/// How an atomic migration of slots is ordered.
+/// The command that starts an atomic slot migration.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum MoveCommand {
-    /// `CLUSTER MIGRATION IMPORT`, at the new owner.
+    /// `CLUSTER MIGRATION IMPORT`, sent to the target (Redis).
     Import,
-    /// `CLUSTER MIGRATESLOTS`, at the old one.
+    /// `CLUSTER MIGRATESLOTS`, sent to the source (Valkey).
     Export,
 }
 
-/// States in which the new owner, or the old one, may die.
+/// The migration states in which the target and the source, respectively, can be crashed.
 type States = [&'static [&'static str]; 2];
 
 impl MoveCommand {
-    /// How nodes of a version are told, if they can be.
+    /// Returns the command that `version` supports, if any.
     pub(in crate::fuzz) fn of(version: &str) -> Option<MoveCommand> {
         MOVE_COMMAND.get(Version::named(version)?.release())
     }
@@ -50,8 +50,8 @@ impl MoveCommand {
 }
 
 impl PlanWriter<'_> {
-    /// Some or all slots of a master go to another one. The keys may take their time, and one of the two may die on
-    /// the way.
+    /// Migrates some or all of a master's slots. May also slow down the transfer and crash either
+    /// side midway.
     pub(super) fn move_slots(&mut self, lasts: Span) {
         let Some(command) = self.moves.filter(|_| self.upgrade.is_none()) else { return };
         self.moves_slots = true;

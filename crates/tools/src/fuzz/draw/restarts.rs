@@ -1,4 +1,4 @@
-//! Maintenance of all servers, one after the other.
+//! Generates rolling restarts and upgrades.
 
 use crate::fuzz::draw::lines::PlanWriter;
 use crate::fuzz::draw::pick;
@@ -7,18 +7,18 @@ use sim_scenario::step::ProcessAction;
 use sim_store::rules::{Since, Version};
 use sim_store::time::Span;
 
-/// The versions between which all nodes are upgraded, by the names that scenarios use.
+/// A cluster-wide upgrade, given by the version names used in scenarios.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Upgrade {
     pub(super) from: &'static str,
     pub(super) to: &'static str,
 }
 
-/// Valkey cannot read the files of these releases.
+/// Valkey cannot load RDB files written by Redis 7.4 or later.
 const FILES_DIVERGE_FROM_VALKEY: Since = Since::redis(7, 4);
 
 impl Upgrade {
-    /// The upgrades from this version, or those to it if there is no later one.
+    /// Returns the upgrades from `version`, or the upgrades to it if it is the newest.
     pub(super) fn of(version: &str) -> Vec<Upgrade> {
         let names = Version::ALL.map(|(name, _)| name);
         let all = names.into_iter().flat_map(|from| names.map(|to| Upgrade { from, to }));
@@ -40,8 +40,8 @@ impl Upgrade {
 }
 
 impl PlanWriter<'_> {
-    /// Restarts all nodes, those behind the first masters in front or in any order. Careful administrators let a
-    /// replica take over before its master is restarted.
+    /// Restarts all nodes, either replicas first or in random order. With replicas first, each
+    /// master may also be failed over before its restart.
     pub(super) fn rolling_restart(&mut self) {
         if self.is_maintained() {
             return;
@@ -81,8 +81,8 @@ impl PlanWriter<'_> {
         }
     }
 
-    /// Restarts all nodes with another version. There is only one in a plan: it is installed before all else, and
-    /// nodes that crash have it from then on, too.
+    /// Performs a rolling upgrade. The new version is installed at the start of the test case, so a
+    /// node that restarts for any other reason is also upgraded.
     pub(super) fn upgrade(&mut self) {
         if !self.is_maintained()
             && !self.moves_slots

@@ -1,10 +1,11 @@
-//! Replicas of two shards that ask for votes at the same moment.
+//! Generates concurrent elections in two shards.
 
 use crate::fuzz::draw::cast::PlanNodes;
 use crate::fuzz::draw::pick;
 use sim_store::rng::{Purpose, Seed, SmallStream};
 
-/// Draws the second replica. It has a stream of its own: the rest of a plan is the same with and without it.
+/// Picks the replica for a concurrent election. It uses a separate random stream so that enabling
+/// this feature does not change the rest of the test case.
 pub(super) struct Rivals {
     draws: SmallStream,
     percent: u32,
@@ -15,7 +16,7 @@ impl Rivals {
         Rivals { draws: seed.small_stream(Purpose::Plan, 2, 0), percent }
     }
 
-    /// Sometimes a node of another shard than this one, which was a replica when the plan began.
+    /// With the configured probability, picks one of the original replicas outside `shard`.
     pub(super) fn draw(&mut self, nodes: &PlanNodes, shard: u32) -> Option<u32> {
         let mut replicas = nodes.members();
         replicas.retain(|&node| {

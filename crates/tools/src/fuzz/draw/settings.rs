@@ -1,4 +1,4 @@
-//! Settings that differ between plans.
+//! Randomises the server configuration of a test case.
 
 use crate::fuzz::draw::{OLDEST, pick};
 use crate::fuzz::profile::VariedSetting;
@@ -7,9 +7,10 @@ use sim_scenario::file::Directive;
 use sim_store::rng::{Purpose, Seed};
 use sim_store::rules::Version;
 
-/// A value for each of these settings. Those that nodes of this version have anyway are left out.
+/// Picks a value for each setting, omitting defaults and settings that the version does not
+/// support.
 ///
-/// They are drawn apart from all else: a plan does the same with and without them.
+/// This uses a separate random stream, so the settings do not affect the fault schedule.
 pub(super) fn drawn(
     seed: Seed,
     settings: &[VariedSetting],

@@ -1,4 +1,4 @@
-//! Profiles as files.
+//! Reads and writes profile files.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -18,68 +18,70 @@ use sim_scenario::{FileKind, suggest};
 use sim_store::rules::Version;
 use sim_store::time::Span;
 
-/// More nodes than this make plans slow, and find nothing that fewer do not.
+/// Larger clusters are slow to simulate and do not find additional bugs.
 const MASTERS_MAX: u64 = 50;
 const REPLICAS_MAX: u64 = 5;
 const STEPS_MAX: u64 = 100;
 const CLIENTS_MAX: u64 = 100;
 const WEIGHT_MAX: u64 = 1_000;
 const DEAD_MAX: u64 = 100;
-/// Longer than anything in a plan lasts.
+/// The longest allowed quiet period. No recovery takes this long.
 const REST_MAX: Span = Span::secs(3_600);
 
-/// What a profile changes of another one.
+/// A fuzzing profile. Each key overrides the corresponding value of the base profile.
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case")]
 struct ProfileFile {
-    /// The profile that holds wherever this one says nothing: `default` or `partitions`.
+    /// The built-in profile that supplies the defaults: `default` or `partitions`.
     base: Option<Located<String>>,
-    /// How many masters there are: `3` or `"3..4"`.
+    /// The number of masters, such as `3` or `"3..4"`.
     masters: Option<Located<CountRange>>,
-    /// How many replicas each master has: `1` or `"0..2"`.
+    /// The number of replicas per master, such as `1` or `"0..2"`.
     replicas_per_master: Option<Located<CountRange>>,
-    /// How many things are done: `5` or `"2..7"`.
+    /// The number of faults per test case, such as `5` or `"2..7"`.
     steps: Option<Located<CountRange>>,
-    /// The node timeouts that are drawn: `["1s", "5s"]`.
+    /// The node timeouts to choose from, such as `["1s", "5s"]`.
     node_timeouts: Option<Located<Vec<Located<String>>>>,
-    /// How long messages are under way: ranges of which each plan has one, `["1ms", "20ms..100ms"]`.
+    /// The network latency ranges to choose from, such as `["1ms", "20ms..100ms"]`.
     latencies: Option<Located<Vec<Located<String>>>>,
-    /// How many clients write meanwhile.
+    /// The number of clients that write during each test case.
     clients: Option<Located<u32>>,
-    /// How long the cluster is left alone at the end, for example `"90s"`.
+    /// The quiet period after the last fault, such as `"90s"`.
     rest: Option<Located<String>>,
-    /// How many nodes may be killed for good; at most this many are, and each shard keeps a node.
+    /// The maximum number of nodes to kill permanently.
     dead_for_good: Option<Located<u32>>,
-    /// Of a hundred orders to be elected, how many a replica of another shard gets at the same moment.
+    /// The percentage of manual failovers that coincide with one in another shard.
     failovers_together: Option<Located<u32>>,
-    /// Which server every node is, for example `valkey-9.1`.
+    /// The version of all nodes, such as `valkey-9.1`.
     #[serde(skip_serializing_if = "Option::is_none")]
     version: Option<Located<String>>,
-    /// Rules of other versions that every node follows (`+…`), and rules of its version that it does not follow (`-…`).
+    /// Version rules to enable (`+name`) or disable (`-name`) on all nodes.
     #[serde(skip_serializing_if = "Option::is_none")]
     rules: Option<Located<Vec<Located<String>>>>,
-    /// Wrong rules that every node follows: `["half-is-a-majority"]`. What is found then is due to them.
+    /// Defects to inject into all nodes, such as `["half-is-a-majority"]`. Only violations caused
+    /// by these defects are reported.
     #[serde(skip_serializing_if = "Option::is_none")]
     defects: Option<Located<Vec<Located<String>>>>,
-    /// Settings that differ between plans, each with the values that are drawn: `appendonly = ["yes", "no"]`.
+    /// Server settings to randomise, each with the values to choose from:
+    /// `appendonly = ["yes", "no"]`.
     #[serde(default, skip_serializing_if = "SettingTable::is_empty")]
     settings: SettingTable,
-    /// How often each kind is drawn, compared with others; 0 is never.
+    /// The relative frequency of each fault kind. A weight of 0 disables the kind.
     #[serde(default)]
     weights: Directives,
 }
 
-/// A number, or the least and the greatest one.
+/// A number or an inclusive range.
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(untagged)]
 enum CountRange {
-    /// Always this.
+    /// A fixed number.
     Exactly(u32),
-    /// From the first to the second.
+    /// An inclusive range, such as `"3..4"`.
     Between(String),
 }
 
-/// Reads a profile. `name` is what messages call the file.
+/// Parses a profile. `name` is the file name to show in errors.
 pub(super) fn read(name: &str, bytes: &[u8]) -> Result<Profile, Box<Rejected>> {
     let schema = schemars::schema_for!(ProfileFile).into();
     let form = FileKind { schema: &schema, called: "the profile", if_empty: None };
@@ -89,7 +91,7 @@ pub(super) fn read(name: &str, bytes: &[u8]) -> Result<Profile, Box<Rejected>> {
     if mistakes.is_empty() { Ok(profile) } else { sim_scenario::reject(source, mistakes) }
 }
 
-/// The text of a file that says all of this.
+/// Serialises every field of `profile` as TOML.
 pub(super) fn write(profile: &Profile) -> String {
     let count = |(low, high)| Some(Located::new(CountRange::Between(format!("{low}..{high}"))));
     let list = |all: Vec<String>| Some(Located::new(all.into_iter().map(Located::new).collect()));
@@ -115,11 +117,11 @@ pub(super) fn write(profile: &Profile) -> String {
             .filter(|_| !profile.defects.is_empty()),
         weights: Directives(FaultKind::all().map(weight).collect()),
     };
-    // Each kind has one weight, so nothing can go wrong.
+    // Serialisation only fails on duplicate keys, and each fault kind appears once.
     toml::to_string(&file).unwrap_or_default()
 }
 
-/// A duration that a plan can have: from a millisecond, the unit of Redis, to this one.
+/// Parses a duration between 1 ms, the resolution of Redis timers, and `longest`.
 fn up_to(longest: Span, text: &str) -> Result<Span, BadUnit> {
     let span = units::duration(text)?;
     match (Span::millis(1)..=longest).contains(&span) {
@@ -131,8 +133,9 @@ fn up_to(longest: Span, text: &str) -> Result<Span, BadUnit> {
     }
 }
 
-/// Whether a file says all that there was to say when `sim fuzz --out` wrote it. What it does not name came later and
-/// is left out, so that its seeds go on meaning the same plans.
+/// Returns true if the file looks like it was written by `sim fuzz --out`. Features that such a
+/// file omits were added later and must stay disabled, so that its seeds generate the same test
+/// cases.
 fn is_whole(file: &ProfileFile) -> bool {
     let is_weighed =
         |kind: FaultKind| file.weights.0.iter().any(|weight| weight.name.value == kind.name());
@@ -195,8 +198,8 @@ impl ProfileReader<'_> {
     fn rule_change(&mut self, change: &Located<String>) -> Option<RuleChange> {
         let found = RuleChange::named(&change.value);
         if found.is_none() {
-            let message = format!("there is no change of a rule `{}`", change.value);
-            let label = "expected `+` or `-` and a rule, as `sim versions` lists them";
+            let message = format!("invalid rule override `{}`", change.value);
+            let label = "expected `+` or `-` and a rule name from `sim versions`";
             self.mistakes.push(Diagnostic::new(message, change.span.clone(), label));
         }
         found
@@ -204,7 +207,7 @@ impl ProfileReader<'_> {
 
     fn right<T>(&mut self, result: Result<T, BadUnit>, span: &Bytes) -> Option<T> {
         let wrong = |BadUnit { problem, hint }| {
-            let message = "this value means nothing here";
+            let message = "invalid value";
             self.mistakes.push(Diagnostic::new(message, span.clone(), problem).maybe_hint(hint));
         };
         result.map_err(wrong).ok()
@@ -214,14 +217,14 @@ impl ProfileReader<'_> {
         let Some(Located { value: name, span }) = base else { return Profile::default() };
         Profile::named(name).unwrap_or_else(|| {
             let names = Profile::NAMED.map(|(name, _)| name);
-            let message = format!("there is no profile `{name}`");
-            let mistake = Diagnostic::new(message, span.clone(), "expected one that needs no file");
+            let message = format!("unknown profile `{name}`");
+            let mistake = Diagnostic::new(message, span.clone(), "expected a built-in profile");
             self.mistakes.push(mistake.maybe_hint(suggest::hint(name, names)));
             Profile::default()
         })
     }
 
-    /// A number or a range of numbers, the smaller one in front.
+    /// Parses a number or an ascending range into `to`.
     fn count(
         &mut self,
         to: &mut (u32, u32),
@@ -240,7 +243,7 @@ impl ProfileReader<'_> {
         match self.right(both, span) {
             Some((low, high)) if low > high => {
                 let hint = format!("`\"{high}..{low}\"`");
-                let label = "the first is greater than the second";
+                let label = "the start is greater than the end";
                 let mistake = Diagnostic::new("this range is empty", span.clone(), label);
                 self.mistakes.push(mistake.hint(hint));
             }
@@ -257,9 +260,9 @@ impl ProfileReader<'_> {
     ) {
         let Some(Located { value: list, span }) = list else { return };
         if list.is_empty() {
-            let label = "expected one, at least";
+            let label = "expected at least one value";
             self.mistakes.push(Diagnostic::new(
-                "there is nothing to draw from",
+                "this list is empty",
                 span.clone(),
                 label,
             ));
@@ -271,8 +274,8 @@ impl ProfileReader<'_> {
         for weight in &weights.0 {
             let name = &weight.name.value;
             let Some(kind) = FaultKind::named(name) else {
-                let message = format!("there is no kind `{name}`");
-                let label = "expected something that can be done to a cluster";
+                let message = format!("unknown fault kind `{name}`");
+                let label = "expected a fault kind such as `kill` or `partition`";
                 let mistake = Diagnostic::new(message, weight.name.span.clone(), label);
                 let names: Vec<&str> = FaultKind::all().map(FaultKind::name).collect();
                 self.mistakes.push(mistake.maybe_hint(suggest::hint(name, names)));
@@ -285,7 +288,7 @@ impl ProfileReader<'_> {
         }
         if FaultKind::all().all(|kind| profile.weight(kind) == 0) {
             let span = weights.0.first().map_or(0..0, |weight| weight.value.span.clone());
-            let label = "expected a kind that is not 0";
+            let label = "at least one fault kind needs a positive weight";
             self.mistakes.push(Diagnostic::new("all weights are 0", span, label));
         }
     }
@@ -322,8 +325,8 @@ mod tests {
             ("base = \"partition\"", "did you mean `partitions`?"),
             ("masters = 0", "not between 1 and 50"),
             ("steps = \"7..2\"", "this range is empty"),
-            ("latencies = []", "there is nothing to draw from"),
-            ("rest = \"0s\"", "this value means nothing here"),
+            ("latencies = []", "this list is empty"),
+            ("rest = \"0s\"", "invalid value"),
             ("rest = \"10000h\"", "not between 1ms and 1h"),
             ("node-timeouts = [\"1us\"]", "not between 1ms and 10m"),
             ("node-timeouts = [\"18446744073709551615us\"]", "not between 1ms and 10m"),
@@ -334,12 +337,12 @@ mod tests {
             ("failovers-together = 101", "not between 0 and 100"),
             ("dead-for-good = 1000", "not between 0 and 100"),
             ("[settings]\nappendonyl = [\"no\"]", "did you mean `appendonly`?"),
-            ("[settings]\nappendonly = [\"no\", \"maybe\"]", "`appendonly` cannot be `maybe`"),
+            ("[settings]\nappendonly = [\"no\", \"maybe\"]", "appendonly"),
             ("[settings]\nappendonly = \"no\"", "expected a list, found a string"),
-            ("[settings]\nappendonly = []", "there is nothing to draw from"),
+            ("[settings]\nappendonly = []", "this list is empty"),
             (
                 "[settings]\ncluster-node-timeout = [5]",
-                "`node-timeouts` has the ones that are drawn",
+                "use the `node-timeouts` key instead",
             ),
             ("[weights]\nkil = 3", "did you mean `kill`?"),
             (

@@ -1,4 +1,4 @@
-//! What plans are drawn from.
+//! Profiles, which control how test cases are generated.
 
 mod file;
 mod settings;
@@ -11,36 +11,35 @@ use sim_scenario::diagnostic::Rejected;
 use sim_store::rules::Defect;
 use sim_store::time::Span;
 
-/// How large clusters are, what is done to them, and how often.
+/// The parameters for generating test cases. All ranges are inclusive.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Profile {
-    /// How many masters there are, at least and at most.
     pub masters: (u32, u32),
-    /// How many replicas each of them has, at least and at most.
+    /// The number of replicas per master.
     pub replicas: (u32, u32),
-    /// How many things are done, at least and at most.
+    /// The number of faults per test case.
     pub steps: (u32, u32),
-    /// The node timeouts that are drawn.
+    /// The node timeouts to choose from.
     pub node_timeouts: Vec<Span>,
-    /// How long a message is under way: ranges of which one is drawn.
+    /// The network latency ranges to choose from.
     pub latencies: Vec<(Span, Span)>,
-    /// How many clients write meanwhile.
+    /// The number of clients that write during the test case.
     pub clients: u32,
-    /// How long the cluster is left alone at the end.
+    /// The minimum quiet period after the last fault.
     pub rest: Span,
-    /// How many nodes may be killed for good.
+    /// The maximum number of nodes to kill permanently.
     pub dead_for_good: u32,
-    /// Of a hundred orders to be elected, how many a replica of another shard gets at the same moment.
+    /// The percentage of manual failovers that coincide with one in another shard.
     pub failovers_together: u32,
-    /// Settings of the nodes that differ between plans.
+    /// The server settings to randomise.
     pub settings: Vec<VariedSetting>,
-    /// Wrong rules that all nodes follow.
+    /// The defects to inject into all nodes.
     pub defects: Vec<Defect>,
-    /// Rules that all nodes follow beside those of their version, and rules of it that they do not follow.
+    /// The version rule overrides for all nodes.
     pub rules: Vec<RuleChange>,
-    /// Which server every node is, by the name that scenarios use; that of the ground if not given.
+    /// The version of all nodes, or `None` to use the base scenario's version.
     pub version: Option<&'static str>,
-    /// How often each kind is drawn, compared with others.
+    /// The relative frequency of each fault kind, indexed by `FaultKind`.
     weights: Vec<u32>,
 }
 
@@ -76,13 +75,12 @@ impl Default for Profile {
 }
 
 impl Profile {
-    /// The profiles that need no file, and what they are for.
+    /// The names and descriptions of the built-in profiles.
     pub const NAMED: [(&'static str, &'static str); 2] = [
-        ("default", "faults of all kinds, and orders of an administrator"),
-        ("partitions", "faults of the network only"),
+        ("default", "all kinds of faults and admin commands"),
+        ("partitions", "network faults only"),
     ];
 
-    /// One of those that need no file.
     #[must_use]
     pub fn named(name: &str) -> Option<Profile> {
         let mut profile = Profile::default();
@@ -99,7 +97,8 @@ impl Profile {
         Some(profile)
     }
 
-    /// What the default profile was at first. Campaigns that were begun with it go on with it.
+    /// Returns the default profile of the first release, which is needed to resume campaigns
+    /// started with it.
     #[must_use]
     pub fn first_default() -> Profile {
         let mut profile = Profile::default();
@@ -107,7 +106,8 @@ impl Profile {
         profile
     }
 
-    /// Leaves everything out that version 0.1.0 did not draw at first: what is drawn is then the same as there.
+    /// Disables the features added after the first 0.1.0 release, so that each seed generates the
+    /// same test case as it did then.
     fn leave_out_what_is_new(&mut self) {
         self.dead_for_good = 1;
         self.failovers_together = 0;
@@ -117,22 +117,22 @@ impl Profile {
         }
     }
 
-    /// Reads a profile from a file in TOML. `name` is what messages call it.
+    /// Parses a TOML profile. `name` is the file name to show in errors.
     ///
     /// # Errors
-    /// If anything in it means nothing.
+    /// Fails if the profile has a syntax error, an unknown key or an invalid value.
     pub fn read(name: &str, bytes: &[u8]) -> Result<Profile, Box<Rejected>> {
         file::read(name, bytes)
     }
 
-    /// The text of a file that says all of it.
+    /// Serialises the profile as TOML, including the default values.
     #[must_use]
     pub fn to_toml(&self) -> String {
         file::write(self)
     }
 
-    /// How often a kind is drawn, compared with others. Nodes with rules of their own are not upgraded: they would lose
-    /// these rules.
+    /// Returns the relative frequency of `kind`. Upgrades are disabled if the profile has rule
+    /// overrides, because an upgrade would discard them.
     #[must_use]
     pub fn weight(&self, kind: FaultKind) -> u32 {
         match kind {
@@ -141,7 +141,6 @@ impl Profile {
         }
     }
 
-    /// Says how often a kind is drawn.
     pub fn set_weight(&mut self, kind: FaultKind, weight: u32) {
         self.weights[kind as usize] = weight;
     }

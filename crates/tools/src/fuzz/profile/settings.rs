@@ -1,4 +1,4 @@
-//! Settings of the nodes that differ between plans: `[settings]` in a profile.
+//! The `[settings]` table of a profile, which randomises the server configuration.
 
 use std::fmt;
 
@@ -13,31 +13,29 @@ use sim_scenario::located::Located;
 use sim_scenario::plan::directive::bad_directive;
 use sim_store::rules::Version;
 
-/// A directive of redis.conf, and the values of which each plan has one.
+/// A redis.conf directive and the values to choose from for each test case.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct VariedSetting {
-    /// The directive.
     pub name: String,
-    /// Its values. One that stands there twice is drawn twice as often.
+    /// The candidate values. Repeating a value makes it more likely.
     pub values: Vec<String>,
 }
 
 impl VariedSetting {
-    /// A directive and its values.
     #[must_use]
     pub fn new<const N: usize>(name: &str, values: [&str; N]) -> VariedSetting {
         VariedSetting { name: name.to_owned(), values: values.map(str::to_owned).to_vec() }
     }
 }
 
-/// Directives that plans set themselves, and where a profile says what they are.
+/// The directives that the generator controls, each with a hint for the error message.
 const SET_ELSEWHERE: [(&str, &str); 3] = [
-    ("cluster-node-timeout", "`node-timeouts` has the ones that are drawn"),
-    ("cluster-enabled", "all nodes of a plan are in a cluster"),
-    ("port", "plans choose the ports themselves"),
+    ("cluster-node-timeout", "use the `node-timeouts` key instead"),
+    ("cluster-enabled", "test cases always run in cluster mode"),
+    ("port", "ports are assigned automatically"),
 ];
 
-/// Adds what a file says to the settings, or says what is wrong with it.
+/// Validates `table` and merges it into `settings`, appending any errors to `mistakes`.
 pub(super) fn read(
     table: &SettingTable,
     version: Version,
@@ -47,14 +45,14 @@ pub(super) fn read(
     for (name, list) in &table.0 {
         let set_elsewhere = SET_ELSEWHERE.iter().find(|(known, _)| name.value == *known);
         if let Some((known, hint)) = set_elsewhere {
-            let message = format!("`{known}` is no setting that can be drawn here");
-            let mistake = Diagnostic::new(message, name.span.clone(), "set in the wrong place");
+            let message = format!("`{known}` cannot be set in `[settings]`");
+            let mistake = Diagnostic::new(message, name.span.clone(), "not allowed here");
             mistakes.push(mistake.hint(*hint));
             continue;
         }
         if list.value.is_empty() {
-            let label = "expected one, at least";
-            let message = "there is nothing to draw from";
+            let label = "expected at least one value";
+            let message = "this list is empty";
             mistakes.push(Diagnostic::new(message, list.span.clone(), label));
             continue;
         }
@@ -74,10 +72,9 @@ pub(super) fn read(
     }
 }
 
-/// The name of a setting, and its values.
 type SettingLine = (Located<String>, Located<Vec<Located<SettingValue>>>);
 
-/// `[settings]` as it is written.
+/// The unvalidated `[settings]` table, in file order.
 #[derive(Debug, Clone, Default)]
 pub(super) struct SettingTable(Vec<SettingLine>);
 
@@ -96,7 +93,7 @@ impl SettingTable {
     }
 }
 
-/// A value as TOML has it.
+/// A setting value: a boolean, an integer or a string.
 #[derive(Debug, Clone, serde::Serialize, serde::Deserialize, JsonSchema)]
 #[serde(untagged)]
 enum SettingValue {
@@ -130,7 +127,7 @@ impl JsonSchema for SettingTable {
     fn json_schema(generator: &mut SchemaGenerator) -> Schema {
         let value = generator.subschema_for::<SettingValue>();
         json_schema!({
-            "description": "Directives of redis.conf, and the values of which each plan has one.",
+            "description": "redis.conf directives, each with the values to choose from for a test case.",
             "type": "object",
             "additionalProperties": { "type": "array", "items": value },
         })

@@ -1,4 +1,4 @@
-//! The same plan with fewer nodes beside the cluster, and fewer that are upgraded.
+//! Shrinking passes that remove added nodes and reduce upgrades.
 
 use crate::fuzz::draw::{FIRST_PORT, id_of_added, is_outsider};
 use crate::fuzz::shrink::nodes::ClusterSize;
@@ -9,7 +9,8 @@ use sim_scenario::file::ScenarioFile;
 use sim_scenario::located::Located;
 use sim_scenario::step::{Entry, Step};
 
-/// The plans that have one node less each. Steps that are about this node only are dropped.
+/// Returns candidates that remove one added node and its steps, compact the ports of the added
+/// nodes, or upgrade one node fewer.
 pub(super) fn fewer(plan: &ReadPlan) -> Vec<ReadPlan> {
     let nodes = NodesBeside::of(&plan.above);
     let without = nodes.places.iter().enumerate().filter_map(|(number, &place)| {
@@ -22,13 +23,13 @@ pub(super) fn fewer(plan: &ReadPlan) -> Vec<ReadPlan> {
     without.chain(nodes.moved_up(plan)).chain(fewer_upgraded(plan)).collect()
 }
 
-/// The nodes that are no part of the cluster when the plan begins.
+/// The nodes that start outside the cluster.
 struct NodesBeside {
-    /// The number that steps know the first of them by.
+    /// The roster number of the first extra node.
     first: u32,
-    /// The port that follows those of the cluster.
+    /// The first port after those of the cluster nodes.
     port: u16,
-    /// Where they stand among the `[[node]]` tables.
+    /// The indices of the extra nodes among the `[[node]]` tables.
     places: Vec<usize>,
 }
 
@@ -43,7 +44,8 @@ impl NodesBeside {
         NodesBeside { first, port: first_port.saturating_add(first as u16), places }
     }
 
-    /// The plan in which they have the ports that follow those of the cluster, if they have others.
+    /// Returns a candidate whose extra nodes use the ports directly after the cluster's, or `None`
+    /// if they already do.
     fn moved_up(&self, plan: &ReadPlan) -> Option<ReadPlan> {
         let mut above = plan.above.clone();
         for (&place, port) in self.places.iter().zip(self.port..) {
@@ -59,7 +61,7 @@ impl NodesBeside {
     }
 }
 
-/// The plans in which one node less is upgraded.
+/// Returns the candidates that leave one node out of an `upgrade` step.
 fn fewer_upgraded(plan: &ReadPlan) -> Vec<ReadPlan> {
     let mut all = Vec::new();
     for (at, step) in plan.steps.iter().enumerate() {

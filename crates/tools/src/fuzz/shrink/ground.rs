@@ -1,4 +1,4 @@
-//! The same plan without a part of what stands above its script.
+//! Shrinking passes that simplify the parts of a scenario outside its script.
 
 use crate::fuzz::draw::{OLDEST, TIMEOUT};
 use crate::fuzz::shrink::plan::ReadPlan;
@@ -6,7 +6,7 @@ use sim_scenario::file::{ClusterTable, Directive};
 use sim_scenario::located::Located;
 use sim_scenario::step::Step;
 
-/// The plan without clients, if it has any.
+/// Returns a candidate without workloads, unless there are none to remove.
 pub(super) fn without_clients(plan: &ReadPlan) -> Vec<ReadPlan> {
     let mut without = plan.clone();
     without.above.workload.clear();
@@ -15,7 +15,8 @@ pub(super) fn without_clients(plan: &ReadPlan) -> Vec<ReadPlan> {
     has_any.then_some(without).into_iter().collect()
 }
 
-/// The plan that has only what it needs above its script, and those that have one part less each, or a simpler one.
+/// Returns one candidate for each setting that can be removed or simplified, preceded by a
+/// candidate that applies all of those changes at once.
 pub(super) fn simpler(plan: &ReadPlan) -> Vec<ReadPlan> {
     let mut simplest = plan.clone();
     let mut simpler = Vec::new();
@@ -49,7 +50,8 @@ pub(super) fn simpler(plan: &ReadPlan) -> Vec<ReadPlan> {
             change(&|cluster| cluster.version = None);
         }
     }
-    // Nodes that follow remedies keep their data, too: without that they would show what is known.
+    // Keep AOF enabled when there are rule overrides. `--without known` relies on it to suppress
+    // the known data loss on restart.
     let has_rules = above.cluster.as_ref().is_some_and(|cluster| cluster.value.rules.is_some());
     let ends_known = |directive: &Directive| {
         has_rules && (directive.is("appendonly") || directive.is("appendfsync"))

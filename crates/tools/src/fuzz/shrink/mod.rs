@@ -1,8 +1,27 @@
-//! Cutting a plan down to what breaks the same invariant in the same way.
+//! Shrinks a failing test case to a small one with the same [`Signature`].
 //!
-//! Each pass proposes smaller plans, and the first that still breaks it is taken, until none is left that
-//! does. Most findings are races, which some seeds lose and others win: so each proposal is run with a few
-//! seeds, and keeps the one with which it breaks.
+//! Shrinking is greedy. Each pass proposes simpler candidates and accepts the first one that still
+//! triggers the violation. The passes run in this order:
+//!
+//! 1. Remove the workloads (`ground::without_clients`).
+//! 2. Remove steps, in chunks that start at half of the script and halve down to one step
+//!    (`drop_steps`).
+//! 3. Remove one replica per master or a whole shard, keeping at least three masters (`nodes`). The
+//!    remaining steps are renumbered to match (`renamed`).
+//! 4. Remove nodes that join later, and upgrade fewer nodes (`added`).
+//! 5. Reset network and server settings to their defaults (`ground::simpler`).
+//!
+//! The passes repeat until none makes progress. Then the durations are rounded and shortened
+//! (`times`), and the passes run again.
+//!
+//! Most violations are races, so a valid simplification can lose the violation just by shifting the
+//! timing. When shrinking stalls, one more round therefore retries each candidate with up to
+//! `SEEDS` other seeds. If one succeeds, the test case adopts that seed and the loop restarts;
+//! otherwise shrinking is done, and [`cause`](super::cause) analyses the result.
+//!
+//! A candidate must also keep the original cause: if the violation needed an injected defect or a
+//! rule override, the candidate must pass without it. Candidates run in parallel, but the first in
+//! proposal order always wins, so the result is deterministic.
 
 mod added;
 mod ground;
@@ -27,27 +46,27 @@ use sim_scenario::located::Located;
 use sim_scenario::step::{Entry, Step};
 use sim_store::time::{Span, Time};
 
-/// With how many seeds a proposal is run before it is given up, besides the one that it has.
+/// The number of extra seeds to try before rejecting a candidate.
 const SEEDS: u64 = 6;
-/// What something that happens breaks is broken at most so much later in a smaller plan. If it is not, most plans would go on
-/// for long.
+/// How long a candidate may run past the time of the original violation. Most candidates pass, so
+/// stopping them early saves a lot of time.
 const SHORTLY: Span = Span::secs(3);
 
-/// A plan that was cut down.
+/// The result of shrinking a test case.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Shrunk {
-    /// What is left.
     pub file: ScenarioFile,
-    /// How many proposals were made.
+    /// The number of candidates that were proposed.
     pub proposals: u64,
-    /// Why it breaks the invariant.
     pub cause: BreachCause,
-    /// The versions that break it so, too.
+    /// The versions affected by the violation.
     pub versions: Vec<&'static str>,
 }
 
-/// Cuts a plan down as far as it goes. None, if it does not break the invariant in this way, or would also
-/// without the defects that it has. If it needs the rules that its nodes were told to change, so does what is left.
+/// Shrinks `file` as far as possible while it still triggers `target`.
+///
+/// Returns `None` if `file` does not trigger `target`, or if it has injected defects and also
+/// triggers `target` without them.
 #[must_use]
 pub fn shrink(file: &ScenarioFile, target: &Signature) -> Option<Shrunk> {
     let goal =
@@ -64,29 +83,31 @@ fn has_changed_rules(file: &ScenarioFile) -> bool {
     trial::load(file).is_ok_and(|plan| !alterations(&plan).is_empty())
 }
 
-/// What has to stay while a plan becomes smaller.
+/// The conditions that every accepted candidate must satisfy.
 #[derive(Clone, Copy)]
 struct ShrinkGoal<'a> {
-    /// What it breaks.
     target: &'a Signature,
-    /// Smaller plans are not run any longer. None, if it is broken because something does not happen.
+    /// The time at which to stop running a candidate. `None` if the violation is a missed deadline
+    /// and is not tied to an event.
     until: Option<Time>,
-    /// Whether the invariant has to hold if the nodes follow just the rules of their version.
+    /// Whether candidates must pass when their rule overrides are removed.
     needs_changed_rules: bool,
-    /// Whether the plans that were run have broken it, by their text. Each pass proposes many plans once more.
+    /// Caches whether each candidate triggered the violation, keyed by its text. Later passes
+    /// propose many of the same candidates again.
     tried: &'a Mutex<BTreeMap<String, bool>>,
 }
 
 impl ShrinkGoal<'_> {
-    /// Cuts a plan down.
+    /// Runs the passes to a fixed point, then determines the cause of the result.
     fn reach(self, file: ScenarioFile) -> Option<Shrunk> {
         let plan = ReadPlan::new(&file)?;
         let mut search = ShrinkSearch { plan, goal: self, proposals: 0, with_other_seeds: false };
-        // What one pass leaves may let another one go on. Other seeds are tried when the own one does not help any more:
-        // most proposals break nothing with any seed, and the less is left of the plan, the fewer proposals there are.
+        // One pass can enable another, so repeat until none makes progress. Other seeds come last
+        // because they multiply the cost of each rejected candidate, and a smaller test case has
+        // fewer candidates.
         loop {
             while search.pass() {}
-            // With rounder times something else may turn out not to be needed.
+            // Rounding the durations may make more steps redundant.
             if search.round_times() {
                 while search.pass() {}
             }
@@ -102,7 +123,8 @@ impl ShrinkGoal<'_> {
         Some(Shrunk { file: plan.file(), proposals, cause, versions })
     }
 
-    /// The plan with a seed with which it holds, if one of the few does.
+    /// Tries a few seeds, and returns `file` with the first one that triggers the violation,
+    /// provided that the cause is preserved.
     fn with_some_seed(self, file: &ScenarioFile) -> Option<ScenarioFile> {
         let found = with_few_seeds(file).find(|file| self.is_broken(file))?;
         self.keeps_its_cause(&found).then_some(found)
@@ -112,13 +134,14 @@ impl ShrinkGoal<'_> {
         self.is_broken(file) && self.keeps_its_cause(file)
     }
 
-    /// Nodes that follow the rules of their version may lose a race, too, which is then not due to what was changed.
+    /// Returns true if the violation still depends on the injected defects or rule overrides.
+    /// Unmodified nodes can produce the same signature through an unrelated race.
     fn keeps_its_cause(self, file: &ScenarioFile) -> bool {
         self.holds_without(file, trial::without_defects)
             && (!self.needs_changed_rules || self.holds_without(file, trial::without_changed_rules))
     }
 
-    /// Whether the invariant holds with a few seeds when something is taken out of a plan, or there is nothing to take out.
+    /// Returns true if `without` has nothing to remove, or if its result passes with a few seeds.
     fn holds_without(
         self,
         file: &ScenarioFile,
@@ -132,8 +155,8 @@ impl ShrinkGoal<'_> {
         let tried = || self.tried.lock().unwrap_or_else(PoisonError::into_inner);
         let known = tried().get(&text).copied();
         known.unwrap_or_else(|| {
-            // A proposal that means nothing breaks nothing. What is left is run to its end later, which may be too early for
-            // anything to have to be well again.
+            // An invalid candidate counts as passing. `trial::breaks` also checks a full-length
+            // run, because that is how `sim run` will replay the result.
             let breaks =
                 trial::read(&text).is_ok_and(|plan| trial::breaks(&plan, self.target, self.until));
             tried().insert(text, breaks);
@@ -156,7 +179,8 @@ struct ShrinkSearch<'a> {
 }
 
 impl ShrinkSearch<'_> {
-    /// Tries everything once, what makes plans quicker in front. Says whether anything became smaller.
+    /// Runs every pass once, starting with those that speed up later runs the most. Returns true if
+    /// any candidate was accepted.
     fn pass(&mut self) -> bool {
         let mut is_smaller = self.take(ground::without_clients(&self.plan));
         is_smaller |= self.drop_steps();
@@ -166,7 +190,7 @@ impl ShrinkSearch<'_> {
         is_smaller
     }
 
-    /// Takes the first proposal that still breaks the invariant, whichever of them is done first.
+    /// Accepts the first candidate, in proposal order, that still triggers the violation.
     fn take(&mut self, proposals: Vec<ReadPlan>) -> bool {
         self.proposals += proposals.len() as u64;
         let found = find_first(&proposals, |plan| {
@@ -190,7 +214,8 @@ impl ShrinkSearch<'_> {
         is_smaller
     }
 
-    /// Leaves steps out: half of them, then fewer and fewer, down to single ones.
+    /// Removes chunks of steps, starting with half of the script and halving the chunk size down to
+    /// one.
     fn drop_steps(&mut self) -> bool {
         let mut is_smaller = false;
         let mut size = self.plan.steps.len().div_ceil(2);
@@ -200,7 +225,7 @@ impl ShrinkSearch<'_> {
                 let (before, behind) = (&steps[..from], &steps[from + size..]);
                 self.plan.with_steps([before, behind].concat())
             };
-            // What is expected at the end stays.
+            // Always keep the last step, which checks the invariants.
             let proposals = (0..steps.len().saturating_sub(size)).step_by(size).map(without);
             if self.take(proposals.collect()) {
                 is_smaller = true;
@@ -211,7 +236,6 @@ impl ShrinkSearch<'_> {
         is_smaller
     }
 
-    /// Makes times rounder, and shorter.
     fn round_times(&mut self) -> bool {
         let mut is_smaller = false;
         for at in 0..self.plan.steps.len() {
@@ -221,13 +245,13 @@ impl ShrinkSearch<'_> {
     }
 }
 
-/// The same plan with simpler times in one of its steps.
+/// Returns candidates with simpler durations in the step at index `at`.
 fn with_simpler_times(plan: &ReadPlan, at: usize) -> Vec<ReadPlan> {
     let Some(entry) = &plan.steps[at].entry else { return Vec::new() };
     times::simpler(entry).into_iter().filter_map(|entry| plan.with_entry(at, entry)).collect()
 }
 
-/// The title says what is broken, and the last line expects that and nothing else.
+/// Sets the title to the signature, and narrows `expect invariants hold` to the violated invariant.
 fn name_the_invariant(plan: &mut ReadPlan, target: &Signature) {
     plan.above.title = Some(Located::new(target.to_string()));
     for step in &mut plan.steps {
@@ -247,7 +271,7 @@ fn name_the_invariant(plan: &mut ReadPlan, target: &Signature) {
 mod tests {
     use super::*;
 
-    /// A step on a cluster of six nodes, the masters first.
+    /// Parses a step for a cluster of three masters and three replicas.
     pub(super) fn read(line: &str) -> (ReadPlan, ReadStep) {
         read_on("masters = 3\nreplicas-per-master = 1\nformed = true", line)
     }

@@ -1,4 +1,4 @@
-//! The same plan on a smaller cluster.
+//! The shrinking pass that reduces the size of the cluster.
 
 use std::num::NonZeroU32;
 
@@ -10,11 +10,11 @@ use sim_scenario::file::ClusterTable;
 use sim_scenario::located::Located;
 use sim_scenario::step::{Command, Entry, Manner, Step};
 
-/// With fewer masters none of them can be replaced, as those that are left are no majority. So a plan on a smaller cluster
-/// would break the same for another reason.
+/// With fewer than three masters, losing one leaves no majority for a failover. A smaller cluster
+/// could then trigger the same violation for a different reason.
 const MASTERS_MIN: u32 = 3;
 
-/// How many masters a cluster has, and how many replicas each of them.
+/// The number of masters and of replicas per master.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct ClusterSize {
     masters: u32,
@@ -32,8 +32,8 @@ impl ClusterSize {
     }
 }
 
-/// What a plan is on a cluster with one shard less, or one replica less for each master. Steps follow the nodes that
-/// are left; those that are about the others only are dropped.
+/// Returns candidates with one replica fewer per master, or one shard fewer. Steps are renumbered,
+/// and dropped if they refer only to removed nodes.
 pub(super) fn smaller(plan: &ReadPlan) -> Vec<ReadPlan> {
     let Some(cluster) = &plan.above.cluster else { return Vec::new() };
     let old = ClusterSize::of(&cluster.value);
@@ -57,8 +57,8 @@ pub(super) fn smaller(plan: &ReadPlan) -> Vec<ReadPlan> {
     all.into_iter().flatten().collect()
 }
 
-/// A plan on a cluster of this size. `place` says where a node of the old one is in the new one, both by
-/// shard and round: the masters are round 0.
+/// Rewrites `plan` for a cluster of the given size. `place` maps a node's old `(shard, round)` to
+/// its new position, where round 0 is the master and later rounds are its replicas.
 fn on(
     plan: &ReadPlan,
     size: ClusterSize,
@@ -70,7 +70,7 @@ fn on(
     cluster.masters = Located::new(size.masters);
     cluster.replicas_per_master = Some(Located::new(size.replicas));
     let moved = |NodeNo(node)| match node.checked_sub(old.nodes()) {
-        // Nodes that are no part of the cluster come behind it.
+        // Nodes outside the cluster are numbered after the members.
         Some(beside) => Some(NodeNo(size.nodes() + beside)),
         None => {
             let (shard, round) = place(node % old.masters, node / old.masters)?;
@@ -80,8 +80,8 @@ fn on(
     renamed::under(plan, above, &moved, |entry| abort_at_the_same(entry, old, size))
 }
 
-/// A redis-cli that dies on its way asks each node something before it moves slots: with fewer nodes, it is the
-/// same request earlier.
+/// Adjusts an `abort after N` step so that it still interrupts the same request. `redis-cli`
+/// queries every node before a reshard, so the request number depends on the cluster size.
 fn abort_at_the_same(mut entry: Entry, before: ClusterSize, now: ClusterSize) -> Entry {
     if let Entry::Step { step: Step::Command(Command::RedisCli(cli)), .. } = &mut entry
         && let Manner::Aborted(number) = &mut cli.manner
@@ -99,7 +99,7 @@ mod tests {
     use crate::fuzz::shrink::plan::ReadStep;
     use crate::fuzz::shrink::tests::{read, read_on};
 
-    /// A step on a cluster of six nodes, and what it is on one without the second master and its replica.
+    /// Rewrites a step for a six-node cluster after removing its second shard.
     fn shrunk(line: &str) -> Option<String> {
         let (plan, _) = read(line);
         let size = ClusterSize { masters: 2, replicas: 1 };
@@ -123,7 +123,7 @@ mod tests {
             ["move 7002 to 10.0.0.9", "redis-cli --cluster add-node 127.0.0.1:7005 10.0.0.9:7002"];
         let cluster = "masters = 4\nreplicas-per-master = 1\nformed = true";
         let (plan, _) = read_on(cluster, &steps.join("', '"));
-        // The first master and its replica are gone.
+        // This candidate removes the first shard.
         let smaller = &smaller(&plan)[1];
         let lines: Vec<&str> = smaller.steps.iter().map(ReadStep::text).collect();
         let moved = "redis-cli --cluster add-node 127.0.0.1:7003 10.0.0.9:7002";

@@ -1,4 +1,4 @@
-//! A plan whose steps are read, so that they can be changed and written again.
+//! The parsed form of a test case, which the shrinking passes edit.
 
 use std::sync::Arc;
 
@@ -12,12 +12,11 @@ use sim_scenario::template;
 use sim_scenario::words::Line;
 use sim_store::time::Wall;
 
-/// A step of the script, and what it means.
+/// A script step in both source and parsed form.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct ReadStep {
-    /// How it stands in the file.
     written: ScriptStep,
-    /// What it means. None for repetitions, and for what names something that an earlier step has to find out.
+    /// `None` for `repeat` blocks and for steps that depend on a value computed at run time.
     pub(super) entry: Option<Entry>,
 }
 
@@ -30,7 +29,7 @@ impl ReadStep {
         ReadStep { written, entry }.introduced(roster)
     }
 
-    /// Tells the roster where the step moves nodes to: later steps may name them by their new addresses.
+    /// Registers any new node addresses from this step, so that later steps can refer to them.
     fn introduced(self, roster: &mut Roster) -> ReadStep {
         if let Some(step) = self.step() {
             step.moves().for_each(|(_, to)| roster.add_later(to));
@@ -38,15 +37,14 @@ impl ReadStep {
         self
     }
 
-    /// A step that means this. None, if none does.
+    /// Formats `entry` as a step, or returns `None` if no line can express it.
     pub(super) fn of(entry: Entry, roster: &Roster) -> Option<ReadStep> {
         let line = entry.short_line(roster).ok()?;
-        // What stands in braces was read as a text, and is a name again.
+        // Placeholders were parsed as literal text, so unescape their braces.
         let written = ScriptStep::Line(template::expand(&line, |_| None).text);
         Some(ReadStep { written, entry: Some(entry) })
     }
 
-    /// What it does, if it was read.
     pub(super) fn step(&self) -> Option<&Step> {
         match &self.entry {
             Some(Entry::Step { step, .. }) => Some(step),
@@ -55,24 +53,24 @@ impl ReadStep {
     }
 }
 
-/// Reads a line as a script is read, but for the names in its braces.
+/// Parses a script line without expanding its placeholders.
 fn read(text: &str, context: Context<'_>) -> Option<Entry> {
     let source = Source::new("", text);
     let line = step::as_typed(Line::new(text.to_owned(), 0..text.len(), &source)).ok()?;
     step::parse(&line, context).ok()
 }
 
-/// A plan, its steps apart from what stands above them.
+/// A test case split into its settings and its parsed steps.
 #[derive(Debug, Clone)]
 pub(super) struct ReadPlan {
-    /// Everything but the steps.
+    /// The scenario without its steps.
     pub(super) above: ScenarioFile,
     pub(super) steps: Vec<ReadStep>,
     pub(super) roster: Arc<Roster>,
 }
 
 impl ReadPlan {
-    /// None, if the file is no plan.
+    /// Returns `None` if the scenario's settings are invalid.
     pub(super) fn new(file: &ScenarioFile) -> Option<ReadPlan> {
         let mut above = file.clone();
         let steps = std::mem::take(&mut above.script.value.steps);
@@ -89,7 +87,8 @@ impl ReadPlan {
         file
     }
 
-    /// The same steps under something else, where `change` says what each of them is. None, if that is no plan.
+    /// Returns a copy with new settings, mapping each step through `change`. Returns `None` if the
+    /// settings are invalid.
     pub(super) fn under(
         &self,
         above: ScenarioFile,
@@ -101,20 +100,20 @@ impl ReadPlan {
         Some(ReadPlan { above, steps, roster: Arc::new(roster) })
     }
 
-    /// Returns the plan with one step replaced, unless no line can express the new step.
+    /// Returns a copy with one step replaced, or `None` if the new step cannot be written as a
+    /// line.
     pub(super) fn with_entry(&self, at: usize, entry: Entry) -> Option<ReadPlan> {
         let mut steps = self.steps.clone();
         steps[at] = ReadStep::of(entry, &self.roster)?;
         Some(self.with_steps(steps))
     }
 
-    /// The same plan with other steps.
     pub(super) fn with_steps(&self, steps: Vec<ReadStep>) -> ReadPlan {
         ReadPlan { above: self.above.clone(), steps, roster: Arc::clone(&self.roster) }
     }
 }
 
-/// What stands above a script, read. None, if it is wrong.
+/// Validates the settings of a scenario, ignoring its workloads and lesson.
 fn without_steps(above: &ScenarioFile) -> Option<Plan> {
     let above = ScenarioFile { workload: Vec::new(), lesson: None, ..above.clone() };
     sim_scenario::load_settings(above).ok()
@@ -122,11 +121,10 @@ fn without_steps(above: &ScenarioFile) -> Option<Plan> {
 
 #[cfg(test)]
 impl ReadStep {
-    /// The line that stands for it.
     pub(super) fn text(&self) -> &str {
         match &self.written {
             ScriptStep::Line(line) => line,
-            ScriptStep::Repeat(_) => panic!("it is more than a line"),
+            ScriptStep::Repeat(_) => panic!("expected a single line, found a `repeat` block"),
         }
     }
 }

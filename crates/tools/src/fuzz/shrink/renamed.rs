@@ -1,5 +1,7 @@
-//! The same step where nodes have other names, and some are gone. Nodes that are gone drop out of lists; a step that
-//! is about nothing else is none any more.
+//! Renumbers the nodes in script steps after some nodes have been removed.
+//!
+//! Removed nodes are dropped from lists. Each function returns `None` if its input cannot exist
+//! without a removed node.
 
 use crate::fuzz::shrink::plan::{ReadPlan, ReadStep};
 use sim_engine::network::{NodeNo, Site};
@@ -9,8 +11,8 @@ use sim_scenario::file::ScenarioFile;
 use sim_scenario::inquiry::{Asked, Inquiry};
 use sim_scenario::step::{Command, Document, Entry, Nameable, Pattern, Renaming, Selector, Step};
 
-/// The steps of a plan under something else, where nodes may have other numbers, and some are gone. `change` adapts what
-/// depends on more than names. None, if that is no plan.
+/// Returns `plan` with new settings and its nodes renumbered by `moved`. `change` makes any further
+/// adjustment to each step. Returns `None` if the settings are invalid.
 pub(super) fn under(
     plan: &ReadPlan,
     above: ScenarioFile,
@@ -20,14 +22,13 @@ pub(super) fn under(
     plan.under(above, |step, now| {
         let Some(before) = &step.entry else { return Some(step.clone()) };
         let renamed = change(entry(before, &Renaming { before: &plan.roster, now, moved })?);
-        // The same nodes may have other names now. What stays as it is keeps the words of its author.
+        // Keep the original text if neither the step nor the names of its nodes have changed.
         let is_same = renamed == *before
             && renamed.short_line(now).ok() == before.short_line(&plan.roster).ok();
         if is_same { Some(step.clone()) } else { ReadStep::of(renamed, now) }
     })
 }
 
-/// A line of the script.
 fn entry(entry: &Entry, nodes: &Renaming<'_>) -> Option<Entry> {
     Some(match entry {
         Entry::Step { at, after, lasts, begin, step: of } => {
@@ -67,7 +68,7 @@ fn step(step: &Step, nodes: &Renaming<'_>) -> Option<Step> {
     })
 }
 
-/// What is left of some things. None, if nothing is.
+/// Filters and maps a list, returning `None` if the result is empty.
 fn some<T>(all: &[T], renamed: impl Fn(&T) -> Option<T>) -> Option<Vec<T>> {
     let left: Vec<T> = all.iter().filter_map(renamed).collect();
     (!left.is_empty()).then_some(left)
@@ -77,7 +78,7 @@ fn list(all: &[NodeNo], nodes: &Renaming<'_>) -> Option<Vec<NodeNo>> {
     some(all, |node| nodes.node(*node))
 }
 
-/// Groups of nodes: two, at least.
+/// Renumbers the sides of a partition, of which at least two must remain.
 fn groups(all: &[Vec<NodeNo>], nodes: &Renaming<'_>) -> Option<Vec<Vec<NodeNo>>> {
     some(all, |group| list(group, nodes)).filter(|groups| groups.len() > 1)
 }
@@ -210,7 +211,7 @@ mod tests {
     use super::*;
     use crate::fuzz::shrink::tests::read;
 
-    /// A step of a cluster in which 7001 is gone, and the nodes behind it move up.
+    /// Rewrites a step after removing node 7001 and shifting the later nodes down.
     fn shrunk(line: &str) -> Option<String> {
         let (plan, step) = read(line);
         let moved = |NodeNo(node)| (node != 1).then(|| NodeNo(node - u32::from(node > 1)));

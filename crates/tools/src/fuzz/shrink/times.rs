@@ -1,9 +1,10 @@
-//! The same step with simpler times.
+//! The shrinking pass that rounds and shortens durations.
 
 use sim_scenario::step::{Entry, Pattern, Step};
 use sim_store::time::Span;
 
-/// A step with simpler times: first when it is done, then how long it lasts, the simplest first.
+/// Returns variants of a step with a simpler start time, followed by variants with a simpler
+/// duration.
 pub(super) fn simpler(entry: &Entry) -> Vec<Entry> {
     let Entry::Step { at, after, lasts, begin, ref step } = *entry else { return Vec::new() };
     let with = |after, lasts, step| Entry::Step { at, after, lasts, begin, step };
@@ -26,7 +27,8 @@ pub(super) fn simpler(entry: &Entry) -> Vec<Entry> {
     all
 }
 
-/// Times that are shorter than this one and at least as round, or longer and rounder.
+/// Returns the neighbouring multiples of each coarser unit, coarsest first, followed by shorter
+/// durations in the current unit.
 fn simpler_spans(time: Span) -> Vec<Span> {
     const GRAINS: [u64; 7] = [10_000_000, 5_000_000, 1_000_000, 500_000, 100_000, 10_000, 1_000];
     let grain_of =
@@ -37,7 +39,7 @@ fn simpler_spans(time: Span) -> Vec<Span> {
         let below = time.0 / grain * grain;
         simpler.extend([below, below + grain].map(Span));
     }
-    // The same grain, and half as long.
+    // Keep the unit, and either halve the duration or subtract one unit.
     if let Some(grain) = GRAINS.get(own) {
         simpler.extend([Span(time.0 / 2 / grain * grain), Span(time.0 - grain.min(&time.0))]);
     }

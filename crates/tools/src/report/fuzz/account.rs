@@ -1,4 +1,4 @@
-//! What happens in a plan that breaks an invariant, and why, in words.
+//! Explains a violation by replaying its test case.
 
 use std::io::{self, Write};
 
@@ -10,12 +10,12 @@ use sim_runner::runner::record::Silence;
 use sim_runner::story::{Story, Timeline, why};
 use sim_scenario::plan::Plan;
 
-/// What happens in a plan, and why it breaks something.
+/// The explanation and timeline of a failing test case.
 #[derive(Debug, Default)]
 pub(super) struct Account {
-    /// The answer of `sim why`, if the plan does break that.
+    /// The output of `sim why`. Empty if the violation did not occur.
     pub(super) why: String,
-    /// The time line of `sim timeline`.
+    /// The output of `sim timeline`.
     pub(super) timeline: String,
 }
 
@@ -36,7 +36,7 @@ impl Account {
     }
 }
 
-/// What is printed, without colours.
+/// Captures the output of `print` with ANSI colours stripped.
 fn plain(print: impl FnOnce(&mut dyn Write) -> io::Result<()>) -> String {
     let mut out = anstream::StripStream::new(Vec::new());
     // Writing to memory cannot fail.

@@ -1,26 +1,26 @@
-//! What each rule would do to all that plans break, as a table.
+//! Formats the table printed by `sim fuzz --with-each`.
 
 use std::io;
 
 use crate::fuzz::effects::{RuleEffect, RuleEffects};
 use sim_scenario::units::several;
 
-/// Writes it, without the rules that change nothing.
+/// Writes the table, omitting rule changes that had no effect.
 ///
 /// # Errors
-/// If it cannot be written.
+/// Fails if writing to `out` fails.
 pub fn write(effects: &RuleEffects, out: &mut dyn io::Write) -> io::Result<()> {
     let RuleEffects { plans, breaches, effects } = effects;
-    let plans = several(*plans as usize, "plan");
+    let plans = several(*plans as usize, "test case");
     writeln!(
         out,
-        "{plans}, {} (an invariant and a way, once for each plan)",
+        "{plans}, {} (each kind counted once per test case)",
         breaches_text(*breaches)
     )?;
     writeln!(
         out,
-        "\n{:<34}{:>6}{:>7}  versions that have it so",
-        "with this change", "end", "begin"
+        "\n{:<34}{:>6}{:>7}  versions with this change",
+        "rule change", "fixed", "new"
     )?;
     let matters = |effect: &&RuleEffect| effect.ended + effect.begun > 0;
     for RuleEffect { change, ended, begun } in effects.iter().filter(matters) {
@@ -34,5 +34,5 @@ pub fn write(effects: &RuleEffects, out: &mut dyn io::Write) -> io::Result<()> {
 }
 
 fn breaches_text(count: u64) -> String {
-    if count == 1 { "1 breach".to_owned() } else { format!("{count} breaches") }
+    several(count as usize, "violation")
 }

@@ -1,4 +1,4 @@
-//! What a campaign has found, in words.
+//! Formats the results of a fuzzing campaign as text.
 
 mod account;
 pub mod effects;
@@ -12,33 +12,32 @@ use crate::fuzz::campaign::Finding;
 use crate::fuzz::cause::{BreachCause, RuleChange};
 use crate::fuzz::kind::FaultKind;
 use crate::fuzz::known::Weakness;
+use crate::fuzz::legacy;
 use crate::fuzz::reached::RuleHit;
 use crate::fuzz::tally::Tally;
 use sim_engine::invariants;
 use sim_scenario::units::{human, several};
 use sim_store::time::Span;
 
-/// What a campaign has found.
 #[derive(Debug)]
 pub struct FuzzReport<'a> {
-    /// What came of the plans.
     pub tally: &'a Tally,
-    /// The weaknesses behind it.
     pub findings: &'a [Finding],
 }
 
 impl FuzzReport<'_> {
-    /// The worst kind of promise that something breaks which is not known.
+    /// Returns the most severe kind of invariant violated by a new finding.
     #[must_use]
     pub fn worst_new(&self) -> Option<invariants::InvariantKind> {
         let new = self.findings.iter().filter(|finding| is_new(finding));
         new.map(|finding| finding.signature.invariant.kind()).min()
     }
 
-    /// Writes it: each weakness with its scenario, or with the folder that has it.
+    /// Writes the report. Each finding is followed by the path of its scenario in `folder`, or by
+    /// the scenario itself if `folder` is `None`.
     ///
     /// # Errors
-    /// If it cannot be written.
+    /// Fails if writing to `out` fails.
     pub fn write(&self, folder: Option<&Path>, out: &mut dyn io::Write) -> io::Result<()> {
         writeln!(out, "{}", numbers(self.tally, self.findings))?;
         for finding in self.findings {
@@ -51,7 +50,7 @@ impl FuzzReport<'_> {
         self.silence(out)
     }
 
-    /// What clients have lost, which Redis never promised to keep.
+    /// Reports lost writes. Replication is asynchronous, so a lost write is not always a violation.
     fn writes(&self, out: &mut dyn io::Write) -> io::Result<()> {
         let writes = &self.tally.writes;
         if writes.acknowledged == 0 {
@@ -64,15 +63,15 @@ impl FuzzReport<'_> {
         writeln!(out, "{} acknowledged writes, {lost} lost{causes}", writes.acknowledged)
     }
 
-    /// For how long two masters served the same slots, which Redis does not rule out.
+    /// Reports how long two masters served the same slots, which the protocol does not rule out.
     fn rivals(&self, out: &mut dyn io::Write) -> io::Result<()> {
         let twice = self.tally.served_twice;
         if twice.plans == 0 {
             return Ok(());
         }
         let longest = human(Span(twice.longest_us));
-        let plans = several(twice.plans as usize, "plan");
-        writeln!(out, "two masters served the same slots in {plans}, for {longest} at most")
+        let plans = several(twice.plans as usize, "test case");
+        writeln!(out, "two masters served the same slots in {plans}, for up to {longest}")
     }
 
     fn finding(
@@ -82,15 +81,15 @@ impl FuzzReport<'_> {
         out: &mut dyn io::Write,
     ) -> io::Result<()> {
         let hits = self.tally.broken.get(&finding.signature).map_or(0, |hits| hits.count);
-        let hits = several(hits as usize, "plan");
+        let hits = several(hits as usize, "test case");
         writeln!(out, "{} ({hits})", finding.signature)?;
         for line in origin(finding) {
             writeln!(out, "  {line}")?;
         }
-        writeln!(out, "  with {}, from seed {}", finding.kinds, finding.seed.0)?;
+        writeln!(out, "  faults: {} (shrunk from seed {})", finding.kinds, finding.seed.0)?;
         match folder {
             Some(folder) => {
-                let path = folder.join(folder_name(finding)).join("scenario.toml");
+                let path = folder.join(directory_name_in(folder, finding)).join("scenario.toml");
                 writeln!(out, "  sim run {}", path.display())
             }
             None => {
@@ -101,53 +100,53 @@ impl FuzzReport<'_> {
         }
     }
 
-    /// What was never tried, so that silence is not taken for safety.
+    /// Reports coverage gaps, so that an absence of findings is not mistaken for safety.
     fn silence(&self, out: &mut dyn io::Write) -> io::Result<()> {
         let done = |kind: &FaultKind| self.tally.kinds.contains_key(&kind.in_a_script());
         let never: Vec<&str> =
             FaultKind::all().filter(|kind| !done(kind)).map(FaultKind::name).collect();
         if !never.is_empty() {
-            writeln!(out, "never done: {}", never.join(", "))?;
+            writeln!(out, "faults never injected: {}", never.join(", "))?;
         }
         let reached = |turn: &RuleHit| self.tally.reached.contains_key(turn);
         for turn in RuleHit::ALL.iter().filter(|turn| !reached(turn)) {
-            writeln!(out, "never happened: {turn}")?;
+            writeln!(out, "never reached: {turn}")?;
         }
         let untested: Vec<&str> = self.tally.untested().map(|invariant| invariant.name()).collect();
         if !untested.is_empty() {
-            writeln!(out, "never put to the test: {}", untested.join(", "))?;
+            writeln!(out, "invariants never exercised: {}", untested.join(", "))?;
         }
         Ok(())
     }
 }
 
-/// How many plans there were, and how many findings of each kind.
+/// Returns the summary line with the counts of test cases and findings.
 fn numbers(tally: &Tally, findings: &[Finding]) -> String {
-    let plans = several(tally.plans as usize, "plan");
+    let plans = several(tally.plans as usize, "test case");
     let all = several(findings.len(), "finding");
     let new = findings.iter().filter(|finding| is_new(finding)).count();
     let known = findings.iter().filter(|finding| Weakness::of(finding).is_some()).count();
     let remedies = match findings.len() - new - known {
         0 => String::new(),
-        others => format!(", {others} due to remedies"),
+        others => format!(", {others} caused by fixes"),
     };
     format!("{plans}, {all}: {new} new, {known} known{remedies}")
 }
 
-/// Whether it tells something about the server that is not known.
+/// Returns true if the finding is neither a known weakness nor a side effect of the known fixes.
 fn is_new(finding: &Finding) -> bool {
     Weakness::of(finding).is_none() && !matches!(finding.cause, BreachCause::SideEffect(_))
 }
 
-/// Why a finding is there, and which versions have it, a sentence each.
+/// Describes the cause of a finding and the affected versions, one sentence per line.
 fn origin(finding: &Finding) -> Vec<String> {
     let Finding { cause, shrunk, also, .. } = finding;
     let rule = |change: RuleChange| {
-        let has = if change.has { "with" } else { "without" };
+        let has = if change.has { "enabling" } else { "disabling" };
         match change.versions()[..] {
-            [] => format!("it ends {has} `{}`, a rule that no version has", change.rule.name()),
+            [] => format!("fixed by {has} `{}`, which no version does", change.rule.name()),
             ref versions => {
-                format!("it ends {has} `{}`, as in {}", change.rule.name(), list(versions))
+                format!("fixed by {has} `{}`, as in {}", change.rule.name(), list(versions))
             }
         }
     };
@@ -160,34 +159,34 @@ fn origin(finding: &Finding) -> Vec<String> {
             let told = |weakness: &&Weakness| format!("  {} ({})", weakness.name, weakness.link);
             let ends = weaknesses.iter().filter_map(|weakness| weakness.ends);
             let ends: Vec<String> = ends.map(|change| change.to_string()).collect();
-            let known = "known: any of several weaknesses is enough for it".to_owned();
-            let ends = format!("it ends with {} together", ends.join(" "));
+            let known = "known: any one of these weaknesses can cause the violation".to_owned();
+            let ends = format!("fixed by combining {}", ends.join(" "));
             std::iter::once(known).chain(weaknesses.iter().map(told)).chain([ends]).collect()
         }
         BreachCause::Rule(change) => vec![format!("new: {}", rule(*change))],
         BreachCause::Unknown if shrunk.versions.is_empty() => {
-            vec!["new: it happens too rarely to say what ends it".to_owned()]
+            vec!["new: too rare to determine the cause".to_owned()]
         }
-        BreachCause::Unknown => vec!["new: no single rule ends it".to_owned()],
-        BreachCause::Defect(defect) => vec![format!("due to the wrong rule `{}`", defect.name())],
+        BreachCause::Unknown => vec!["new: no single rule change fixes it".to_owned()],
+        BreachCause::Defect(defect) => vec![format!("caused by the injected defect `{}`", defect.name())],
         BreachCause::SideEffect(Some(change)) => {
-            let was = if change.has { "without" } else { "with" };
+            let was = if change.has { "disabling" } else { "enabling" };
             let remedy = change.rule.name();
-            vec![format!("due to a remedy: the nodes were told to work {was} `{remedy}`")]
+            vec![format!("side effect of a fix: caused by {was} `{remedy}`")]
         }
         BreachCause::SideEffect(None) => {
-            vec!["due to several remedies with which the nodes were told to work".to_owned()]
+            vec!["side effect of several fixes in combination".to_owned()]
         }
         BreachCause::Altered(change) => {
-            let was = if change.has { "without" } else { "with" };
-            vec![format!("new: the nodes were told to work {was} `{}`", change.rule.name())]
+            let was = if change.has { "disabling" } else { "enabling" };
+            vec![format!("new: caused by {was} `{}`", change.rule.name())]
         }
     };
     if !shrunk.versions.is_empty() {
         lines.push(format!("seen in {}", list(&shrunk.versions)));
     }
     if !also.is_empty() {
-        lines.push(format!("also breaks {}", list(also)));
+        lines.push(format!("also violates {}", list(also)));
     }
     lines
 }
@@ -196,11 +195,26 @@ fn list(all: &[impl ToString]) -> String {
     all.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")
 }
 
-/// What the folder of a finding is called.
+/// Returns the directory name for a new finding: its invariant, violation ID and fault kinds.
 #[must_use]
 pub fn folder_name(finding: &Finding) -> String {
-    let text =
-        format!("{} {} {}", finding.signature.invariant, finding.signature.way, finding.kinds);
+    slug(finding, finding.signature.id())
+}
+
+/// Returns the name of a finding's directory in `parent`.
+///
+/// Older campaigns named the directory after the violation message. If such a directory exists, its
+/// name is reused, so that resuming a campaign does not move or delete the user's files.
+#[must_use]
+pub fn directory_name_in(parent: &Path, finding: &Finding) -> String {
+    legacy::messages(finding.signature.id())
+        .map(|message| slug(finding, message))
+        .find(|name| parent.join(name).is_dir())
+        .unwrap_or_else(|| folder_name(finding))
+}
+
+fn slug(finding: &Finding, violation: &str) -> String {
+    let text = format!("{} {violation} {}", finding.signature.invariant, finding.kinds);
     let words = text.split(|c: char| !c.is_ascii_alphanumeric()).filter(|word| !word.is_empty());
     words.collect::<Vec<_>>().join("-").to_ascii_lowercase()
 }

@@ -1,4 +1,4 @@
-//! What a campaign has found, as a page that needs nothing else.
+//! Formats the results of a fuzzing campaign as a self-contained HTML page.
 
 use std::fmt::Write as _;
 
@@ -20,7 +20,8 @@ polyline { fill: none; stroke: currentColor; stroke-width: 2; }
 text { fill: currentColor; font-size: 12px; }
 ";
 
-/// The page: what is broken at any moment in front, and what is new before what is known.
+/// Renders the page. Safety violations come before liveness violations, and new findings before
+/// known ones.
 #[must_use]
 pub fn page(tally: &Tally, findings: &[Finding]) -> String {
     let mut out = String::new();
@@ -28,15 +29,15 @@ pub fn page(tally: &Tally, findings: &[Finding]) -> String {
     let _ = write!(
         out,
         "<!doctype html>\n<html lang=\"en\"><head><meta charset=\"utf-8\">\
-         <meta name=\"viewport\" content=\"width=device-width\"><title>What sim fuzz has found</title>\
-         <style>{STYLE}</style></head><body>\n<h1>What sim fuzz has found</h1>\n\
+         <meta name=\"viewport\" content=\"width=device-width\"><title>sim fuzz report</title>\
+         <style>{STYLE}</style></head><body>\n<h1>sim fuzz report</h1>\n\
          <p>{}</p>\n{}",
         numbers(tally, findings),
         growth(tally)
     );
     for (kind, heading) in [
-        (InvariantKind::Safety, "Broken at some moment"),
-        (InvariantKind::Liveness, "Not well again after the last fault"),
+        (InvariantKind::Safety, "Safety violations"),
+        (InvariantKind::Liveness, "Liveness violations"),
     ] {
         let mut some: Vec<&Finding> =
             findings.iter().filter(|finding| finding.signature.invariant.kind() == kind).collect();
@@ -50,15 +51,15 @@ pub fn page(tally: &Tally, findings: &[Finding]) -> String {
     out
 }
 
-/// A finding, with its scenario and its time line behind a click.
+/// Renders a finding as a collapsible section with its scenario and timeline.
 fn entry(out: &mut String, tally: &Tally, finding: &Finding) {
     let hits = tally.broken.get(&finding.signature).map_or(0, |hits| hits.count);
     let Replay { scenario, timeline } = replay::explained(finding, (hits, tally.plans));
     let _ = write!(
         out,
-        "<details><summary><strong>{}</strong> ({}, first cut down from seed {})",
+        "<details><summary><strong>{}</strong> ({}, shrunk from seed {})",
         Escaped(&finding.signature.to_string()),
-        several(hits as usize, "plan"),
+        several(hits as usize, "test case"),
         finding.seed.0
     );
     for line in origin(finding) {
@@ -72,7 +73,7 @@ fn entry(out: &mut String, tally: &Tally, finding: &Finding) {
     );
 }
 
-/// How many ways of breaking an invariant were known after how many plans.
+/// Plots the number of distinct signatures against the seed at which each first occurred.
 fn growth(tally: &Tally) -> String {
     const SIZE: (f64, f64) = (800.0, 160.0);
     let mut first: Vec<u64> = tally.broken.values().filter_map(|hits| hits.first).collect();
@@ -84,11 +85,11 @@ fn growth(tally: &Tally) -> String {
         format!("{:.1},{:.1} {:.1},{:.1}", x(seed), y(count), x(seed), y(count + 1))
     });
     let points: Vec<String> = steps.collect();
-    let kinds = several(first.len(), "way");
+    let kinds = several(first.len(), "distinct violation");
     format!(
-        "<figure><svg viewBox=\"-4 -16 808 184\" role=\"img\" aria-label=\"Ways of breaking an invariant over plans\">\
-         <polyline points=\"{}\"/><text x=\"0\" y=\"-4\">{kinds} of breaking an invariant</text></svg>\
-         <figcaption>Each step is a way that no earlier plan had shown: the first at seed {start}, the last at seed {end}.</figcaption></figure>\n",
+        "<figure><svg viewBox=\"-4 -16 808 184\" role=\"img\" aria-label=\"Distinct violations by seed\">\
+         <polyline points=\"{}\"/><text x=\"0\" y=\"-4\">{kinds}</text></svg>\
+         <figcaption>Each step marks a new kind of violation. The first appeared at seed {start} and the last at seed {end}.</figcaption></figure>\n",
         points.join(" ")
     )
 }

@@ -1,4 +1,4 @@
-//! Findings as scenario files.
+//! Writes findings as replayable scenario files.
 
 use crate::fuzz::Signature;
 use crate::fuzz::campaign::Finding;
@@ -7,19 +7,18 @@ use crate::report::fuzz::account::Account;
 use crate::report::fuzz::origin;
 use sim_scenario::file::ScenarioFile;
 
-/// A finding as the files of its folder.
+/// The contents of the files in a finding's directory.
 #[derive(Debug)]
 pub struct Replay {
-    /// The scenario, with all that is known of it in front.
+    /// The shrunk scenario, with a comment header that explains the finding.
     pub scenario: String,
-    /// What happens in it.
     pub timeline: String,
 }
 
-/// A plan as text.
+/// Serialises a test case as TOML.
 #[must_use]
 pub fn text(file: &ScenarioFile) -> String {
-    // Plans give no directive twice, which is all that can go wrong.
+    // Serialisation only fails on duplicate directives, which test cases never have.
     file.to_toml().unwrap_or_default()
 }
 
@@ -27,24 +26,24 @@ fn account(file: &ScenarioFile, broken: &Signature) -> Account {
     trial::load(file).map(|plan| Account::of(&plan, broken)).unwrap_or_default()
 }
 
-/// A plan that breaks an invariant, with what it shows in front.
+/// Serialises a failing test case with a comment header that explains the violation.
 #[must_use]
 pub fn told(file: &ScenarioFile, broken: &Signature) -> String {
     header(broken, &account(file, broken)) + &text(file)
 }
 
-/// What is broken, and why.
+/// Returns comment lines that state the invariant, the violation and the events that led to it.
 fn header(broken: &Signature, account: &Account) -> String {
     let invariant = broken.invariant;
     let mut header = format!("# {invariant}: {}.\n", invariant.sentence());
-    header.push_str(&format!("# Here it is broken: {}.\n", broken.way));
+    header.push_str(&format!("# Violation: {}.\n", broken.way));
     for line in account.why.lines() {
         header.push_str(&format!("#   {line}\n"));
     }
     header
 }
 
-/// A finding with all that is known of it. `plans` are those that broke the same, and all.
+/// Renders the files for a finding. Its signature occurred in `hits` out of `plans` test cases.
 #[must_use]
 pub fn explained(finding: &Finding, (hits, plans): (u64, u64)) -> Replay {
     let file = &finding.shrunk.file;
@@ -52,7 +51,7 @@ pub fn explained(finding: &Finding, (hits, plans): (u64, u64)) -> Replay {
     let mut scenario = header(&finding.signature, &account);
     let seed = finding.seed.0;
     scenario.push_str(&format!(
-        "# Found in {hits} of {plans} plans, first cut down from seed {seed} (first.toml).\n"
+        "# Found in {hits} of {plans} test cases. Shrunk from seed {seed} (first.toml).\n"
     ));
     for line in origin(finding) {
         let (first, rest) = line.split_at(1);
