@@ -1,5 +1,5 @@
-//! Keeps `docs/rules.md` honest: each rule is listed once, what it points to exists, and each
-//! rule that the code cites is listed.
+//! Checks the rule index in `docs/rules.md` against the source code, and that every recorded
+//! redis-cli session is either replayed or listed as skipped.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -10,7 +10,6 @@ use crate::common;
 const TABLE: &str = "docs/rules.md";
 const RECORDINGS: &str = "tests/data/transcripts/README.md";
 
-/// A row of one of the tables of rules.
 struct Row {
     rule: String,
     text: String,
@@ -26,16 +25,16 @@ fn read(path: &Path) -> String {
     fs::read_to_string(path).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
 }
 
-/// The rows whose first cell is a rule: `| §6.3 | … | `file`, … | `test`, … |`. Rules of `redis-cli`
-/// have numbers of their own: `cli §3.4`.
+/// Parses the rule rows, which have the form `|§6.3|statement|file|test|`. A redis-cli rule such as
+/// `cli §3.4` is returned as `cli:3.4`.
 fn rows() -> Vec<Row> {
     read(&root().join(TABLE))
-        .replace("| cli §", "| §cli:")
+        .replace("|cli §", "|§cli:")
         .lines()
-        .filter_map(|line| line.strip_prefix("| §"))
+        .filter_map(|line| line.strip_prefix("|§"))
         .map(|line| {
-            let cells: Vec<&str> = line.trim_end_matches('|').split(" | ").map(str::trim).collect();
-            assert_eq!(cells.len(), 4, "a row has four cells: {line}");
+            let cells: Vec<&str> = line.trim_end_matches('|').split('|').map(str::trim).collect();
+            assert_eq!(cells.len(), 4, "expected four cells: {line}");
             Row {
                 rule: cells[0].to_owned(),
                 text: cells[1].to_owned(),
@@ -46,7 +45,7 @@ fn rows() -> Vec<Row> {
         .collect()
 }
 
-/// The words between back quotes.
+/// Returns the code spans in a table cell.
 fn quoted(cell: &str) -> Vec<String> {
     cell.split('`').skip(1).step_by(2).map(str::to_owned).collect()
 }
@@ -56,7 +55,8 @@ fn sources() -> Vec<String> {
     files.map(|(_, code)| code).collect()
 }
 
-/// The number behind a `§`, without a trailing letter (`§5.9.2b` belongs to rule 5.9.2).
+/// Returns the rule numbers cited in `source`, without any letter suffix (`§5.9.2b` cites rule
+/// 5.9.2).
 fn cited(source: &str) -> Vec<String> {
     let marked = source.replace("cli §", "§cli:");
     let rests = marked.split('§').skip(1);
@@ -78,11 +78,11 @@ fn cited(source: &str) -> Vec<String> {
 #[test]
 fn each_rule_is_listed_once_and_says_something() {
     let rows = rows();
-    assert!(rows.len() > 200, "the table has {} rows", rows.len());
+    assert!(rows.len() > 200, "only {} rules are listed", rows.len());
     let mut seen = BTreeSet::new();
     for row in &rows {
-        assert!(seen.insert(row.rule.as_str()), "§{} is listed twice", row.rule);
-        assert!(row.text.len() >= 10, "§{} says nothing", row.rule);
+        assert!(seen.insert(row.rule.as_str()), "§{} is listed more than once", row.rule);
+        assert!(row.text.len() >= 10, "§{} has no statement", row.rule);
     }
 }
 
@@ -93,18 +93,26 @@ fn each_recorded_session_is_replayed_or_excused() {
         .into_iter()
         .map(|(_, code)| code)
         .collect();
-    let folder = fs::read_dir(root().join("tests/data/transcripts")).expect("the recordings");
+    let folder =
+        fs::read_dir(root().join("tests/data/transcripts")).expect("failed to list the recordings");
     let mut excused = 0;
     for entry in folder {
-        let name = entry.expect("a readable entry").file_name().into_string().expect("a name");
+        let name = entry
+            .expect("failed to read a directory entry")
+            .file_name()
+            .into_string()
+            .expect("file name is not UTF-8");
         let Some(name) = name.strip_suffix(".txt") else { continue };
         let is_replayed = tests.contains(&format!("\"{name}\""));
         let is_excused = document.contains(&format!("| `{name}` | "));
-        assert!(is_replayed != is_excused, "{name}: replayed {is_replayed}, excused {is_excused}");
+        assert!(
+            is_replayed != is_excused,
+            "{name} must be either replayed ({is_replayed}) or listed as skipped ({is_excused})"
+        );
         excused += usize::from(is_excused);
     }
     let listed = document.matches("\n| `").count();
-    assert_eq!(listed, excused, "each recording that is excused exists");
+    assert_eq!(listed, excused, "a recording that is listed as skipped does not exist");
 }
 
 #[test]
@@ -112,13 +120,13 @@ fn what_the_table_points_to_exists() {
     let sources = sources();
     for row in rows() {
         for place in &row.places {
-            assert!(root().join(place).exists(), "§{}: there is no {place}", row.rule);
+            assert!(root().join(place).exists(), "§{}: {place} does not exist", row.rule);
         }
         for test in &row.tests {
             let function = format!("fn {test}(");
             assert!(
                 sources.iter().any(|source| source.contains(&function)),
-                "§{}: there is no test {test}",
+                "§{}: the test {test} does not exist",
                 row.rule
             );
         }
@@ -132,7 +140,7 @@ fn each_rule_that_the_code_cites_is_listed() {
         .iter()
         .flat_map(|source| cited(source))
         .filter(|number| {
-            // A citation may be of a whole group of rules (§5.6) or of a step of one (§8.2.4).
+            // A citation may refer to a group of rules (§5.6) or to one step of a rule (§8.2.4).
             !listed.iter().any(|rule| {
                 rule == number
                     || rule.starts_with(&format!("{number}."))

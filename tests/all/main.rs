@@ -29,6 +29,7 @@ mod faults;
 mod fidelity;
 mod file_access;
 mod fuzz;
+mod generated_docs;
 mod golden_logs;
 mod inquiries;
 mod interrupted;

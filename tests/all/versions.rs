@@ -522,24 +522,39 @@ fn the_manual_lists_all_versions_and_rules() {
         let row = format!("| `{name}` | {} |", version.title());
         assert!(manual.contains(&row), "{row}");
     }
+    let mut program = std::process::Command::new(env!("CARGO_BIN_EXE_sim"));
+    let printed = String::from_utf8(program.arg("versions").output().unwrap().stdout).unwrap();
+    let printed = printed.split_whitespace().collect::<Vec<_>>().join(" ");
     for rule in Rule::ALL {
         let versions = rule.versions_text();
-        let row = format!("| `{}` | {} | {versions} |", rule.name(), rule.sentence());
-        assert!(manual.contains(&row), "{row}");
+        if rule.versions().is_empty() {
+            // The manual names experimental rules and refers to `sim versions` for the details.
+            assert!(manual.contains(&format!("`{}`", rule.name())), "{}", rule.name());
+            let entry = format!("{} ({versions}) {}", rule.name(), rule.sentence());
+            assert!(printed.contains(&entry), "{entry}");
+        } else {
+            let row = format!("| `{}` | {} | {versions} |", rule.name(), rule.sentence());
+            assert!(manual.contains(&row), "{row}");
+        }
     }
 }
 
 #[test]
 #[ignore = "a thousand runs: cargo test --profile ci --test all versions:: -- --ignored"]
 fn the_manual_says_which_weaknesses_each_version_has() {
-    let manual = std::fs::read_to_string(common::path("docs/versions.md")).unwrap();
+    // The catalogue in the manual is generated from these headers.
+    let findings = crate::generated_docs::Finding::all();
     let mut program = std::process::Command::new(env!("CARGO_BIN_EXE_sim"));
     let output = program.args(["versions", "--weaknesses"]).output().unwrap();
     let said = String::from_utf8(output.stdout).unwrap();
     assert!(said.lines().count() > 30, "{said}");
     for line in said.lines().skip(1) {
         let words: Vec<&str> = line.split_whitespace().collect();
-        let row = format!("| {} |", words.join(" | "));
-        assert!(manual.contains(&row), "{row}");
+        let finding = findings.iter().find(|finding| finding.name == words[0]).unwrap();
+        let expected = Version::ALL.map(|(name, version)| {
+            let differs = finding.differs_on.iter().any(|other| other == name);
+            if finding.affects(version) == differs { "absent" } else { "present" }
+        });
+        assert_eq!(words[1..], expected, "the header of {} is out of date", finding.name);
     }
 }

@@ -11,23 +11,58 @@ use crate::common;
 /// A change of the simulator may move a defect to a plan that is so far away.
 const NEAR: u64 = 60;
 
+/// The kind of violation that each defect must cause. The manual lists only the invariant.
+const VIOLATION_IDS: &[(&str, &str)] = &[
+    ("half-is-a-majority", "elected-by-minority"),
+    ("minorities-serve", "serves-in-minority"),
+    ("rejoining-masters-serve-at-once", "served-early-after-minority"),
+    ("restarted-masters-serve-at-once", "served-early-after-start"),
+    ("pfail-is-fail", "fail-by-minority"),
+    ("reports-never-expire", "expired-reports-counted"),
+    ("replicas-report-failures", "replica-reports-counted"),
+    ("fail-is-not-told", "denied-master-up"),
+    ("fail-never-ends", "down-owner-failing"),
+    ("elections-keep-the-epoch", "winner-not-above-master"),
+    ("elections-are-not-saved", "vote-request-sent-unsaved"),
+    ("no-ranks", "better-replica-waiting"),
+    ("votes-are-not-saved", "vote-sent-unsaved"),
+    ("two-votes-in-an-epoch", "voted-twice"),
+    ("epochs-are-not-learned", "accepted-failover-missing"),
+    ("assigned-epochs-are-forgotten", "winner-not-above-master"),
+    ("bumps-are-not-saved", "config-epoch-sent-unsaved"),
+    ("imports-keep-the-epoch", "owner-differs-on-replicas"),
+    ("old-epochs-are-believed", "peer-epoch-decreased"),
+    ("collisions-stay", "epoch-collision"),
+    ("claims-ignore-epochs", "claim-without-higher-epoch"),
+    ("replicas-claim-slots", "owner-differs-on-replicas"),
+    ("old-masters-stay-masters", "stays-empty-master"),
+    ("manual-failovers-do-not-wait", "new-master-lacks-writes"),
+    ("meetings-are-one-sided", "isolation-detected-late"),
+    ("forgotten-nodes-return", "readded-by-gossip"),
+    ("pings-introduce", "handshake-without-meet"),
+];
+
 #[test]
 #[ignore = "it takes some hundred plans: cargo test --profile ci --test all fuzz:: -- --ignored"]
 fn each_breaks_what_the_manual_says_after_as_many_plans() {
-    let manual = std::fs::read_to_string(common::path("docs/defects.md")).unwrap();
+    let manual = std::fs::read_to_string(common::path("docs/invariants.md")).unwrap();
     let mut found = Vec::new();
     for line in manual.lines() {
         let cells: Vec<&str> = line.split('|').map(str::trim).collect();
-        let [_, name, _, _, _, breaks, plans, _, _] = cells[..] else { continue };
+        let [_, name, _, _, breaks, plans, _, _] = cells[..] else { continue };
         let Ok(plans) = plans.parse::<u64>() else { continue };
         let defect = Defect::named(name.trim_matches('`')).unwrap();
         let mut profile = Profile::default();
         profile.defects = vec![defect];
         let campaign = Campaign { profile, ground: None };
-        let expected = breaks.replace('`', "");
+        let (_, id) = VIOLATION_IDS.iter().find(|(known, _)| *known == defect.name()).unwrap();
+        let expected = format!("{}: {id}", breaks.trim_matches('`'));
         let shows = |seed| {
             let tally = campaign.run([Seed(seed)]).unwrap();
-            tally.broken.keys().any(|signature| signature.to_string() == expected)
+            tally
+                .broken
+                .keys()
+                .any(|signature| format!("{}: {}", signature.invariant, signature.id()) == expected)
         };
         assert!((plans - 1..plans + NEAR).any(shows), "{name} does not break {expected}");
         found.push(defect);
