@@ -126,7 +126,7 @@ pub(super) fn reply_bytes(reply: &Reply) -> u64 {
         Reply::Array(parts) | Reply::Set(parts) | Reply::Push(parts) | Reply::Map(parts) => {
             array_bytes(parts.len(), parts)
         }
-        // Adjust for the `*2` header of each pair, which RESP2 omits here and adds below.
+        // In RESP2, `Pairs` drops the `*2` header of each pair and `PairedMap` adds one.
         Reply::Pairs(pairs) => {
             array_bytes(2 * pairs.len(), pairs) - pairs.len() as u64 * line_bytes(1)
         }

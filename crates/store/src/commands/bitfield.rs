@@ -150,8 +150,7 @@ fn carry_out(db: &mut Db<'_>, actions: &[(Bitfield, FieldAction)]) -> CommandRes
     Ok(Reply::Array(replies))
 }
 
-/// Implements
-/// `BITFIELD key [GET type offset] [[OVERFLOW WRAP|SAT|FAIL] SET|INCRBY type offset value] …`.
+/// Implements BITFIELD.
 pub fn bitfield(db: &mut Db<'_>) -> CommandResult {
     let actions = parse(db)?;
     carry_out(db, &actions)

@@ -9,13 +9,13 @@ use crate::resp3::Reply;
 use crate::rules::Since;
 use crate::rules::version::Release;
 
-/// A write that changes no bit is not counted or propagated.
+/// Since Redis 7.0, a write that changes no bit is not counted or propagated.
 pub(super) const SKIPS_UNCHANGED_BITS: Since = Since::redis(7, 0);
 const HAS_RANGE_UNITS: Since = Since::redis(7, 0);
-/// An invalid range is an error even if the key does not exist.
+/// Since Redis 7.2, an invalid range is an error even if the key does not exist.
 const CHECKS_RANGE_FIRST: Since = Since::redis(7, 2);
 const BITCOUNT_END_IS_OPTIONAL: Since = Since::VALKEY;
-/// BITOP has DIFF, DIFF1, ANDOR and ONE.
+/// Since Redis 8.2, BITOP has DIFF, DIFF1, ANDOR and ONE.
 const HAS_SET_OPERATORS: Since = Since::redis(8, 2);
 
 /// Parses a bit offset. With a `width`, `#3` means the fourth field of that many bits.

@@ -166,19 +166,19 @@ impl<'a> Db<'a> {
         deleted
     }
 
-    /// Reports one change to a key.
+    /// Records a single modification of a key.
     pub(super) fn touched(&mut self, key: &[u8]) {
         self.server.touch(key, 1);
     }
 
-    /// Reports the changes to a key, if there are any.
+    /// Records `changes` modifications of a key. Does nothing if `changes` is zero.
     pub(super) fn changed(&mut self, key: &[u8], changes: usize) {
         if changes > 0 {
             self.server.touch(key, changes);
         }
     }
 
-    /// Reports the changes to a set or a sorted set, if there are any, and deletes it if it is now empty.
+    /// Records modifications of a set or sorted set, and deletes the key if it is now empty.
     pub(super) fn set_changed(&mut self, key: Key<'_>, changes: usize) {
         if changes > 0 {
             self.remove_if_empty(key);
@@ -199,17 +199,17 @@ impl<'a> Db<'a> {
         }
     }
 
-    /// Reports that a key was modified, without counting a change.
+    /// Signals that a key was modified, without incrementing the dirty counter.
     pub(super) fn touch(&mut self, key: &[u8]) {
         self.server.touch(key, 0);
     }
 
-    /// Propagates this command in place of the running one.
+    /// Propagates the given command in place of the current one.
     pub fn propagate_instead<W: AsRef<[u8]>>(&mut self, words: impl IntoIterator<Item = W>) {
         self.server.propagate_instead(args(words));
     }
 
-    /// Executes and propagates another command in place of this one.
+    /// Executes and propagates a different command in place of the current one.
     pub(super) fn execute_as(
         &mut self,
         words: Args,

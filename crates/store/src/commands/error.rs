@@ -8,7 +8,7 @@ use crate::text::number;
 
 /// The reply to a client or a replica that has not authenticated.
 pub const NOT_AUTHENTICATED: &str = "NOAUTH Authentication required.";
-/// The reply to a wrong password.
+/// The error returned for a wrong password.
 pub const BAD_PASSWORD: &str = "WRONGPASS invalid username-password pair or user is disabled.";
 
 /// An error reply, starting with its code.

@@ -10,7 +10,7 @@ use crate::slot::Slot;
 use crate::text::glob;
 use crate::time::Millis;
 
-/// Replicas receive a Unix time instead of a relative TTL.
+/// Since Redis 7.0, replicas receive a Unix time instead of a relative TTL.
 pub(super) const PROPAGATES_ABSOLUTE_TTL: Since = Since::redis(7, 0);
 
 /// Implements DEL and UNLINK, which are indistinguishable to clients.
@@ -44,7 +44,7 @@ pub fn keys(db: &mut Db<'_>) -> CommandResult {
 }
 
 pub fn randomkey(db: &mut Db<'_>) -> CommandResult {
-    /// A replica that holds only expired keys gives up after this many attempts.
+    /// The maximum number of random picks before giving up on finding an unexpired key.
     const DRAWS: u32 = 100;
     let hidden = db.server.hidden_slots();
     let is_here = |key: &[u8]| hidden.is_empty() || !hidden.contains(Slot::of_key(key));

@@ -189,7 +189,7 @@ fn sorted(
     Ok(weighed.into_iter().map(|(_, element)| element).collect())
 }
 
-/// Syntax: `SORT key [BY pattern] [LIMIT offset count] [GET pattern …] [ASC|DESC] [ALPHA] [STORE destination]`.
+/// Implements SORT.
 pub fn sort(db: &mut Db<'_>) -> CommandResult {
     let mut question = SortQuestion::parse(db)?;
     let mut found = elements(db, question.keeps_order() && question.descending)?;

@@ -23,7 +23,7 @@ enum Expiry {
     /// No TTL option. SET clears the TTL and GETEX keeps it.
     #[default]
     Unsaid,
-    /// KEEPTTL, or GETEX's PERSIST.
+    /// The KEEPTTL option of SET, or the PERSIST option of GETEX.
     Keyword,
     /// EX, PX, EXAT, PXAT: the index of the number, and its unit.
     At { word: usize, unit: TimeUnit },

@@ -12,7 +12,7 @@ use crate::rules::version::Release::{self, Redis, Valkey};
 const FIRST_REDIS: u8 = 3;
 /// Valkey is a fork of Redis 7.2.
 const FIRST_VALKEY: u8 = 7;
-/// No major release has come near this many minor releases.
+/// A sanity limit on the minor version, far above that of any real release.
 const MINOR_MAX: u8 = 40;
 
 /// The result of resolving a version string.
@@ -102,7 +102,7 @@ fn is_newer_than_models(release: Release) -> bool {
 /// Returns the model with the closest version number, preferring the newer one on a tie.
 fn nearest_by_number(release: Release) -> (&'static str, Version) {
     let (major, minor) = series(release);
-    // Valkey 7.2 is Redis 7.2 under another name.
+    // Valkey 7.2 behaves like Redis 7.2, so match it against the Redis models.
     let candidates = models(is_valkey(release) && major > FIRST_VALKEY);
     let nearest = candidates.min_by_key(|(_, version)| {
         let model = series(version.release());

@@ -12,7 +12,7 @@ type Number = (u8, u8);
 /// Valkey was forked from Redis 7.2.
 const FIRST_VALKEY: Number = (7, 2);
 
-/// The first Redis and Valkey releases with some behaviour. Later releases keep it.
+/// The first Redis and Valkey releases that have a behaviour. All later releases keep it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Since {
     redis: Option<Number>,
@@ -20,13 +20,13 @@ pub struct Since {
 }
 
 impl Since {
-    /// Every release of Redis and none of Valkey.
+    /// Matches every Redis release and no Valkey release.
     pub const REDIS: Since = Since::redis_only(0, 0);
 
-    /// Every release of Valkey and none of Redis.
+    /// Matches every Valkey release and no Redis release.
     pub const VALKEY: Since = Since::valkey(FIRST_VALKEY.0, FIRST_VALKEY.1);
 
-    /// Added in this Redis release. Valkey inherits it if that was before the fork.
+    /// Behaviour added in this Redis release. Valkey inherits it if it predates the fork.
     #[must_use]
     pub const fn redis(major: u8, minor: u8) -> Since {
         let valkey =
@@ -34,19 +34,19 @@ impl Since {
         Since { redis: Some((major, minor)), valkey }
     }
 
-    /// Added in this Redis release and absent from Valkey, even if that was before the fork.
+    /// Behaviour added in this Redis release that Valkey lacks, even if it predates the fork.
     #[must_use]
     pub const fn redis_only(major: u8, minor: u8) -> Since {
         Since { redis: Some((major, minor)), valkey: None }
     }
 
-    /// Added in this Valkey release and absent from Redis.
+    /// Behaviour added in this Valkey release that Redis lacks.
     #[must_use]
     pub const fn valkey(major: u8, minor: u8) -> Since {
         Since { redis: None, valkey: Some((major, minor)) }
     }
 
-    /// Also added in this Valkey release.
+    /// Marks the behaviour as also present from this Valkey release on.
     #[must_use]
     pub const fn and_valkey(self, major: u8, minor: u8) -> Since {
         Since { valkey: Some((major, minor)), ..self }

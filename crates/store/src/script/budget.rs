@@ -133,7 +133,7 @@ pub(super) fn function<A: FromLuaMulti, R: IntoLuaMulti>(
     })
 }
 
-/// The cost of passing these arguments to a Rust function.
+/// Returns the cost of passing these arguments to a Rust function.
 pub(super) fn call_cost(args: &MultiValue) -> usize {
     CALL_COST + args.len() * VALUE_COST / 4
 }

@@ -12,7 +12,7 @@ use crate::keys::library::{FLAGS, LibraryFunction};
 use crate::rules::{ByRelease, Since};
 
 const INVALID_NAME_SUBJECT: ByRelease<&str> = ByRelease("Library", &[(Since::VALKEY, "Function")]);
-/// Registered functions are validated after the library code has run.
+/// In Valkey, registered functions are validated after the library code has run.
 const VALIDATES_AFTER_LOADING: Since = Since::VALKEY;
 
 /// Returns true if `name` is a valid library or function name.

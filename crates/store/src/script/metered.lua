@@ -153,7 +153,7 @@ function string.gsub(...)
     local text, pattern, replacement, most = ...
     if is_text(text) and is_text(pattern) and (most == nil or tonumber(most)) then
         local matches, matched = charge_gsub(text, pattern, int(most, 2 ^ 31))
-        -- Every two bytes of a replacement string can stand for the whole match.
+        -- Each `%0` in the replacement takes two bytes and expands to the whole match.
         charge(length(text) / COPIED_BYTES + length(replacement) * (matches + matched / COPIED_BYTES / 2))
         -- Callbacks run without `pcall`, so that their errors keep their own line.
         if type(replacement) == "function" then

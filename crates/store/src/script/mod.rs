@@ -44,9 +44,10 @@ use crate::rules::version::Release;
 use crate::text::log::Level;
 
 const STRICT_SANDBOX: Since = Since::redis(7, 0);
-/// Errors are tables with an `err` field, and their text starts with an error code.
+/// Since Redis 7.0, errors are tables with an `err` field, and their text starts with an error
+/// code.
 const STRUCTURED_ERRORS: Since = Since::redis(7, 0);
-/// Errors omit the digest, and name the command that killed the script.
+/// Since Valkey 9.0, errors omit the digest, and name the command that killed the script.
 const REWORDED_ERRORS: Since = Since::valkey(9, 0);
 
 /// The server interface available to a running script.

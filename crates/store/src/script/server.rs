@@ -30,7 +30,7 @@ const INVALID_ARGUMENT: ByRelease<&str> = ByRelease(
         (Since::VALKEY, "Command arguments must be strings or integers"),
     ],
 );
-/// The API is also available as `server`, and reports the Valkey version.
+/// In Valkey, the API is also available as `server`, and reports the Valkey version.
 const HAS_SERVER_API: Since = Since::VALKEY;
 const HAS_OS_CLOCK: Since = Since::redis(8, 0).and_valkey(8, 0);
 
@@ -101,7 +101,7 @@ pub(super) fn globals<'scope, 'env: 'scope>(
     Ok(globals)
 }
 
-/// The cost of building a reply and converting it to a Lua value.
+/// Returns the cost of building a reply and converting it to a Lua value.
 fn conversion_cost(reply: &Reply) -> usize {
     match reply {
         Reply::Array(items)
@@ -254,7 +254,7 @@ impl ScriptRun<'_> {
 
     /// Implements `redis.log(level, text, …)`.
     pub(super) fn log(&self, lua: &Lua, args: MultiValue) -> Result<Value> {
-        // The line stays in memory until the run ends, so it costs more than a copy.
+        // Log lines stay in memory until the simulation ends, so charge more than for a copy.
         let bytes = self.charge_copy(lua, &args)?;
         self.budget.spend(COMMAND_COST + 2 * bytes)?;
         let args: Vec<Value> = args.into_iter().collect();

@@ -1,6 +1,6 @@
-use super::*;
-
 //! Tests of the script sandbox and its resource limits.
+
+use super::*;
 
 /// Replies to every command with its arguments.
 struct Echo {

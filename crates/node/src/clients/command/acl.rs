@@ -17,7 +17,7 @@ use sim_store::resp3::Reply;
 use sim_store::rules::version::Release;
 use sim_store::rules::{ByRelease, Since};
 
-/// NOPERM errors name the user, and scripts report the same text.
+/// Since Redis 7.2, NOPERM errors name the user, and scripts report the same text.
 const DETAILED_DENIALS: Since = Since::redis(7, 2);
 const JOINS_PATTERNS: Since = Since::redis(7, 0);
 const HAS_SELECTORS: Since = Since::redis(7, 0);

@@ -26,7 +26,7 @@ fn copies(spec: &Spec, args: &[Vec<u8>]) -> u64 {
         | "zunion" | "zunionstore" => 2,
         "bitop" | "sdiff" | "sdiffstore" | "sinter" | "sintercard" | "sinterstore" | "sort"
         | "sort_ro" | "sunion" | "sunionstore" => 3,
-        // The same stream can be listed any number of times.
+        // The same stream may be listed repeatedly, which multiplies the reply size.
         "xread" | "xreadgroup" => u64::from(spec.key_positions(args).len() > 1),
         _ => 0,
     }
@@ -104,7 +104,7 @@ impl CommandCall<'_, '_> {
             }
         }
         if spec.traits.any(Traits::WRITE) {
-            // One copy in the keyspace, and one in the replication stream.
+            // A write is stored twice: in the keyspace and in the replication stream.
             bytes = 2 * bytes + self.journaled_bytes();
             if spec.traits.any(Traits::DENYOOM) {
                 self.reserve(bytes)?;
@@ -167,7 +167,7 @@ impl CommandCall<'_, '_> {
         &mut self,
         decoder: impl Fn(u64) -> Option<T>,
     ) -> Result<T, CommandError> {
-        // A decoder may hold its result twice.
+        // Decoding may need twice the size of its output.
         let limit = |memory: &MemoryLedger| (memory.available() / 2).max(memory.slack());
         let decoded = decoder(limit(&self.ctx.out.memory)).or_else(|| {
             self.node.recount_memory(self.ctx);

@@ -91,7 +91,7 @@ pub fn names() -> impl Iterator<Item = &'static str> {
 /// Returns true if `name` is a command of Redis 6.2 that a virtual node executes for clients.
 #[must_use]
 pub fn is_modelled(name: &str) -> bool {
-    // Replication links are not client connections here.
+    // Simulated replicas use dedicated links, so these commands are not fully available.
     let for_replicas = ["psync", "sync"];
     find(name.as_bytes()).is_some_and(|spec| {
         spec.since == V6_2

@@ -72,7 +72,7 @@ use sim_store::rules::{ByRelease, Since};
 use sim_store::slot::Slot;
 use sim_store::text::log::Level;
 
-/// An unauthenticated client gets NOAUTH even for an unknown command.
+/// Since Valkey 9.0, an unauthenticated client gets NOAUTH even for an unknown command.
 const AUTH_PRECEDES_LOOKUP: Since = Since::valkey(9, 0);
 const SUBSCRIBE_PREFIXES: ByRelease<&str> = ByRelease("P", &[(Since::redis(7, 0), "P|S")]);
 

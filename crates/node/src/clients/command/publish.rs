@@ -10,7 +10,7 @@ use sim_store::resp3::Reply;
 use sim_store::rules::Since;
 use sim_store::text::glob;
 
-/// A publisher that is also a subscriber gets the reply before the message.
+/// Since Redis 7.2, a publisher that is also a subscriber gets the reply before the message.
 const REPLY_PRECEDES_OWN_MESSAGE: Since = Since::redis(7, 2);
 
 /// Returns true if a RESP2 client may run this command in subscriber mode.

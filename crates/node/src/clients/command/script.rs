@@ -38,7 +38,7 @@ const NO_SCRIPT: ByRelease<&str> = ByRelease(
     &[(Since::VALKEY, "NOSCRIPT No matching script.")],
 );
 const EXISTS_NEEDS_A_DIGEST: Since = Since::redis(7, 0);
-/// SCRIPT LOAD and SCRIPT FLUSH are not replicated.
+/// Since Redis 7.0, SCRIPT LOAD and SCRIPT FLUSH are not replicated.
 const SCRIPT_CACHE_IS_LOCAL: Since = Since::redis(7, 0);
 
 /// The script cache and the scripting state of a node.

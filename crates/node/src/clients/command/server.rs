@@ -293,7 +293,7 @@ mod tests {
 
     fn get(lab: &mut Lab, node: usize, pattern: &str) -> Vec<String> {
         let Reply::Array(pairs) = lab.ask(node, &format!("CONFIG GET {pattern}")) else {
-            panic!("an array")
+            panic!("expected an array")
         };
         pairs.iter().map(|word| word.text().unwrap().to_owned()).collect()
     }

@@ -5,7 +5,7 @@ use crate::effect::{Effect, Exit};
 use crate::persistence::storage::WhatToSave;
 use sim_store::rules::Since;
 
-/// SHUTDOWN takes several options, including NOW, FORCE and ABORT.
+/// Since Redis 7.0, SHUTDOWN takes several options, including NOW, FORCE and ABORT.
 const WAITS_FOR_REPLICAS: Since = Since::redis(7, 0);
 const HAS_SAFE_AND_FAILOVER: Since = Since::valkey(9, 0);
 
@@ -23,7 +23,7 @@ struct ShutdownWords {
     others: bool,
 }
 
-/// `SHUTDOWN [NOSAVE|SAVE]`, since Redis 7.0 with `[NOW] [FORCE] [ABORT]`, since Valkey 9.0 with `[SAFE] [FAILOVER]`
+/// Implements SHUTDOWN. Redis 7.0 added NOW, FORCE and ABORT; Valkey 9.0 added SAFE and FAILOVER.
 pub(super) fn shutdown(call: &mut CommandCall<'_, '_>) -> ControlResult {
     let words = read(call).ok_or(CommandError::SYNTAX)?;
     if words.abort {

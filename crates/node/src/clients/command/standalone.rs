@@ -124,7 +124,7 @@ mod tests {
         let mut lab = plain(1);
         assert_eq!(lab.ask(0, "MSET a 1 b 2"), Reply::ok(), "neither CROSSSLOT nor CLUSTERDOWN");
         assert_eq!(lab.ask(0, "EXISTS a b"), Reply::Int(2));
-        let Reply::Bulk(info) = lab.ask(0, "INFO") else { panic!("a text") };
+        let Reply::Bulk(info) = lab.ask(0, "INFO") else { panic!("expected a bulk string") };
         let info = String::from_utf8(info).unwrap();
         for line in ["redis_mode:standalone", "cluster_enabled:0", "cluster_connections:0"] {
             assert!(info.lines().any(|one| one == line), "{line}");

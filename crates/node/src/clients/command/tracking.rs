@@ -7,8 +7,7 @@ use crate::clients::command::{CommandCall, CommandError, state};
 use crate::clients::tracking::{ClientTracking, TrackedReads};
 use sim_store::resp3::Reply;
 
-/// Implements
-/// `CLIENT TRACKING ON|OFF [REDIRECT id] [PREFIX prefix …] [BCAST] [OPTIN] [OPTOUT] [NOLOOP]`.
+/// Implements CLIENT TRACKING.
 pub(super) fn tracking(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let mut options = read(call)?;
     if call.is(2, "off") {

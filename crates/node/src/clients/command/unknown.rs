@@ -5,7 +5,7 @@ use crate::clients::command::lookup::{is_later_and_not_modelled, later, spec_of}
 use sim_store::rules::Since;
 use sim_store::rules::version::Release;
 
-/// Subcommands have their own names, arities and errors.
+/// Since Redis 7.0, subcommands have their own names, arities and errors.
 pub(super) const SUBCOMMANDS_ARE_COMMANDS: Since = Since::redis(7, 0);
 const QUOTES_WITH_APOSTROPHES: Since = Since::redis(7, 0);
 const OMITS_EMPTY_ARGUMENTS: Since = Since::redis(8, 2);

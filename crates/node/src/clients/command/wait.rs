@@ -196,7 +196,7 @@ mod tests {
     fn what_was_sent_behind_a_wait_is_carried_out_after_client_unblock() {
         let other = LinkId(1_000_005);
         let mut lab = formed();
-        let Reply::Int(number) = lab.ask(0, "CLIENT ID") else { panic!("a number") };
+        let Reply::Int(number) = lab.ask(0, "CLIENT ID") else { panic!("expected an integer") };
         lab.replies.clear();
         say(&mut lab, 0, CLIENT, "WAIT 2 0");
         say(&mut lab, 0, CLIENT, "PING");

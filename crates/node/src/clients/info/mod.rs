@@ -100,7 +100,7 @@ macro_rules! lines {
 use lines;
 use sim_store::rules::Since;
 
-/// Sections have fields that Redis 6.2 lacks, which `fields` adds.
+/// Since Redis 7.0, INFO has additional fields, which the `fields` module inserts.
 const HAS_LATER_FIELDS: Since = Since::redis(7, 0);
 const SHOWS_SUBEXPIRY: Since = Since::redis(7, 4);
 const SHOWS_VOLATILE_ITEMS: Since = Since::valkey(9, 0);
@@ -292,7 +292,7 @@ mod tests {
 
     /// Returns the value of an INFO field.
     fn info(lab: &mut Lab, node: usize, name: &str) -> String {
-        let Reply::Bulk(text) = lab.ask(node, "INFO everything") else { panic!("a text") };
+        let Reply::Bulk(text) = lab.ask(node, "INFO everything") else { panic!("expected a bulk string") };
         let text = String::from_utf8(text).unwrap();
         let mut values = text.lines().filter_map(|line| line.strip_prefix(name)?.strip_prefix(':'));
         values.next().unwrap_or_default().to_owned()

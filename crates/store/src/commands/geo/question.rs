@@ -8,7 +8,7 @@ use crate::rules::version::Release;
 use crate::rules::{ByRelease, Since};
 use crate::text::float;
 
-/// The error about STORE with WITH options distinguishes GEOSEARCHSTORE.
+/// Since Redis 7.0, the error for combining STORE with a WITH* option names GEOSEARCHSTORE.
 const NAMES_STORE_COMMAND: Since = Since::redis(7, 0);
 const SHAPES: ByRelease<&str> =
     ByRelease("BYRADIUS and BYBOX", &[(Since::valkey(9, 0), "BYRADIUS, BYBOX and BYPOLYGON")]);

@@ -148,8 +148,7 @@ pub fn hgetex(db: &mut Db<'_>) -> CommandResult {
     Ok(values)
 }
 
-/// Implements
-/// `HSETEX key [FNX | FXX] [EX … | PX … | EXAT … | PXAT … | KEEPTTL] FIELDS count field value …`.
+/// Implements HSETEX.
 pub fn hsetex(db: &mut Db<'_>) -> CommandResult {
     let (existence, lifetime, pairs) = words::set(db)?;
     let key = db.key(1);

@@ -7,7 +7,7 @@ use crate::resp::Args;
 use crate::resp3::Reply;
 use crate::rules::Since;
 
-/// An ID can be given as `milliseconds-*`.
+/// Since Redis 7.0, an ID can be given as `milliseconds-*`.
 const HAS_AUTO_SEQUENCE: Since = Since::redis(7, 0);
 const STANDARD_ARITY_ERROR: Since = Since::redis(7, 0);
 
@@ -138,7 +138,7 @@ impl Trimming {
     }
 }
 
-/// Syntax: `XADD key [NOMKSTREAM] [MAXLEN|MINID [=|~] threshold [LIMIT count]] *|id field value [field value …]`.
+/// Implements XADD.
 pub fn xadd(db: &mut Db<'_>) -> CommandResult {
     let (options, at) = AddOptions::parse(db, true)?;
     let words = &db.args[at..];

@@ -12,7 +12,7 @@ use crate::resp3::Reply;
 use crate::rules::Since;
 use crate::time::Millis;
 
-/// Claiming a deleted entry removes it from the pending list.
+/// Since Redis 7.0, claiming a deleted entry removes it from the pending list.
 const DROPS_DELETED_ENTRIES: Since = Since::redis(7, 0);
 
 /// The parameters of a claim.
@@ -144,7 +144,7 @@ fn options(
     Ok(last_id)
 }
 
-/// Syntax: `XCLAIM key group consumer min-idle-time id [id …] [IDLE ms] [TIME ms] [RETRYCOUNT count] [FORCE] [JUSTID] [LASTID id]`.
+/// Implements XCLAIM.
 pub fn xclaim(db: &mut Db<'_>) -> CommandResult {
     let key = db.key(1);
     if group_mut(db, key, db.word(2))?.is_none() {

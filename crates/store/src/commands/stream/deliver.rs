@@ -14,7 +14,7 @@ use crate::time::Millis;
 const EMPTY_READ_CREATES_CONSUMER: Since = Since::redis(7, 2);
 const COUNTS_ENTRIES_READ: Since = Since::redis(7, 0);
 const ALWAYS_PROPAGATES_SETID: Since = Since::redis(7, 2);
-/// The commands that replicate one read are wrapped in MULTI and EXEC.
+/// Since Redis 7.0, the commands that replicate one read are wrapped in MULTI and EXEC.
 const PROPAGATES_ATOMICALLY: Since = Since::redis(7, 0);
 /// Replicas get the new last ID after all entries, not with each XCLAIM.
 const PROPAGATES_LAST_ID_ONCE: Since = Since::redis(8, 10);

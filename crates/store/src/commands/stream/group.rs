@@ -10,7 +10,7 @@ use crate::resp3::Reply;
 use crate::rules::Since;
 
 const HAS_ENTRIESREAD: Since = Since::redis(7, 0);
-/// Deleting a consumer that does not exist is not a change.
+/// Since Redis 7.0, deleting a missing consumer does not count as a write.
 const SKIPS_MISSING_CONSUMER: Since = Since::redis(7, 0);
 
 /// Returns the NOGROUP error for a missing consumer group.

@@ -10,12 +10,12 @@ use crate::rules::Since;
 use crate::rules::version::Release;
 use crate::time::Millis;
 
-/// XINFO shows the counters from which the lag of a group is computed.
+/// Since Redis 7.0, XINFO shows the counters from which the lag of a group is computed.
 const REPORTS_LAG: Since = Since::redis(7, 0);
 const REPORTS_ACTIVE_TIME: Since = Since::redis(7, 2);
 const REPORTS_IDEMPOTENCY: Since = Since::redis(8, 6);
 const REPORTS_NACKED: Since = Since::redis(8, 8);
-/// `radix-tree-nodes` does not count the root.
+/// Since Redis 8.4, `radix-tree-nodes` does not count the root.
 const OMITS_ROOT_NODE: Since = Since::redis(8, 4);
 /// The lag of a group that is behind the first entry is the length of the stream.
 const UNREAD_LAG_IS_LENGTH: Since = Since::redis(7, 4);

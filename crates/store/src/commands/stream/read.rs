@@ -16,7 +16,7 @@ use crate::time::Millis;
 
 const UNBALANCED_ERROR_NAMES_COMMAND: Since = Since::redis(7, 2);
 const PLUS_IS_LAST_ENTRY: Since = Since::redis(7, 4);
-/// `+` stands for the last ID, even if that entry was deleted.
+/// In Valkey, `+` stands for the last ID, even if that entry was deleted.
 const PLUS_IS_LAST_ID: Since = Since::VALKEY;
 
 /// The parsed arguments of XREAD or XREADGROUP.
@@ -37,7 +37,7 @@ pub fn xread(db: &mut Db<'_>) -> BlockingResult {
     Ok(reply_or_block(db, found, blocks.then_some(reading)))
 }
 
-/// Syntax: `XREADGROUP GROUP group consumer [COUNT count] [BLOCK milliseconds] [NOACK] STREAMS key [key …] id [id …]`.
+/// Implements XREADGROUP.
 pub fn xreadgroup(db: &mut Db<'_>) -> BlockingResult {
     let StreamRead { blocks, reading } = question(db)?;
     let (now, release) = (db.now, db.release);

@@ -12,7 +12,7 @@ use sim_store::text::glob;
 
 const NEW_USERS_SANITIZE_PAYLOADS: Since = Since::redis(7, 2);
 const CHANNELS_DENIED_BY_DEFAULT: Since = Since::redis(7, 0);
-/// Key patterns can be limited to reads or writes: `%R~pattern`.
+/// Since Redis 7.0, key patterns can be limited to reads or writes: `%R~pattern`.
 const HAS_KEY_PERMISSIONS: Since = Since::redis(7, 0);
 /// ACL GETUSER no longer lists `allkeys`, `allchannels` and `allcommands`.
 const OMITS_ALL_FLAGS: Since = Since::redis(7, 0);

@@ -13,7 +13,7 @@ use sim_store::rules::{ByRelease, Since};
 
 const LISTS_NO_SUBCOMMANDS_AS_ARRAY: Since = Since::valkey(9, 0);
 
-/// The letter of the recording that a release uses.
+/// The letter that marks a release's lines in `facts.txt`.
 const RECORDING: ByRelease<char> = ByRelease(
     'a',
     &[

@@ -10,8 +10,7 @@ const ARITY: CommandError =
     CommandError::fixed("ERR wrong number of arguments for 'cluster|migration' command");
 const UNKNOWN: CommandError = CommandError::fixed("ERR unknown argument");
 
-/// Implements
-/// `CLUSTER MIGRATION IMPORT first last … | STATUS [ID id | ALL] | CANCEL [ID id | ALL]`.
+/// Implements CLUSTER MIGRATION.
 pub(super) fn migration(call: &mut CommandCall<'_, '_>) -> CommandResult {
     if call.args.len() < 4 {
         return Err(ARITY);

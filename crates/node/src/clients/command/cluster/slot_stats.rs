@@ -11,7 +11,7 @@ use sim_store::slot::{SLOTS, Slot};
 
 const HAS_MEMORY_STATS: Since = Since::redis(8, 4);
 
-/// `CLUSTER SLOT-STATS SLOTSRANGE first last`, or `CLUSTER SLOT-STATS ORDERBY metric [LIMIT count] [ASC|DESC]`
+/// Implements the SLOTSRANGE and ORDERBY forms of CLUSTER SLOT-STATS.
 pub(super) fn slot_stats(call: &mut CommandCall<'_, '_>) -> CommandResult {
     match call.args.len() {
         5 if call.is(2, "slotsrange") => in_range(call),

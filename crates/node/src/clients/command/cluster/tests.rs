@@ -372,7 +372,7 @@ fn slots_is_empty_where_no_slot_has_an_owner_9_5() {
     let mut lab = Lab::alone(1);
     assert_eq!(lab.ask(0, "CLUSTER SLOTS"), Reply::Array(Vec::new()));
     ok(&mut lab, 0, "CLUSTER ADDSLOTS 5 6 8");
-    let Reply::Array(ranges) = lab.ask(0, "CLUSTER SLOTS") else { panic!("an array") };
+    let Reply::Array(ranges) = lab.ask(0, "CLUSTER SLOTS") else { panic!("expected an array") };
     let bounds: Vec<&[Reply]> = ranges
         .iter()
         .map(|range| match range {

@@ -26,11 +26,11 @@ use sim_store::text::log::Level;
 
 /// The prefix of slot-related script errors.
 const SUBJECT: ByRelease<&str> = ByRelease("Lua script", &[(Since::redis(7, 0), "Script")]);
-/// `math.random` is not reseeded for each run.
+/// Since Redis 7.0, `math.random` is not reseeded for each run.
 const KEEPS_RANDOM_STATE: Since = Since::redis(7, 0);
 /// Error statistics count only the reply of the script, not those of its commands.
 const COUNTS_ERRORS_ONCE: Since = Since::redis(7, 0);
-/// Blocking commands run as if their timeout had expired.
+/// Since Redis 7.2, blocking commands run as if their timeout had expired.
 const ALLOWS_BLOCKING_COMMANDS: Since = Since::redis(7, 2);
 const DETAILED_SLOT_ERRORS: Since = Since::redis(7, 2);
 const UNKNOWN_COMMAND: ByRelease<&str> = ByRelease(

@@ -33,7 +33,7 @@ fn fields_keep_their_time_when_their_hash_is_dumped() {
     lab.run(4_000);
     lab.ask(0, "HSET {b} a 1 c 2");
     lab.ask(0, "HPEXPIREAT {b} 4000000000123 FIELDS 1 a");
-    let Reply::Bulk(dump) = lab.ask(0, "DUMP {b}") else { panic!("a payload") };
+    let Reply::Bulk(dump) = lab.ask(0, "DUMP {b}") else { panic!("expected a payload") };
     let restore = [b"RESTORE".to_vec(), b"{b}2".to_vec(), b"0".to_vec(), dump];
     assert_eq!(lab.ask_as(0, crate::lab::CLIENT, restore.to_vec()), Reply::ok());
     let times = lab.ask(0, "HPEXPIRETIME {b}2 FIELDS 2 a c");

@@ -36,7 +36,7 @@ fn who_waits_at_a_replica_reads_what_the_master_writes_11_13() {
         Reply::Array(vec![Reply::bulk("foo"), Reply::bulk("bar")]),
     ]);
     let of_key = Reply::Array(vec![Reply::bulk("{b}"), Reply::Array(vec![item])]);
-    let Reply::Bulk(text) = added else { panic!("an id") };
+    let Reply::Bulk(text) = added else { panic!("expected an ID") };
     assert_eq!(text, format!("{}-0", lab.now.millis().0).as_bytes());
     lab.replies.retain(|(node, ..)| *node == 3);
     assert_eq!(told(&lab), [Reply::Array(vec![of_key])]);
