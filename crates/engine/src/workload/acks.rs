@@ -1,7 +1,7 @@
-//! Finds lost writes from replies alone, for servers whose data cannot be inspected.
+//! Detects lost writes from replies alone, for servers whose data cannot be inspected.
 //!
-//! A write is lost if a later reply repeats its value, or if its key is found below that value. The event that lost it
-//! is unknown.
+//! A write is lost if a later reply repeats its value or if its key ends up below that value. The
+//! cause of the loss cannot be determined.
 
 use std::collections::BTreeMap;
 
@@ -27,7 +27,8 @@ impl AckLog {
         values.push(value);
     }
 
-    /// Completes a summary with the fate of the writes. `read` returns the value of a key, if a node serves it.
+    /// Adds the counts of kept and lost writes to a summary. `read` returns a key's current value,
+    /// or `None` if no node serves it.
     pub fn audit(
         mut self,
         summary: &mut Summary,
@@ -49,7 +50,7 @@ impl AckLog {
     }
 }
 
-/// Moves the values from `first` on to the losses.
+/// Records every value from `first` upwards as lost.
 fn lose_from(key: &str, values: &mut Vec<u32>, first: u32, losses: &mut Vec<Loss>) {
     let lost = values.drain(values.partition_point(|&value| value < first)..);
     let loss = |value| Loss { key: key.to_owned(), value, acknowledged: None, event: 0 };

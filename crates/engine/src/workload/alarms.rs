@@ -1,12 +1,14 @@
-//! The wake-up times of a workload's clients.
+//! A timer queue for the clients of a workload.
 
 use sim_store::time::Time;
 
-/// Sorts after every alarm.
+/// A sentinel that sorts after every real alarm.
 const UNSET: (Time, u32) = (Time(u64::MAX), u32::MAX);
 
-/// At most one alarm per client. A client's deadline moves with each command, but its alarm may stay and fire early,
-/// which is cheaper than resetting it each time.
+/// A set of timers with at most one per client.
+///
+/// A client's deadline moves with every command. Leaving its alarm in place to fire early is
+/// cheaper than resetting it each time.
 #[derive(Debug)]
 pub(crate) struct Alarms {
     /// A tournament tree. The second half holds each client's alarm, and entry `i` is the earlier of entries `2 * i` and
@@ -66,7 +68,7 @@ mod tests {
         alarms.set(0, Some(Time(40)));
         assert_eq!(alarms.first(), Some((Time(20), 1)));
         alarms.bring_forward(1, None);
-        assert_eq!(alarms.first(), Some((Time(40), 0)), "it waits for nothing");
+        assert_eq!(alarms.first(), Some((Time(40), 0)), "`None` should clear the alarm");
         alarms.clear();
         assert_eq!(alarms.first(), None);
         alarms.bring_forward(1, Some(Time(50)));

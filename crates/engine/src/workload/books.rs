@@ -1,13 +1,13 @@
-//! The books of a workload: a page for each key.
+//! The write history of a workload.
 //!
-//! A page says which writes to its key were acknowledged, and in which line of data. Data sets branch: a promoted
-//! replica goes on from what it had got, and its master may go on, too; a process comes back with what its disk had.
-//! Which of the branches is there in the end is not known before, as a failover may be undone. So the books note only
-//! what was acknowledged where, and how far each key had been counted where lines branch. The verdict is made anew
-//! each time that it is asked for, and changes nothing.
+//! For each key, the history records which writes were acknowledged and in which lineage of the
+//! dataset. Datasets diverge: a promoted replica continues from what it had replicated while its
+//! old master may keep going, and a restarted process continues from its disk. A failover can be
+//! undone, so the surviving lineage is not known in advance. The history therefore stores only
+//! facts, and the audit is recomputed from them on demand.
 //!
-//! A list is counted by its elements, and only as far as each acknowledged one stands where the reply
-//! said: what is behind the first wrong element is not there.
+//! The value of a list is its length, up to the first element that differs from the acknowledged
+//! one.
 
 mod lines;
 mod owners;
@@ -34,63 +34,62 @@ use sim_store::time::Time;
 pub(crate) use page::counted;
 pub(crate) use verdict::WriteAudit;
 
-/// An acknowledged write that is lost.
+/// An acknowledged write that was lost.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Loss {
-    /// Its key.
     pub key: String,
-    /// The number that it brought the key to.
+    /// The counter value or list length that the write returned.
     pub value: u32,
-    /// When it was acknowledged and by which node, if it is not too long ago to be remembered.
+    /// The time of the acknowledgement and the node that sent it. This is only kept for recent
+    /// writes.
     pub acknowledged: Option<(Time, NodeNo)>,
-    /// Which of the [events](crate::workload::Summary::events) took it.
+    /// The index in [`Summary::events`](crate::workload::Summary::events) of the event that lost
+    /// the write.
     pub event: usize,
 }
 
-/// A key, by its number among all keys of the workload.
+/// The index of a key within its workload.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct KeyNo(pub(crate) u32);
 
-/// What is known of an acknowledged write.
+/// The details of an acknowledged write.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct AckedValue {
-    /// The number that it brought its key to; 0 if the key had been set below that by another client.
+    /// The value that the write returned, clamped to 0 if another client made the key negative.
     pub(crate) value: u32,
-    /// Which write of the workload it is: what it appended to a list.
+    /// The write's sequence number in the workload, which is also the element that `RPUSH` appends.
     pub(crate) number: u64,
-    /// When it was sent.
     pub(crate) sent: Time,
 }
 
-/// Something that may have taken writes away.
+/// An event that may have lost writes.
 #[derive(Debug, Clone, Copy)]
 struct LossCause {
     at: Time,
     cause: Cause,
 }
 
-/// A node dropped its data for those of its master.
+/// A full resync, in which a node replaced its data with its master's.
 #[derive(Debug, Clone, Copy)]
 struct Load {
     at: Time,
     node: NodeNo,
     master: NodeNo,
-    /// The config epoch of the master.
     epoch: u64,
 }
 
-/// The books of a workload.
+/// The history of a workload's acknowledged writes.
 #[derive(Debug)]
 pub(crate) struct WriteBooks {
     pages: Vec<WritePage>,
     lines: DataLines,
-    /// The last holder of each slot.
+    /// The last known owner of each slot.
     holders: Owners<NodeNo>,
     incidents: Vec<LossCause>,
     loads: Vec<Load>,
-    /// How many turns nodes have taken.
+    /// The number of data changes seen so far, used to invalidate each key's cached `Tip`.
     turns: u32,
-    /// Whether the workload has ever begun. Before, only lines are noted.
+    /// Whether the workload has ever started. Until then, only lineages are tracked.
     has_begun: bool,
     pub(crate) failovers: u64,
 }
@@ -113,7 +112,7 @@ impl WriteBooks {
         }
     }
 
-    /// Looks up the holder of each slot, when the workload begins.
+    /// Records the current slot owners when the workload starts.
     pub(crate) fn look_around(&mut self, world: &World) {
         self.holders = owners(world);
         self.has_begun = true;
@@ -128,12 +127,11 @@ impl WriteBooks {
         &self.pages[key.0 as usize].name
     }
 
-    /// How far a key has certainly been counted.
+    /// Returns the highest value that a key is known to have reached.
     pub(crate) fn value(&self, key: KeyNo) -> u32 {
         self.pages[key.0 as usize].value
     }
 
-    /// A write was acknowledged.
     pub(crate) fn acknowledged(
         &mut self,
         world: &World,
@@ -152,7 +150,8 @@ impl WriteBooks {
             None => self.place(world, key, written, by),
         };
         let (page, lines) = (&mut self.pages[key.0 as usize], &self.lines);
-        // An answer may come so late that the node has other data by now: the next write is in those.
+        // A reply can arrive after the node's data has been replaced. Don't cache the tip in that
+        // case, because the next write goes to the new data.
         let is_present = lines.present(by) == Some(page.branches[tip.branch as usize].line);
         page.tip = Some(tip).filter(|_| is_present);
         if tip.is_rightful {
@@ -166,7 +165,7 @@ impl WriteBooks {
         }
     }
 
-    /// Finds out which branch a write belongs to that a node has acknowledged.
+    /// Determines the branch that an acknowledged write belongs to.
     fn place(&mut self, world: &World, key: KeyNo, written: AckedValue, by: NodeNo) -> Tip {
         let (now, value) = (world.now(), written.value);
         let (line, is_certain) = self.line_of(world, key, written, by);
@@ -193,7 +192,7 @@ impl WriteBooks {
         };
         let floor = inherited.max(page.branches[branch].last);
         if value == 0 || is_certain && value <= floor {
-            // Another client has changed the key.
+            // The value did not increase, so another client must have modified the key.
             self.incidents.push(LossCause { at: now, cause: Cause::Unseen(by) });
             let incident = Some(self.incidents.len() - 1);
             let inherited = value.saturating_sub(1);
@@ -203,8 +202,8 @@ impl WriteBooks {
         Tip { by, turns: self.turns, branch: branch as u32, is_rightful }
     }
 
-    /// The line in which a node has carried out a write, and whether that is certain. Its answer may
-    /// have been on its way for long.
+    /// Returns the lineage in which a node executed a write, and whether that is certain. It may be
+    /// ambiguous if the data changed while the command was in flight.
     fn line_of(
         &mut self,
         world: &World,
@@ -223,7 +222,8 @@ impl WriteBooks {
         found.unwrap_or_else(|| (self.lines.present_or_new(by), false))
     }
 
-    /// Takes a turn into account, at the moment at which it is taken.
+    /// Records a change to a node's data. This must be called as soon as the change happens,
+    /// because it reads the node's current keys.
     pub(crate) fn turn(&mut self, world: &World, at: Time, node: NodeNo, turn: DataChange) {
         self.turns += 1;
         let Some(its) = world.node(node) else { return };
@@ -255,8 +255,8 @@ impl WriteBooks {
         self.branch_off(world, at, (heir, its), line, Some(cause), &slots);
     }
 
-    /// A node has got other data: those of its disk, or none. What was in slots that have moved
-    /// elsewhere, or that another node was promoted for, is not its to lose.
+    /// Handles a restart or flush that replaced a node's data. Slots that have already migrated or
+    /// failed over are not affected.
     fn data_changed(
         &mut self,
         world: &World,
@@ -266,7 +266,8 @@ impl WriteBooks {
         cause: Cause,
     ) {
         if let Some(line) = self.lines.named(its) {
-            // A replica that goes on where it was, or that does what its master has done.
+            // The lineage is already known, so this is a replica resuming or applying its master's
+            // flush.
             return self.lines.enter(node, at, line, !bus.is_master());
         }
         let mut slots = SlotSet::default();
@@ -279,7 +280,7 @@ impl WriteBooks {
         self.branch_off(world, at, (node, its), before, cause, &slots);
     }
 
-    /// A new line begins with what a node has now. Some slots are its own.
+    /// Starts a new lineage from a node's current data, and makes the node the owner of `slots`.
     fn branch_off(
         &mut self,
         world: &World,
@@ -317,7 +318,7 @@ impl WriteBooks {
             if let (Some(before), Some(home)) = (before, page.home)
                 && Some(self.lines[home].root) != root
             {
-                // It had come with its slot, and was not written to since.
+                // The key arrived through a slot migration and has not been written since.
                 page.move_to(before, u32::MAX, at, None);
             }
             page.home = Some(line);
@@ -325,7 +326,7 @@ impl WriteBooks {
         }
     }
 
-    /// A node that held slots follows another one now: that has them.
+    /// Transfers the slots of a demoted master to the master it now replicates.
     fn give_back(&mut self, from: NodeNo, to: NodeNo, its: &Node) {
         let held = self.holders.runs().iter().filter(|run| run.owner == from);
         let held: Vec<OwnedRun<NodeNo>> = held.copied().collect();
@@ -340,8 +341,8 @@ impl WriteBooks {
         held.iter().for_each(|run| self.holders.assign(run.first, run.last, Some(to)));
     }
 
-    /// A node has got slots with the keys of another one. That may have been replaced before, and then the writes of its
-    /// successor are not among them.
+    /// Handles an atomic slot migration. If the source had already been failed over, the imported
+    /// keys lack its successor's writes.
     fn imported(&mut self, world: &World, (node, its): (NodeNo, &Node), import: SlotImport) {
         let Some((source, _)) = named(world, import.from) else { return };
         let line = self.lines.present_or_new(source);
@@ -354,14 +355,14 @@ impl WriteBooks {
         self.holders.assign(import.first, import.last, Some(node));
     }
 
-    /// A replica has its master's data now.
+    /// Handles a replica completing a full resync.
     fn loaded(&mut self, world: &World, at: Time, node: NodeNo, its: &Node, bus: &Bus) {
         let name = bus.my_master().map(|master| bus.table.node(master));
         let master = name.and_then(|name| named(world, name));
         if let Some((master, its_master)) = master {
             let line = self.lines.present_or_new(master);
             if self.lines.named(its_master).is_none() {
-                // A history gets its final name when its first replica asks for it.
+                // A master changes its replication ID when its first replica syncs.
                 self.lines.christen(its_master, line);
             }
             let epoch = bus.my_master().map_or(0, |ix| bus.table.peer(ix).config_epoch.0);

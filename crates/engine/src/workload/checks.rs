@@ -1,24 +1,24 @@
-//! What clients notice by themselves: they read each key before they count it up, and compare that
-//! with what they were told last.
+//! Client-side consistency checks, which read each key before incrementing it and compare the
+//! result with the last reply.
 //!
-//! That is less than what the [books](crate::workload::books) know. A write that was applied without
-//! an acknowledgement is not noticed if the client tries once more and is told the sum.
+//! These detect less than the [audit](crate::workload::books). For example, an unacknowledged write
+//! goes unnoticed if the client's retry succeeds.
 
 use crate::workload::books::KeyNo;
 
-/// What clients remember, and what they have noticed.
+/// The discrepancies that clients have observed.
 #[derive(Debug, Default)]
 pub(crate) struct Checks {
-    /// What a client was told last of each key.
+    /// The last acknowledged value of each key.
     told: Vec<Option<u32>>,
-    /// How much less than that keys were found to be, in all.
+    /// The total amount by which reads fell short of the last acknowledged value.
     pub(crate) lost: u64,
-    /// How much more.
+    /// The total amount by which reads exceeded the last acknowledged value.
     pub(crate) applied: u64,
 }
 
 impl Checks {
-    /// A client was told how far it has counted a key.
+    /// Records the value returned by an acknowledged write.
     pub(crate) fn told(&mut self, key: KeyNo, value: u32) {
         let at = key.0 as usize;
         if at >= self.told.len() {
@@ -27,7 +27,7 @@ impl Checks {
         self.told[at] = Some(value);
     }
 
-    /// A client reads a key.
+    /// Compares a read with the last acknowledged value.
     pub(crate) fn read(&mut self, key: KeyNo, value: u32) {
         let Some(&Some(told)) = self.told.get(key.0 as usize) else { return };
         self.lost += u64::from(told.saturating_sub(value));
@@ -49,12 +49,12 @@ mod tests {
         assert_eq!((checks.lost, checks.applied), (0, 0));
         checks.read(KeyNo(3), 6);
         checks.read(KeyNo(3), 6);
-        assert_eq!((checks.lost, checks.applied), (4, 0), "nothing new was told in between");
+        assert_eq!((checks.lost, checks.applied), (4, 0), "both reads should count against the same ack");
         checks.told(KeyNo(3), 7);
         checks.read(KeyNo(3), 10);
         assert_eq!((checks.lost, checks.applied), (4, 3));
         checks.told(KeyNo(3), 12);
         checks.read(KeyNo(3), 12);
-        assert_eq!((checks.lost, checks.applied), (4, 3), "it was told the sum");
+        assert_eq!((checks.lost, checks.applied), (4, 3), "a read that matches the last ack should change nothing");
     }
 }

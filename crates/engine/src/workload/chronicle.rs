@@ -1,4 +1,4 @@
-//! What an observer writes down of the turns that can cost data.
+//! An observer that collects the events that can lose data.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -10,35 +10,33 @@ use sim_store::id::{Ids, NodeIx};
 use sim_store::slot::Slot;
 use sim_store::time::Time;
 
-/// A turn that can cost data.
+/// An event that replaces some or all of a node's data.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum DataChange {
-    /// A replica took over what its master had.
+    /// A replica was promoted.
     Promoted,
-    /// A replica dropped its data for its master's.
+    /// A replica completed a full resync.
     Loaded,
-    /// A node got slots with all the keys that another one had in them.
+    /// A node received slots through an atomic migration.
     Imported(SlotImport),
-    /// A node deleted all its keys.
+    /// A node flushed all of its keys.
     Flushed,
-    /// A process has loaded its data and takes commands.
+    /// A process finished loading and started serving commands.
     Serving,
 }
 
-/// Slots that came with all their keys.
+/// A slot range received through an atomic migration.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct SlotImport {
-    /// The node that has sent them.
     pub(crate) from: NodeIx,
     pub(crate) first: Slot,
     pub(crate) last: Slot,
 }
 
-/// Turns that were not looked at yet.
+/// The data changes that have not been processed yet.
 #[derive(Debug, Default)]
 pub(crate) struct Chronicle(pub(crate) Vec<(Time, NodeNo, DataChange)>);
 
-/// A chronicle that the world writes.
 pub(crate) type SharedChronicle = Rc<RefCell<Chronicle>>;
 
 impl Observer for Chronicle {

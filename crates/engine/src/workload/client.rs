@@ -1,4 +1,4 @@
-//! One virtual client: its connections, its map of the slots, and the commands it has under way.
+//! A simulated cluster client, with its connections, slot map and in-flight commands.
 
 mod answers;
 mod lookup;
@@ -19,43 +19,44 @@ use crate::world::{ClientNo, WorkloadClient};
 use sim_store::rng::SmallStream;
 use sim_store::time::{EventId, Span, Time};
 
-/// A virtual client.
 #[derive(Debug)]
 pub(crate) struct VirtualClient {
     number: u32,
     draws: SmallStream,
     map: ClientSlotMap,
     refresh: Refresh,
-    /// By place.
+    /// The open connections, indexed by `PlaceNo`.
     connections: Vec<Option<ClientConnection>>,
-    /// Places for commands under way.
+    /// The in-flight commands, with one entry per pipeline position.
     commands: Vec<Option<ClientCommand>>,
-    /// The nodes that may still be asked for another one, for each place, if it looks for nodes so.
+    /// For each pipeline position, the nodes not yet probed. Only the redis-rb-cluster policy uses
+    /// this.
     untried: Vec<Vec<NodeNo>>,
-    /// How often it has asked in vain for the map of the slots, since it last got it.
+    /// The number of slot map requests since the last successful one.
     in_vain: u32,
-    /// Since when it has reached no node that could tell it where to write.
+    /// The time since which the client has been unable to reach any node.
     lost_since: Option<Time>,
-    /// When it begins its next command.
+    /// The time at which the next command starts.
     due: Time,
     sent: u64,
-    /// The event during which it last heard anything.
+    /// The event that last delivered something to this client, recorded as the cause of its next
+    /// action.
     reason: EventId,
 }
 
-/// Whether the map of the slots is looked up again.
+/// The state of the slot map refresh.
 #[derive(Debug, Clone, Copy)]
 enum Refresh {
     No,
     At(Time),
-    /// The node at this place was asked, which has time until then.
+    /// A request was sent to this endpoint and times out at the given time.
     Asked(PlaceNo, Time),
 }
 
 #[derive(Debug)]
 struct ClientConnection {
     client: ClientNo,
-    /// The answers that are to come, in their order.
+    /// The replies expected on this connection, in order.
     awaited: VecDeque<ExpectedReply>,
 }
 
@@ -63,10 +64,11 @@ struct ClientConnection {
 enum ExpectedReply {
     Slots,
     Asking,
-    /// To the command in this place, if that is still the one that was sent with this number.
+    /// A command's reply, with its pipeline position and the sequence number used to detect stale
+    /// replies.
     Command(usize, u64),
     Wait(usize, u64),
-    /// From a node that was looked for on behalf of the command in this place.
+    /// The reply to a probe for the command at this pipeline position.
     Pong(usize, u64),
 }
 
@@ -74,40 +76,41 @@ enum ExpectedReply {
 struct ClientCommand {
     key: KeyNo,
     is_read: bool,
-    /// For a write: which one of the workload it is.
+    /// For a write, its sequence number in the workload.
     number: u64,
-    /// When it was last sent, be it that it was redirected since.
+    /// The time of the last send, not counting redirections.
     sent: Time,
-    /// Whether the client was told that its slot is where it was sent to, and does not ask any node.
+    /// Whether the command was routed by the slot map or a redirection, rather than retried on a
+    /// random node.
     was_told: bool,
-    /// For a read: how far the key had been counted before.
+    /// For a read, the key's known value when the read started. A lower result is a stale read.
     floor: u32,
     redirections: u32,
     retries: u32,
-    /// How often it was sent.
+    /// The number of times the command has been sent.
     attempts: u32,
     stage: CommandStage,
 }
 
 #[derive(Debug, Clone, Copy)]
 enum CommandStage {
-    /// It was not sent yet.
+    /// The command has not been sent yet.
     Fresh(Time),
-    /// It is sent once more then, to a random node.
+    /// The command is waiting to be retried on a random node.
     Resting(Time),
-    /// It was asked whether a node is there.
+    /// A `PING` is in flight to find a live node.
     Probing { number: u64, to: PlaceNo, until: Time },
     Sent {
         number: u64,
         to: PlaceNo,
         until: Time,
-        /// The answer to the write; the one to WAIT is still to come.
+        /// The write's result, held while the `WAIT` reply is outstanding.
         value: Option<u32>,
     },
 }
 
 impl CommandStage {
-    /// When something is to be done about it.
+    /// Returns the time at which the command next needs attention.
     fn until(self) -> Time {
         match self {
             CommandStage::Fresh(until)
@@ -118,10 +121,10 @@ impl CommandStage {
     }
 }
 
-/// Why there is no answer to a command.
+/// The reason that a command got no reply.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum FailedCommand {
-    /// It was not even sent.
+    /// The connection could not be established.
     Unreachable,
     Lost,
 }
@@ -148,17 +151,17 @@ impl VirtualClient {
         }
     }
 
-    /// Begins again now.
+    /// Starts the client, treating its initial due time as an offset from `now`.
     pub(crate) fn start(&mut self, now: Time) {
         self.due = now + Span(self.due.0);
     }
 
-    /// Whether it waits for nothing.
+    /// Returns true if no commands are in flight.
     pub(crate) fn is_idle(&self) -> bool {
         self.commands.iter().all(Option::is_none)
     }
 
-    /// When it has to go on, whatever it hears until then.
+    /// Returns the time of the client's next timeout, retry or new command.
     pub(crate) fn alarm(&self, shared: &Shared) -> Option<Time> {
         let refresh = match self.refresh {
             Refresh::No => None,
@@ -174,7 +177,7 @@ impl VirtualClient {
         places.chain(refresh).min()
     }
 
-    /// Does what is due.
+    /// Handles any timeouts, retries and new commands that are due.
     pub(crate) fn advance(&mut self, net: &mut impl Transport, shared: &mut Shared) {
         let now = net.now();
         net.react_to(self.reason);
@@ -214,12 +217,12 @@ impl VirtualClient {
         if let Pace::Every(span) = shared.settings.pace {
             let next = self.due + span;
             self.due = if next < now { now + span } else { next };
-            // It is time, whatever was heard.
+            // A paced command is caused by the clock, not by an earlier reply.
             net.react_to(EventId::OUTSIDE);
         }
         let keys = shared.settings.keys;
         let mut key = KeyNo(self.number * keys + self.draws.below(keys));
-        // A key has one command under way at a time, so that every reply can be told apart.
+        // Allow only one command per key at a time, so that each reply identifies its write.
         while self.commands.iter().flatten().any(|command| command.key == key) {
             key = KeyNo(self.number * keys + (key.0 + 1) % keys);
         }
@@ -230,7 +233,7 @@ impl VirtualClient {
         net.react_to(self.reason);
     }
 
-    /// Puts a command into a place. It is not sent yet.
+    /// Creates an unsent command at a pipeline position.
     fn put(&mut self, now: Time, shared: &mut Shared, place: usize, key: KeyNo, is_read: bool) {
         match is_read {
             true => shared.tally.reads += 1,
@@ -250,7 +253,8 @@ impl VirtualClient {
         });
     }
 
-    /// A command is over, for better or worse. If it was the look before a write, that comes next.
+    /// Finishes a command. If it was the read of a consistency check, queues the corresponding
+    /// write.
     fn conclude(&mut self, now: Time, shared: &mut Shared, place: usize) {
         let Some(command) = self.commands[place].take() else { return };
         if command.is_read && shared.settings.checks {
@@ -265,7 +269,7 @@ impl VirtualClient {
         self.send(net, shared, place, to, false);
     }
 
-    /// The connection to a place, which is opened if there is none.
+    /// Returns the connection to an endpoint, opening it if necessary.
     fn connection(
         &mut self,
         net: &mut impl Transport,
@@ -320,7 +324,7 @@ impl VirtualClient {
         }
     }
 
-    /// A node has not answered in time: its connection is closed, and nothing more is read from it.
+    /// Closes a connection after a timeout and fails its outstanding commands.
     fn give_up(&mut self, net: &mut impl Transport, shared: &mut Shared, on: PlaceNo) {
         if let Some(Some(connection)) = self.connections.get(on.index()) {
             net.close(connection.client);
@@ -328,7 +332,7 @@ impl VirtualClient {
         self.disconnected(net, shared, on, FailedCommand::Lost);
     }
 
-    /// The connection to a place is gone, and with it all answers that were to come.
+    /// Handles a lost connection by failing or retrying its outstanding commands.
     fn disconnected(
         &mut self,
         net: &impl Transport,
@@ -398,7 +402,7 @@ impl VirtualClient {
         }
     }
 
-    /// The command in a place is given up.
+    /// Abandons a command and counts it as failed.
     fn fail(&mut self, now: Time, shared: &mut Shared, place: usize) {
         match self.commands[place].is_some_and(|command| command.is_read) {
             true => shared.tally.failed_reads += 1,
@@ -407,7 +411,7 @@ impl VirtualClient {
         self.conclude(now, shared, place);
     }
 
-    /// The client does not get on: whatever it has under way is given up, and it begins again a little later.
+    /// Recovers from a livelock by abandoning all commands and reconnecting after a delay.
     pub(crate) fn start_over(&mut self, net: &mut impl Transport, shared: &mut Shared) {
         for command in self.commands.iter_mut().filter_map(Option::take) {
             match command.is_read {
@@ -419,7 +423,7 @@ impl VirtualClient {
         self.refresh = Refresh::At(net.now() + Settings::BACK_OFF_MAX);
     }
 
-    /// Closes all connections. Nothing is under way any more.
+    /// Closes all connections. No commands may be in flight.
     pub(crate) fn close(&mut self, net: &mut impl Transport) {
         for connection in self.connections.iter_mut().filter_map(Option::take) {
             net.close(connection.client);

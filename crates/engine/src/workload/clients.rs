@@ -1,4 +1,4 @@
-//! All clients of a workload, and when each of them goes on.
+//! A workload's set of clients and their scheduling.
 
 use std::net::SocketAddr;
 
@@ -20,10 +20,11 @@ use crate::world::{News, WorkloadClient, World};
 use sim_store::rng::{Purpose, Seed};
 use sim_store::time::Time;
 
-/// A client that is woken more often than this at one moment does not get on. Most are woken twice at most.
+/// The number of wake-ups at one instant after which a client is considered livelocked. Most
+/// clients need at most two.
 const WAKES_AT_ONCE: u32 = 100;
 
-/// A number of virtual clients and their books.
+/// A set of simulated clients and their write history.
 #[derive(Debug)]
 pub struct Workload {
     clients: Vec<VirtualClient>,
@@ -32,9 +33,11 @@ pub struct Workload {
 }
 
 impl Workload {
-    /// Clients that have not begun. `number` is the workload's place among all and sets its choices apart from those
-    /// of others. `addresses` are those of all nodes of the run, and `members`, at least one, the nodes of the
-    /// cluster, which are those that clients know.
+    /// Creates a workload whose clients have not started yet.
+    ///
+    /// `number` is the workload's index, which selects its random streams. `addresses` covers every
+    /// node in the simulation, and `members` lists the nodes that the clients know about, which
+    /// must not be empty.
     #[must_use]
     pub fn new(
         seed: Seed,
@@ -57,7 +60,7 @@ impl Workload {
             begins: false,
         };
         let client = |client: u32| {
-            // The runner's own lots are drawn from subject 0.
+            // Subject 0 is reserved for the runner's own random choices.
             let subject = u64::from(number + 1) << 32 | u64::from(client);
             VirtualClient::new(client, seed.small_stream(Purpose::Workload, subject, 0), &shared)
         };
@@ -65,19 +68,17 @@ impl Workload {
         Workload { clients, shared, alarms: Alarms::new(count) }
     }
 
-    /// What it does.
     #[must_use]
     pub fn settings(&self) -> &Settings {
         &self.shared.settings
     }
 
-    /// Whether its clients begin commands.
+    /// Returns true if the clients are issuing new commands.
     #[must_use]
     pub fn is_running(&self) -> bool {
         self.shared.begins
     }
 
-    /// Starts the clients.
     pub fn start(&mut self, world: &World) {
         self.shared.books.look_around(world);
         self.start_at(world.now());
@@ -92,7 +93,7 @@ impl Workload {
         }
     }
 
-    /// The clients begin nothing new. What is under way goes on.
+    /// Stops issuing new commands. In-flight commands run to completion.
     pub fn stop(&mut self) {
         self.shared.begins = false;
         for number in 0..self.clients.len() {
@@ -101,18 +102,18 @@ impl Workload {
         }
     }
 
-    /// Whether nothing is under way.
+    /// Returns true if no commands are in flight.
     #[must_use]
     pub fn is_idle(&self) -> bool {
         self.clients.iter().all(VirtualClient::is_idle)
     }
 
-    /// Closes all connections, once nothing is under way.
+    /// Closes all connections. Call this only when the workload is idle.
     pub fn close(&mut self, world: &mut World) {
         self.close_on(world);
     }
 
-    /// Like [`Workload::close`], on any transport.
+    /// Like [`Workload::close`], but for any transport.
     pub fn close_on(&mut self, net: &mut impl Transport) {
         for client in &mut self.clients {
             client.close(net);
@@ -121,7 +122,7 @@ impl Workload {
         self.alarms.clear();
     }
 
-    /// When it has to be advanced at the latest.
+    /// Returns the latest time by which [`Workload::advance`] must be called.
     #[inline]
     pub fn alarm(&self) -> Option<Time> {
         self.alarms.first().map(|(time, _)| time)
@@ -133,7 +134,7 @@ impl Workload {
         self.alarms.bring_forward(number, alarm);
     }
 
-    /// Tells a client what it has experienced.
+    /// Delivers a connection event to a client.
     pub fn hear(&mut self, net: &mut impl Transport, client: WorkloadClient, news: News) {
         let number = client.client as usize;
         let connection = (PlaceNo(client.place), news.client);
@@ -142,7 +143,7 @@ impl Workload {
         self.set_alarm(number);
     }
 
-    /// Lets those clients go on whose time has come.
+    /// Runs every client whose alarm is due.
     #[inline]
     pub fn advance(&mut self, net: &mut impl Transport) {
         let mut woken = (u32::MAX, 0);
@@ -151,7 +152,7 @@ impl Workload {
         {
             woken = if woken.0 == number { (number, woken.1 + 1) } else { (number, 1) };
             if woken.1 > WAKES_AT_ONCE {
-                // Else no time would ever pass any more.
+                // Reset a livelocked client, or virtual time would never advance.
                 self.clients[number as usize].start_over(net, &mut self.shared);
             }
             self.wake(net, number as usize);
@@ -168,13 +169,13 @@ impl Workload {
         self.shared.books.turn(world, at, node, turn);
     }
 
-    /// What has become of everything so far.
+    /// Audits the writes so far and returns the workload's summary.
     #[must_use]
     pub fn summary(&self, world: &World) -> Summary {
         Summary::new(&self.shared, self.shared.books.verdict(world), world.now())
     }
 
-    /// Returns the counters of clients of real servers, and the log whose audit completes them.
+    /// Returns the summary for a run against real servers, along with the log needed to audit it.
     #[must_use]
     pub fn unaudited(&self, now: Time) -> (Summary, AckLog) {
         (Summary::new(&self.shared, WriteAudit::default(), now), self.shared.acks.clone())

@@ -1,53 +1,54 @@
-//! What can take acknowledged writes away.
+//! The events that can lose acknowledged writes.
 
 use crate::network::NodeNo;
 use sim_store::time::Time;
 
-/// Something that took acknowledged writes away, or could have.
+/// An event that lost acknowledged writes, or could have.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Event {
-    /// When. For a merge: when the master began to be one without followers, until it is over; then when that was.
+    /// The time of the event. For a merge, this is the time of the resync, or of the first lost
+    /// write if the resync has not happened yet.
     pub at: Time,
-    /// What.
     pub cause: Cause,
-    /// How many acknowledged writes it took.
+    /// The number of acknowledged writes lost.
     pub lost: u64,
 }
 
-/// How acknowledged writes are lost.
+/// The reason that acknowledged writes were lost.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Cause {
-    /// A replica was promoted that had not got them.
+    /// A replica was promoted before it had received the writes.
     Failover {
-        /// The replica.
+        /// The promoted replica.
         heir: NodeNo,
-        /// Whose slots it took over, as far as the clients knew.
+        /// The previous owner of the slots, if known.
         master: Option<NodeNo>,
-        /// The config epoch that it got.
+        /// The promoted replica's new config epoch.
         epoch: u64,
     },
-    /// A master acknowledged them while another one had its place. They are gone when it drops its
-    /// data for those of the other one.
+    /// A master acknowledged the writes after another node had replaced it. They are discarded when
+    /// it resyncs from that node.
     Merge {
-        /// The master.
+        /// The stale master.
         master: NodeNo,
-        /// The other one: its replica that was promoted, or, if that was undone, the old master.
+        /// The node that replaced it. This is its promoted replica, or the original master if the
+        /// failover was undone.
         heir: NodeNo,
-        /// The config epoch of the other one.
+        /// The replacement's config epoch.
         epoch: u64,
-        /// Whether the master has become a replica and has loaded the other's data.
+        /// Whether the stale master has already resynced as a replica.
         over: bool,
     },
-    /// A process came back with less than it had.
+    /// A process restarted from a disk that lacked the writes.
     Restart(NodeNo),
-    /// A node deleted all its keys.
+    /// A node flushed all of its keys.
     Flush(NodeNo),
-    /// Nothing was seen that explains it.
+    /// No observed event explains the loss.
     Unseen(NodeNo),
 }
 
 impl Cause {
-    /// The cause in one word.
+    /// Returns the name of the cause, as used in reports.
     #[must_use]
     pub const fn word(self) -> &'static str {
         match self {

@@ -1,19 +1,20 @@
-//! Virtual clients that keep books: what they wrote, what was acknowledged, and what became of it.
+//! Simulated clients that record their writes so that lost writes can be detected.
 //!
-//! A [`Workload`] is a number of clients that count up keys of their own (INCR), or append to lists
-//! of their own (RPUSH), as fast as they are told to, and that behave as real cluster clients do: they
-//! keep a map of the slots, follow redirections, give up waiting, and try again. Each key is written by one client only and by one
-//! command at a time, so a reply says how many writes its key has seen, and every write has a name:
-//! its key and the number that it brought the key to.
+//! A [`Workload`] is a set of clients that run `INCR` or `RPUSH` on their own keys. Like real
+//! cluster clients, they cache the slot map, follow redirections, time out and retry. Each key has
+//! one writer and at most one command in flight, so a write is identified by its key and the value
+//! it returned.
 //!
-//! What became of the writes is read off the data sets themselves, when it is asked for ([`books`]). Where data sets
-//! branch, as when a replica is promoted, a process is back or keys are flushed, it is noted how far each had come.
-//! So each lost write is known by the event that took it ([`event`]).
+//! The audit compares this history with the nodes' data on demand ([`books`]). Each key's value is
+//! also recorded whenever a dataset diverges through a promotion, restart or flush, so every lost
+//! write can be attributed to an event ([`event`]).
 //!
-//! The clients use a [`Transport`], so they also run against real servers. Only replies are known of those ([`AckLog`]).
+//! Clients run over a [`Transport`], so they also work against real servers. There, losses are
+//! inferred from replies alone ([`AckLog`]).
 //!
-//! *Architecture invariant:* a workload looks at nodes but touches them only through connections, as any client does;
-//! it knows nothing of scenarios. Its choices come from the stream [`Workload`](sim_store::rng::Purpose::Workload) alone.
+//! *Architecture invariant:* a workload may inspect nodes but only affects them through
+//! connections, and it does not depend on scenarios. All of its randomness comes from the
+//! [`Workload`](sim_store::rng::Purpose::Workload) stream.
 
 mod acks;
 mod alarms;

@@ -1,71 +1,68 @@
-//! When slots could not be written although clients tried.
+//! Tracking of write outages as seen by clients.
 //!
-//! A slot is out from when the first write was sent that failed, of those sent since one last succeeded, until one
-//! succeeds again, of whatever client. So a client that notices its failure late, or that waits for long before it
-//! tries again, changes nothing as long as others are served. Neither does one that still asks a node that has the
-//! slots no more: if the node that served them last has refused no write, and serves the next, they were not out.
+//! An outage starts at the send time of the first write to fail since the last success, and ends
+//! when any client's write succeeds. A single slow client therefore cannot cause one. Neither can a
+//! client with a stale slot map: there is no outage if the node that last served the slots rejected
+//! nothing and also serves the next write.
 //!
-//! Clients that reach no node which could tell them where to write try all slots, though they send nothing.
-//!
-//! Clients do not try all slots at any time. What holds for one holds for all that its master has, as far as clients
-//! know.
+//! Clients only touch some slots, so each result applies to the whole range that the slot map
+//! assigns to that master. A client that cannot reach any node counts as failing on all slots.
 
 use crate::workload::places::PlaceNo;
 use sim_store::slot::{SLOTS, Slot};
 use sim_store::time::Time;
 
-/// A time in which no write to some slots succeeded although clients tried.
+/// A period during which every attempted write to a slot range failed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Outage {
-    /// The first of the slots.
     pub first: u16,
-    /// The last of the slots.
     pub last: u16,
-    /// When the first write was sent that failed.
+    /// The send time of the first failed write.
     pub from: Time,
-    /// When one succeeded again; at the end of the workload, if none did.
+    /// The time of the next successful write, or the end of the workload if there was none.
     pub to: Time,
-    /// Whether one succeeded again.
+    /// Whether the outage ended with a successful write.
     pub recovered: bool,
 }
 
 impl Outage {
-    /// Slots times microseconds.
+    /// Returns the number of slots multiplied by the duration in microseconds.
     #[must_use]
     pub fn slot_micros(&self) -> u64 {
         u64::from(self.last - self.first + 1).saturating_mul(self.to.since(self.from).0)
     }
 }
 
-/// How a client has tried to write.
+/// The details of a failed write attempt.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct WriteAttempt {
     pub(crate) sent: Time,
     pub(crate) to: PlaceNo,
-    /// Whether it was told that the slot is there, and has not just asked any node.
+    /// Whether the write was routed by the slot map or a redirection, rather than sent to a random
+    /// node.
     pub(crate) was_told: bool,
 }
 
-/// Slots that fare alike.
+/// A slot range whose availability is tracked as a unit.
 #[derive(Debug, Clone, Copy)]
 struct SlotGroup {
     first: u16,
     last: u16,
-    /// The place that served them last.
+    /// The endpoint that last served a write in this range.
     by: Option<PlaceNo>,
-    /// Whether a write has failed there since.
+    /// Whether a write to that endpoint has failed since.
     has_failed: bool,
-    /// When a write last succeeded.
+    /// The time of the last successful write.
     served: Time,
-    /// When the first write since then was sent that failed.
+    /// The send time of the first write to fail since the last success.
     out: Option<Time>,
 }
 
-/// All slots, and the outages that are over.
+/// The availability of every slot range, and the completed outages.
 #[derive(Debug)]
 pub(crate) struct WriteOutages {
     ranges: Vec<SlotGroup>,
-    /// What each master has, as clients were told last.
+    /// The slot ranges in the most recent slot map.
     told: Vec<(u16, u16)>,
     over: Vec<Outage>,
 }
@@ -83,7 +80,8 @@ impl WriteOutages {
         WriteOutages { ranges: vec![all], told: Vec::new(), over: Vec::new() }
     }
 
-    /// Learns how slots are shared out. What is out keeps its own range until it is served again.
+    /// Regroups the ranges to match a new slot map. A range in an outage stays separate until it
+    /// recovers.
     pub(crate) fn divide(&mut self, told: Vec<(u16, u16)>) {
         if told == self.told && told.len() == self.ranges.len() {
             return;
@@ -121,7 +119,6 @@ impl WriteOutages {
         &mut self.ranges[at]
     }
 
-    /// A write has failed.
     pub(crate) fn failed(&mut self, slot: Slot, WriteAttempt { sent, to, was_told }: WriteAttempt) {
         let range = self.range(slot);
         if sent >= range.served && was_told {
@@ -130,7 +127,6 @@ impl WriteOutages {
         }
     }
 
-    /// A write has succeeded.
     #[inline]
     pub(crate) fn succeeded(&mut self, slot: Slot, by: PlaceNo, now: Time) {
         let range = self.range(slot);
@@ -146,7 +142,8 @@ impl WriteOutages {
         }
     }
 
-    /// Clients want to write since then, and reach no node at all.
+    /// Marks all slots as failing because clients have been unable to reach any node since the
+    /// given time.
     pub(crate) fn none_is_reached(&mut self, since: Time) {
         for range in &mut self.ranges {
             let since = since.max(range.served);
@@ -155,7 +152,7 @@ impl WriteOutages {
         }
     }
 
-    /// The clients do not try any more.
+    /// Closes any open outages when the clients stop.
     pub(crate) fn end(&mut self, now: Time) {
         self.over = self.until(now);
         for range in &mut self.ranges {
@@ -163,7 +160,7 @@ impl WriteOutages {
         }
     }
 
-    /// All outages up to `now`, in the order in which they began.
+    /// Returns all outages up to `now`, ordered by start time.
     pub(crate) fn until(&self, now: Time) -> Vec<Outage> {
         let open =
             self.ranges.iter().filter_map(|range| Some(range.outage(range.out?, now, false)));
@@ -191,12 +188,12 @@ mod tests {
     const A: PlaceNo = PlaceNo(0);
     const B: PlaceNo = PlaceNo(1);
 
-    /// A write to A, by a client that was told that the slot is there.
+    /// Returns a routed write attempt to endpoint A.
     fn at(sent: u64) -> WriteAttempt {
         WriteAttempt { sent: Time(sent), to: A, was_told: true }
     }
 
-    /// Two masters.
+    /// Returns a tracker for a cluster with two masters.
     fn outages() -> WriteOutages {
         let mut outages = WriteOutages::new();
         outages.divide(vec![(0, 99), (100, 16_383)]);
@@ -231,7 +228,7 @@ mod tests {
         outages.failed(slot(7), at(35));
         outages.succeeded(slot(5), A, Time(50));
         outages.failed(slot(8), at(40));
-        assert_eq!(spans(&outages, 60), [(0, 99, 35, 50, true)], "the first to try is heard last");
+        assert_eq!(spans(&outages, 60), [(0, 99, 35, 50, true)], "the earliest send should start the outage");
     }
 
     #[test]
@@ -249,7 +246,7 @@ mod tests {
         outages.failed(slot(8), at(70));
         outages.succeeded(slot(5), A, Time(80));
         let expected = [(0, 99, 20, 30, true), (0, 99, 55, 60, true), (0, 99, 70, 80, true)];
-        assert_eq!(spans(&outages, 90), expected, "at last they have moved back");
+        assert_eq!(spans(&outages, 90), expected, "the slots should end up back on A");
     }
 
     #[test]
@@ -278,7 +275,7 @@ mod tests {
         let mut outages = outages();
         outages.divide(vec![(0, 49), (50, 99), (100, 16_383)]);
         outages.failed(slot(60), at(10));
-        // They move back while they are out.
+        // The slots move back during the outage.
         outages.divide(vec![(0, 99), (100, 16_383)]);
         outages.succeeded(slot(10), A, Time(20));
         outages.succeeded(slot(60), A, Time(30));

@@ -1,4 +1,4 @@
-//! What clients say to nodes. Most of it is said again and again, so it is put into words once.
+//! A cache of the commands that clients send, so that each is only built once.
 
 use std::sync::Arc;
 
@@ -6,17 +6,17 @@ use crate::workload::books::{KeyNo, WriteBooks};
 use crate::workload::settings::{Settings, Write};
 use sim_store::resp::{Args, args};
 
-/// The words of everything that clients say.
 #[derive(Debug)]
 pub(crate) struct Phrases {
     write: Write,
-    /// By key, as far as they were said. Those that push are different each time.
+    /// The `INCR` command for each key, built on first use. `RPUSH` commands differ every time and
+    /// are not cached.
     writes: Vec<Option<Arc<Args>>>,
     reads: Vec<Option<Arc<Args>>>,
     pub(crate) slots: Arc<Args>,
     pub(crate) asking: Arc<Args>,
     pub(crate) ping: Arc<Args>,
-    /// WAIT, if clients say it.
+    /// The `WAIT` command, if the workload uses one.
     pub(crate) wait: Option<Arc<Args>>,
 }
 
@@ -37,7 +37,7 @@ impl Phrases {
         }
     }
 
-    /// The command that reads a key.
+    /// Returns the command that reads a key.
     pub(crate) fn read(&mut self, key: KeyNo, books: &WriteBooks) -> Arc<Args> {
         let verb = match self.write {
             Write::Count => "GET",
@@ -46,7 +46,7 @@ impl Phrases {
         Phrases::say(&mut self.reads, verb, key, books)
     }
 
-    /// The command that writes to a key, for the so many-th time in the workload.
+    /// Returns the command for the write with the given sequence number.
     pub(crate) fn write(&mut self, key: KeyNo, number: u64, books: &WriteBooks) -> Arc<Args> {
         match self.write {
             Write::Count => Phrases::say(&mut self.writes, "INCR", key, books),

@@ -1,8 +1,8 @@
-//! The addresses that clients have heard of.
+//! The server addresses known to a workload's clients.
 //!
-//! Clients know addresses, not nodes: a redirection names one, and a connection leads to whatever listens
-//! there. The nodes of the cluster are known to them by name, too, as those of a client that is configured
-//! with host names: such a name leads to the present address of its node.
+//! Clients track addresses rather than nodes, so a connection reaches whichever node currently
+//! listens there. They can also resolve any cluster member to its current address, like a client
+//! configured with host names.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -13,7 +13,7 @@ use crate::world::World;
 use sim_node::Node;
 use sim_store::resp::Reply;
 
-/// An address, by the number that it has among [`PlaceBook`].
+/// An index into [`PlaceBook`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct PlaceNo(pub(crate) u32);
 
@@ -26,21 +26,21 @@ impl PlaceNo {
 #[derive(Debug)]
 struct KnownPlace {
     address: SocketAddr,
-    /// The node that was last found there.
+    /// The node last seen at this address.
     node: Option<NodeNo>,
 }
 
-/// All addresses that any client of a workload has heard of.
+/// The interned server addresses of a workload.
 #[derive(Debug)]
 pub(crate) struct PlaceBook {
     known: Vec<KnownPlace>,
     numbers: BTreeMap<SocketAddr, PlaceNo>,
-    /// The nodes of the cluster. Plain servers are none.
+    /// The cluster members, excluding standalone servers.
     members: Vec<NodeNo>,
 }
 
 impl PlaceBook {
-    /// `addresses` are those of all nodes of the run when it begins.
+    /// Creates the table from the initial address of every node.
     pub(crate) fn new(addresses: &[SocketAddr], members: &[NodeNo]) -> PlaceBook {
         let mut places =
             PlaceBook { known: Vec::new(), numbers: BTreeMap::new(), members: members.to_vec() };
@@ -59,7 +59,7 @@ impl PlaceBook {
         self.known[place.index()].address
     }
 
-    /// The number of an address.
+    /// Interns an address and returns its index.
     pub(crate) fn at(&mut self, address: SocketAddr) -> PlaceNo {
         let PlaceBook { known, numbers, .. } = self;
         *numbers.entry(address).or_insert_with(|| {
@@ -68,24 +68,25 @@ impl PlaceBook {
         })
     }
 
-    /// Where a node is to be found now.
+    /// Returns the endpoint at which a node can currently be reached.
     pub(crate) fn of(&mut self, net: &impl Transport, node: NodeNo) -> PlaceNo {
         self.at(net.address(node))
     }
 
-    /// The place that a host and a port name. Without a host, it is that of the server that names them.
+    /// Interns a host and port from a redirection. An empty host means the host of the replying
+    /// server.
     pub(crate) fn named(&mut self, host: &str, port: u16, by: PlaceNo) -> Option<PlaceNo> {
         let ip = if host.is_empty() { self.address(by).ip() } else { host.parse().ok()? };
         Some(self.at(SocketAddr::new(ip, port)))
     }
 
-    /// The place that a server names in a reply.
+    /// Interns a host and port from a `CLUSTER SLOTS` reply.
     pub(crate) fn told(&mut self, host: &Reply, port: &Reply, by: PlaceNo) -> Option<PlaceNo> {
         let Reply::Int(port) = port else { return None };
         self.named(host.text()?, u16::try_from(*port).ok()?, by)
     }
 
-    /// The node that runs at a place, or was the last to do so.
+    /// Returns the node running at an endpoint, or the last one that did.
     #[inline]
     pub(crate) fn node_at(&mut self, world: &World, place: PlaceNo) -> Option<NodeNo> {
         let KnownPlace { address, node } = &mut self.known[place.index()];
@@ -100,7 +101,7 @@ impl PlaceBook {
     }
 }
 
-/// Whether a node could tell clients where slots are.
+/// Returns true if a node can serve a non-empty `CLUSTER SLOTS` reply.
 pub(crate) fn knows_slots(node: &Node) -> bool {
     let has_slots = || node.cluster().is_some_and(|bus| bus.slots.runs().next().is_some());
     !node.is_loading() && has_slots()

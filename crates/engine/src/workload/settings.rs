@@ -1,109 +1,101 @@
-//! What a workload does: plain data.
+//! Workload configuration.
 
 use crate::network::Site;
 use sim_store::time::Span;
 
-/// What a workload does.
+/// The configuration of a workload.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Settings {
-    /// What it is called.
     pub name: String,
-    /// How many clients it has.
     pub clients: u32,
-    /// Where they are.
+    /// The network location of the clients.
     pub site: Site,
-    /// How fast each of them is.
+    /// The command rate of each client.
     pub pace: Pace,
-    /// How many keys each of them writes to.
+    /// The number of keys per client.
     pub keys: u32,
-    /// What its keys begin with.
+    /// The prefix of every key name.
     pub prefix: String,
-    /// What a write does.
     pub command: Write,
-    /// How many of a thousand commands only read.
+    /// The proportion of commands that are reads, in parts per thousand.
     pub reads_per_mille: u16,
-    /// How many commands each client has under way at most.
+    /// The maximum number of in-flight commands per client.
     pub pipeline: u32,
-    /// Whether a client reads each key before it writes to it, and compares.
+    /// Whether clients read and verify each key before writing it.
     pub checks: bool,
-    /// What the clients are made with.
     pub library: Library,
-    /// How many redirections a command follows.
+    /// The maximum number of redirections per command.
     pub redirections: u32,
-    /// How often a command that got no answer is sent once more.
+    /// The maximum number of retries for a command that gets no reply.
     pub retries: u32,
-    /// How long a client waits before it does so; twice as long each time.
+    /// The delay before the first retry, which doubles on each further retry.
     pub back_off: Span,
-    /// How long a client waits for an answer.
+    /// The reply timeout.
     pub timeout: Span,
-    /// How many replicas must have a write, if any.
+    /// The `WAIT` to send after each write, if any.
     pub quorum: Option<Quorum>,
 }
 
-/// What a write does to its key. Either way the reply says how many writes the key has seen.
+/// The write command. Both commands return the number of writes applied to the key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Write {
-    /// INCR: it counts the key up.
+    /// Increments a counter with `INCR`.
     #[default]
     Count,
-    /// RPUSH: it appends the number of the write to a list, which is right only if every element is
-    /// where the reply said.
+    /// Appends the write's sequence number with `RPUSH`, which lets the audit verify each element.
     Push,
 }
 
 impl Write {
-    /// The commands that can be chosen, by name.
     pub const NAMED: [(&'static str, Write); 2] = [("incr", Write::Count), ("rpush", Write::Push)];
 }
 
-/// How fast a client is.
+/// The rate at which a client issues commands.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Pace {
-    /// A command each so often. What could not be sent in time is not made up for.
+    /// One command per interval. Missed intervals are skipped.
     Every(Span),
-    /// The next command as soon as there is an answer to the one before.
+    /// Each command is sent as soon as the previous reply arrives.
     Unbounded,
 }
 
-/// What clients are made with, which decides how they go on when something does not work.
+/// The client library to imitate, which determines the retry and redirection policy.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Library {
-    /// As most are: a command without an answer is sent to any node, after a pause that gets longer
-    /// each time. The map of slots is looked up again after a MOVED and when a connection is lost, at
-    /// any node.
+    /// A typical cluster client. Unanswered commands are retried on a random node with exponential
+    /// backoff. The slot map is refreshed from a random node after a `MOVED` or a lost connection.
     #[default]
     Usual,
-    /// redis-rb-cluster, with which Redis Cluster was tested at first. One limit holds for MOVED, ASK
-    /// and commands without an answer together. After one of those, a node is looked for that answers
-    /// a PING, without a pause in the first half of the attempts. Any other error is final. The map of
-    /// slots is looked up again after a MOVED only: at the client's own node, or if there is none at
-    /// the first one that answers.
+    /// redis-rb-cluster, the original reference client.
+    ///
+    /// `MOVED`, `ASK` and timeouts share one attempt limit, and any other error is final. After a
+    /// timeout, the client pings nodes until one replies, without delay for the first half of its
+    /// attempts. It refreshes the slot map only after a `MOVED`, starting with its local node.
     RedisRbCluster,
 }
 
 impl Library {
-    /// The libraries that can be chosen, by name.
     pub const NAMED: [(&'static str, Library); 1] = [("redis-rb-cluster", Library::RedisRbCluster)];
-    /// How often redis-rb-cluster sends a command at most.
+    /// The maximum number of attempts per command in redis-rb-cluster.
     pub(crate) const ATTEMPTS: u32 = 16;
-    /// How long redis-rb-cluster waits in the second half of the attempts.
+    /// The delay between redis-rb-cluster's attempts once half of them are used.
     pub(crate) const LATE_PAUSE: Span = Span::millis(100);
 }
 
-/// `WAIT replicas limit` behind each write.
+/// The arguments of the `WAIT` sent after each write.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Quorum {
-    /// How many replicas must have acknowledged a write.
+    /// The number of replicas that must acknowledge the write.
     pub replicas: u32,
-    /// How long the node waits for them.
+    /// The `WAIT` timeout.
     pub limit: Span,
 }
 
 impl Settings {
-    /// The longest that a client waits before it tries once more.
+    /// The maximum retry delay.
     pub const BACK_OFF_MAX: Span = Span::secs(1);
 
-    /// One client outside that writes a hundred times a second to a thousand keys.
+    /// Returns the default settings: one client making 100 writes per second across 1,000 keys.
     #[must_use]
     pub fn new(name: impl Into<String>) -> Settings {
         let name = name.into();
@@ -127,7 +119,7 @@ impl Settings {
         }
     }
 
-    /// How long a client waits before it tries for the so many-th time.
+    /// Returns the backoff delay for a zero-based retry number.
     #[must_use]
     pub fn pause(&self, attempt: u32) -> Span {
         let doubled = self.back_off.0.saturating_mul(1 << attempt.min(20));

@@ -1,4 +1,4 @@
-//! What the clients of a workload have in common.
+//! State shared by the clients of a workload.
 
 use crate::network::{NodeNo, Site};
 use crate::workload::acks::AckLog;
@@ -12,26 +12,25 @@ use crate::workload::summary::ClientTally;
 use crate::workload::transport::Transport;
 use crate::world::ProcessStatus;
 
-/// What all clients of a workload share.
 #[derive(Debug)]
 pub(crate) struct Shared {
-    /// The place of the workload in its crew.
+    /// The workload's index in `ClientGroups`.
     pub(crate) number: u32,
     pub(crate) settings: Settings,
     pub(crate) places: PlaceBook,
     pub(crate) books: WriteBooks,
-    /// Takes the place of `books` if the servers are real.
+    /// Used instead of `books` when running against real servers.
     pub(crate) acks: AckLog,
     pub(crate) checks: Checks,
     pub(crate) phrases: Phrases,
     pub(crate) tally: ClientTally,
     pub(crate) outages: WriteOutages,
-    /// Whether clients begin commands.
+    /// Whether clients may start new commands.
     pub(crate) begins: bool,
 }
 
 impl Shared {
-    /// A write was acknowledged by the node at a place.
+    /// Records a write acknowledged by the node at the given endpoint.
     pub(crate) fn acknowledged(
         &mut self,
         net: &impl Transport,
@@ -54,7 +53,8 @@ impl Shared {
         }
     }
 
-    /// Whether clients can reach a node that could tell them where slots are. Assumed for real servers.
+    /// Returns true if the clients can reach a node that has a slot map. Always true for real
+    /// servers.
     pub(crate) fn can_reach_a_node(&self, net: &impl Transport) -> bool {
         let Some(world) = net.world() else { return true };
         let clients = self.settings.site.gate();
@@ -71,15 +71,15 @@ impl Shared {
         })
     }
 
-    /// A command has failed. Whether a key can be read says nothing of
-    /// writes, unless the client looks before it writes.
+    /// Records a failed command for outage tracking. A failed read only counts if it is the check
+    /// before a write.
     pub(crate) fn failed(&mut self, key: KeyNo, attempt: WriteAttempt, is_read: bool) {
         if !is_read || self.settings.checks {
             self.outages.failed(self.books.slot(key), attempt);
         }
     }
 
-    /// A command was refused with an error.
+    /// Records a command that got an error reply.
     pub(crate) fn refused(
         &mut self,
         key: KeyNo,

@@ -1,4 +1,4 @@
-//! A client's map of the slots, as CLUSTER SLOTS and MOVED tell it.
+//! A client's cached slot map, built from `CLUSTER SLOTS` and `MOVED` replies.
 
 use std::collections::BTreeMap;
 
@@ -6,16 +6,16 @@ use crate::workload::places::{PlaceBook, PlaceNo};
 use sim_store::resp::Reply;
 use sim_store::slot::{SLOTS, Slot};
 
-/// At which address each slot is served, as far as a client knows.
+/// A mapping from slots to server endpoints.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct ClientSlotMap {
-    /// What CLUSTER SLOTS told last, ascending.
+    /// The ranges from the last `CLUSTER SLOTS` reply, in ascending order.
     told: Vec<PlacedRange>,
-    /// What was learned of single slots since then.
+    /// Per-slot overrides from redirections since that reply.
     since: BTreeMap<Slot, PlaceNo>,
 }
 
-/// Slots that are served at one address.
+/// A slot range and the endpoint that serves it.
 #[derive(Debug, Clone, Copy)]
 struct PlacedRange {
     first: Slot,
@@ -37,8 +37,8 @@ impl ClientSlotMap {
         self.since.insert(slot, place);
     }
 
-    /// Reads a reply to CLUSTER SLOTS that came from some place. Slots that it does not name are unknown from
-    /// now on. Says whether it was such a reply, and named any.
+    /// Replaces the map with a `CLUSTER SLOTS` reply. Returns false if the reply is not an array or
+    /// has no valid ranges.
     pub(crate) fn learn(&mut self, reply: &Reply, places: &mut PlaceBook, from: PlaceNo) -> bool {
         let Reply::Array(ranges) = reply else { return false };
         self.since.clear();
@@ -48,7 +48,8 @@ impl ClientSlotMap {
         !self.told.is_empty()
     }
 
-    /// The runs of slots that are served at one address, or nowhere, as the last reply told it.
+    /// Returns the maximal slot ranges that map to a single endpoint or to none, ignoring
+    /// overrides.
     pub(crate) fn runs(&self) -> Vec<(u16, u16)> {
         let mut runs: Vec<(u16, u16)> = Vec::new();
         let (mut next, mut before) = (0, None);
@@ -83,18 +84,18 @@ fn read_range(range: &Reply, places: &mut PlaceBook, from: PlaceNo) -> Option<Pl
     Some(PlacedRange { first, last, master })
 }
 
-/// Where an error sends a client.
+/// A redirection parsed from an error reply.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Redirection {
-    /// From now on.
+    /// The slot has moved permanently.
     Moved(Slot, PlaceNo),
-    /// This once.
+    /// Only the next command should go to the given endpoint.
     Ask(PlaceNo),
-    /// Nowhere: to come back later.
+    /// The command should be retried later on the same node.
     TryAgain,
 }
 
-/// Reads an error that came from some place as a redirection.
+/// Parses an error reply as a redirection, if it is one.
 pub(crate) fn redirection(
     error: &str,
     places: &mut PlaceBook,
@@ -175,12 +176,12 @@ mod tests {
         assert_eq!(
             read("MOVED 5 :7001"),
             Some(Redirection::Moved(slot, PlaceNo(1))),
-            "on the same host"
+            "an empty host should mean the replying host"
         );
         assert_eq!(
             read("MOVED 5 10.0.0.9:9999"),
             Some(Redirection::Moved(slot, PlaceNo(3))),
-            "a new one"
+            "an unknown address should get a new index"
         );
         assert_eq!(read("CLUSTERDOWN The cluster is down"), None);
     }

@@ -1,4 +1,4 @@
-//! What became of everything that a workload wrote.
+//! The results of a workload.
 
 use std::collections::BTreeMap;
 
@@ -8,7 +8,7 @@ use crate::workload::outage::Outage;
 use crate::workload::shared::Shared;
 use sim_store::time::{Span, Time};
 
-/// What clients count while they work.
+/// The counters that clients update as they run.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct ClientTally {
     pub(crate) writes: u64,
@@ -25,101 +25,95 @@ pub(crate) struct ClientTally {
     pub(crate) refreshes: u64,
 }
 
-/// What became of everything that a workload wrote.
+/// The outcome of a workload's reads and writes.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Summary {
-    /// What the workload is called.
+    /// The workload's name.
     pub name: String,
-    /// How many writes its clients began.
+    /// The number of writes started.
     pub writes: u64,
-    /// How many were acknowledged.
+    /// The number of writes acknowledged.
     pub acknowledged: u64,
-    /// How many of those are there.
+    /// The number of acknowledged writes that are still present.
     pub kept: u64,
-    /// How many of those are in slots that are not served now.
+    /// The number of acknowledged writes in slots that are not currently served.
     pub unknown: u64,
-    /// How many were refused, by the first word of the error.
+    /// The number of rejected writes, keyed by error code.
     pub refused: BTreeMap<String, u64>,
-    /// How many reached too few replicas in the time that WAIT had.
+    /// The number of writes for which `WAIT` returned too few replicas.
     pub too_few_replicas: u64,
-    /// How often a write was sent and its answer never came.
+    /// The number of write attempts that got no reply.
     pub unanswered: u64,
-    /// How often a write could not even be sent.
+    /// The number of write attempts that failed to connect.
     pub unreachable: u64,
-    /// How many writes were given up at last.
+    /// The number of writes abandoned after all retries.
     pub given_up: u64,
-    /// How many are there that were never acknowledged.
+    /// The number of writes that are present but were never acknowledged.
     pub applied: u64,
-    /// How many reads clients began.
+    /// The number of reads started.
     pub reads: u64,
-    /// How many reads failed.
+    /// The number of reads that failed.
     pub failed_reads: u64,
-    /// How many reads gave less than had been acknowledged before and was not lost.
+    /// The number of reads that missed an earlier acknowledged write that was not lost.
     pub stale_reads: u64,
-    /// How much clients found to be lost, if they check each key before they count it up. What stays
-    /// unrepaired is found again and again, as long as nothing is acknowledged.
+    /// The lost increments seen by client-side checks. The same loss is counted on every read until
+    /// the next write is acknowledged.
     pub noticed_lost: u64,
-    /// How much they found to be applied that was not acknowledged.
+    /// The unacknowledged increments seen by client-side checks.
     pub noticed_applied: u64,
-    /// How many redirections were followed.
+    /// The number of redirections followed.
     pub redirections: u64,
-    /// How often a client looked up all slots.
+    /// The number of slot map refreshes.
     pub refreshes: u64,
-    /// How many replicas were promoted meanwhile.
+    /// The number of replica promotions.
     pub failovers: u64,
-    /// What took writes away, or could have.
+    /// The events that lost writes or could have.
     pub events: Vec<Event>,
-    /// The acknowledged writes that are lost.
+    /// The acknowledged writes that were lost.
     pub losses: Vec<Loss>,
-    /// When slots could not be written although clients tried.
+    /// The periods during which writes were failing.
     pub outages: Vec<Outage>,
 }
 
-/// A number of a summary.
+/// A numeric metric of a [`Summary`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Figure {
-    /// Writes begun.
     Writes,
-    /// Acknowledged writes.
     Acknowledged,
-    /// Acknowledged writes that are there.
+    /// Acknowledged writes that are still present.
     Kept,
-    /// Acknowledged writes that are lost.
     Lost,
-    /// Lost to failovers.
+    /// Writes lost because a promoted replica had not received them.
     LostByFailover,
-    /// Lost to masters that were replaced and did not know it.
+    /// Writes lost because a stale master acknowledged them.
     LostByMerge,
-    /// Lost, and nothing was seen that explains it.
+    /// Writes lost for no observed reason.
     LostUnseen,
-    /// Writes that are there and were never acknowledged.
+    /// Writes that are present but were never acknowledged.
     Applied,
-    /// Writes refused with an error.
+    /// Writes rejected with an error.
     Refused,
-    /// Writes that reached too few replicas.
+    /// Writes for which `WAIT` returned too few replicas.
     TooFewReplicas,
-    /// Writes that were sent and not answered.
+    /// Write attempts that got no reply.
     Unanswered,
-    /// Acknowledged writes to slots that are not served.
+    /// Acknowledged writes in slots that are not currently served.
     Unknown,
-    /// Reads begun.
     Reads,
-    /// Stale reads.
     StaleReads,
-    /// Lost writes that clients noticed.
+    /// Lost writes detected by client-side checks.
     NoticedLost,
-    /// Writes applied without acknowledgement that clients noticed.
+    /// Unacknowledged writes detected by client-side checks.
     NoticedApplied,
-    /// Replicas promoted.
     Failovers,
-    /// Slot-seconds without a successful write though tried, rounded down.
+    /// Total write unavailability in slot-seconds, rounded down.
     SlotSeconds,
-    /// The longest outage, in whole milliseconds.
+    /// The duration of the longest outage in milliseconds.
     LongestOutage,
 }
 
 impl Figure {
-    /// Every number and its name.
+    /// Every metric with its name in scenario files.
     pub const ALL: [(&'static str, Figure); 19] = [
         ("writes", Figure::Writes),
         ("acknowledged", Figure::Acknowledged),
@@ -142,7 +136,7 @@ impl Figure {
         ("longest-outage-ms", Figure::LongestOutage),
     ];
 
-    /// What scenarios call it.
+    /// Returns the metric's name in scenario files.
     #[must_use]
     pub fn name(self) -> &'static str {
         let found = Figure::ALL.iter().find(|(_, figure)| *figure == self);
@@ -183,20 +177,19 @@ impl Summary {
         self.events.iter().filter(|event| is_it(event.cause)).map(|event| event.lost).sum()
     }
 
-    /// How long the longest outage lasted.
+    /// Returns the duration of the longest outage.
     #[must_use]
     pub fn longest_outage(&self) -> Span {
         let spans = self.outages.iter().map(|outage| outage.to.since(outage.from));
         spans.max().unwrap_or_default()
     }
 
-    /// Slots times seconds without a successful write although clients tried, rounded down.
+    /// Returns the total write unavailability in slot-seconds, rounded down.
     #[must_use]
     pub fn slot_seconds(&self) -> u64 {
         self.outages.iter().map(Outage::slot_micros).sum::<u64>() / 1_000_000
     }
 
-    /// One of its numbers.
     #[must_use]
     pub fn figure(&self, figure: Figure) -> u64 {
         match figure {

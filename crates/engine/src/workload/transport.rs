@@ -1,4 +1,4 @@
-//! The interface between clients and servers, so that the same client code runs against simulated and real ones.
+//! The client transport, which lets the same client code run against simulated and real servers.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -19,7 +19,7 @@ pub trait Transport {
     /// Opens a connection whose events are queued for [`Transport::take`].
     fn connect(&mut self, to: SocketAddr) -> ClientNo;
 
-    /// Opens a connection whose events are delivered to the client of a workload.
+    /// Opens a connection whose events are delivered to a workload client.
     fn connect_for(&mut self, owner: WorkloadClient, from: Site, to: SocketAddr) -> ClientNo;
 
     /// Sends a command. The connection need not be established yet.
@@ -31,15 +31,15 @@ pub trait Transport {
     /// Closes a connection.
     fn close(&mut self, client: ClientNo);
 
-    /// Returns the simulated event that causes the next action of a client. See [`World::reason`].
+    /// Returns the event recorded as the cause of a client's next action. See [`World::reason`].
     fn reason(&self) -> EventId {
         EventId::OUTSIDE
     }
 
-    /// Sets that event.
+    /// Sets the event recorded as the cause of a client's next action.
     fn react_to(&mut self, _event: EventId) {}
 
-    /// Returns the simulated servers, whose data the write history can inspect directly.
+    /// Returns the simulated world, or `None` if the servers are real.
     fn world(&self) -> Option<&World> {
         None
     }

@@ -1,4 +1,4 @@
-//! Where nodes are, and what happens when one gets another address.
+//! Node addresses and address changes.
 
 use std::net::{IpAddr, SocketAddr};
 
@@ -7,10 +7,10 @@ use crate::world::{Fault, FaultError, Program, World};
 use sim_store::id::Endpoint;
 
 impl<P: Program> World<P> {
-    /// Gives another address to a node that does not run. The node that had the address before has it no more.
+    /// Changes the address of a stopped node, taking it over from any previous owner.
     ///
     /// # Errors
-    /// If it runs, or a node that runs has the address.
+    /// Returns an error if the node is running or a running node has that address.
     pub fn move_node(&mut self, node: NodeNo, ip: IpAddr, port: u16) -> Result<(), FaultError> {
         self.check_node(node)?;
         if self.machines[node.index()].running.is_some() {
@@ -26,8 +26,7 @@ impl<P: Program> World<P> {
         Ok(())
     }
 
-    /// What is sent to a node's address comes to this node from now on. Another node may have had the
-    /// address meanwhile.
+    /// Routes a node's address to it. Another node may have taken the address while it was down.
     pub(super) fn claim_address(&mut self, node: NodeNo) {
         let address = self.address(node);
         let (ip, port) = (address.ip(), address.port());
@@ -39,19 +38,19 @@ impl<P: Program> World<P> {
         }
     }
 
-    /// Where a node is: the address and the port for clients.
+    /// Returns a node's IP address and client port.
     #[must_use]
     pub fn address(&self, node: NodeNo) -> SocketAddr {
         let setup = &self.machines[node.index()].setup;
         SocketAddr::new(setup.ip, setup.config.port)
     }
 
-    /// Makes sure that no other node that runs has an address.
+    /// Checks that no other running node has an address.
     ///
     /// # Errors
-    /// If one has.
+    /// Returns an error if the address is in use.
     pub fn check_address(&self, node: NodeNo, address: SocketAddr) -> Result<(), FaultError> {
-        // A node that runs gets what is sent to its address.
+        // A running node always owns its address, so checking the owner is enough.
         let owner = self.network.ports().owner(address.ip(), address.port());
         let runs = |other: NodeNo| self.machines[other.index()].running.is_some();
         match owner.is_some_and(|other| other != node && runs(other)) {

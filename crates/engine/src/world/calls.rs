@@ -1,5 +1,4 @@
-//! Calls that a node makes to another server as its client while it does nothing else (MIGRATE,
-//! §11.16).
+//! Blocking calls from one node to another, as made by `MIGRATE` (§11.16).
 
 use std::net::IpAddr;
 
@@ -15,7 +14,7 @@ use sim_store::resp::Args;
 use sim_store::time::Span;
 
 impl<P: Program> World<P> {
-    /// A process calls another server and waits.
+    /// Sends requests to another server and blocks the process until the replies arrive.
     pub(super) fn call(&mut self, node: NodeNo, to: Endpoint, requests: Vec<Args>, timeout: Span) {
         let link = self.out.new_link();
         let to_ip = to.ip.unwrap_or(IpAddr::from([0, 0, 0, 0]));
@@ -37,7 +36,7 @@ impl<P: Program> World<P> {
         self.set_time_limit(node);
     }
 
-    /// Starts the clock for the next step of a call.
+    /// Restarts the timeout for the next step of a call.
     fn set_time_limit(&mut self, node: NodeNo) {
         let Some(running) = &mut self.machines[node.index()].running else { return };
         let Busy::Calling(call) = &mut running.busy else { return };
@@ -60,7 +59,7 @@ impl<P: Program> World<P> {
         self.set_time_limit(node);
     }
 
-    /// Something comes back to a node that calls.
+    /// Handles a message on the connection of a blocking call.
     pub(super) fn answer(&mut self, node: NodeNo, link: LinkId, message: Message) {
         self.fingerprint.absorb_event(EventTag::CallAnswer, link.0);
         let Some(call) = self.calling(node) else { return };
@@ -88,7 +87,7 @@ impl<P: Program> World<P> {
             return;
         }
         if !call.connected && !call.written_blindly {
-            // A connection that is not open in time is not noticed: the write waits once more.
+            // Redis does not notice the connect timeout, and waits a second time in the write.
             call.written_blindly = true;
             return self.set_time_limit(node);
         }
@@ -98,7 +97,7 @@ impl<P: Program> World<P> {
         self.end_call(node, Some(error));
     }
 
-    /// The process gets the result of its call and goes on.
+    /// Delivers the result of a call and unblocks the process.
     pub(super) fn end_call(&mut self, node: NodeNo, error: Option<CallError>) {
         let Some(running) = &mut self.machines[node.index()].running else { return };
         let replies = match std::mem::replace(&mut running.busy, Busy::No) {

@@ -1,11 +1,10 @@
-//! Clients: connections that are opened from outside the simulated machines.
+//! Client connections, which originate outside the simulated machines.
 //!
-//! Most clients are at one place of the network. Partitions between nodes do not separate them from any node; cutting
-//! the path between [`Site::Clients`] and a node does. Clients can also sit beside a node ([`Site::Beside`]), on its
-//! side of every partition.
+//! By default, clients are at [`Site::Clients`] and are unaffected by partitions between nodes. A
+//! client at [`Site::Beside`] is on the same side of every partition as its node.
 //!
-//! redis-cli and workloads own their clients: a [`ClientOwner`] says which of them is told what a client experiences.
-//! A client without an owner keeps that until the program that has opened it [takes](World::client_take) it.
+//! Events on a connection with a [`ClientOwner`] are routed to that owner. Other connections queue
+//! their events for [`World::client_take`].
 
 use std::collections::{BTreeMap, VecDeque};
 use std::net::{IpAddr, SocketAddr};
@@ -23,85 +22,78 @@ use sim_store::resp::{Args, Reply};
 use sim_store::resp3::Frame;
 use sim_store::time::{EventId, Time};
 
-/// What a client experiences.
+/// An event on a client connection.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ClientEvent {
-    /// Its connection is established.
     Connected,
-    /// No process listens there.
+    /// The connection attempt failed.
     Refused,
-    /// An answer came.
     Reply(Reply),
-    /// A RESP3 reply or an out-of-band message came. Only redis-cli and external clients get this event; all others get
-    /// the RESP2 form as a `Reply`.
+    /// A RESP3 reply or an out-of-band message. Only redis-cli and external clients receive these;
+    /// other clients get the RESP2 form as a `Reply`.
     Frame(Box<Frame>),
-    /// The server closed the connection.
     Closed,
 }
 
-/// A run of redis-cli.
+/// Identifies a `redis-cli` process.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ToolNo(pub usize);
 
-/// A client of a workload, and which of its connections is meant.
+/// Identifies one connection of a workload client.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct WorkloadClient {
-    /// The number of the workload.
     pub workload: u32,
-    /// The number of the client among those of the workload.
+    /// The client's index within the workload.
     pub client: u32,
-    /// The number that the workload gives to the address at the other end.
+    /// The workload's index for the server endpoint.
     pub place: u32,
 }
 
-/// The owner of a client's connection: what the client experiences is handed to it. A [`Stage`](crate::stage::Stage)
-/// does that, and has to know each kind of owner.
+/// The actor that receives a connection's events. [`Stage`](crate::stage::Stage) does the routing,
+/// so it must handle every variant.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ClientOwner {
-    /// redis-cli.
     Tool(ToolNo),
-    /// A workload.
     Workload(WorkloadClient),
-    /// Nothing in the simulation: it comes from outside, and has this number there.
+    /// An external client with the given ID.
     External(u32),
 }
 
-/// Something that a client has experienced and that its owner is still to be told.
+/// A client event waiting to be delivered to the connection's owner.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct News {
-    /// The client.
     pub client: ClientNo,
-    /// What it has experienced.
     pub event: ClientEvent,
-    /// The event during which it did. Whatever the owner does about it is a [reaction](World::react_to) to that.
+    /// The simulation event that produced this one. The owner passes it to [`World::react_to`]
+    /// before responding.
     pub during: EventId,
 }
 
-/// All clients whose connection is open, or that have experienced something that was not taken yet.
+/// The clients that have an open connection or unread events.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct OpenClients {
     present: BTreeMap<ClientNo, OpenClient>,
-    /// How many there ever were.
+    /// The total number of clients created.
     opened: u32,
-    /// What those have experienced that have an owner.
+    /// The undelivered events of owned connections.
     news: VecDeque<(ClientOwner, News)>,
-    /// The event because of which clients do what they do at this time.
+    /// The cause to record for client actions, which is only valid at the stored time.
     reason: (Time, EventId),
-    /// How many events clients have had.
+    /// The total number of client events.
     events: u64,
 }
 
 #[derive(Debug, Clone)]
 struct OpenClient {
-    /// Its end, as long as that is open.
+    /// The client's end of the connection, or `None` once it is closed.
     link: Option<LinkId>,
-    /// The port that it has outside of the simulation.
+    /// The real source port of an external client.
     port: Option<u16>,
     kept: Kept,
 }
 
 impl OpenClient {
-    /// Whether nothing more will ever come of it.
+    /// Returns true if the connection is closed and all of its events have been consumed.
     fn is_over(&self) -> bool {
         let is_told = match &self.kept {
             Kept::Mailbox(events) => events.is_empty(),
@@ -112,7 +104,7 @@ impl OpenClient {
 }
 
 impl OpenClients {
-    /// Lets something happen to a client, and forgets it if nothing more will.
+    /// Applies a function to a client, and removes the client if it is finished.
     #[inline]
     fn touch<T>(
         &mut self,
@@ -128,29 +120,28 @@ impl OpenClients {
     }
 }
 
-/// What becomes of what a client experiences.
+/// The destination of a client's events.
 #[derive(Debug, Clone)]
 enum Kept {
-    /// It waits here until it is taken, with the event during which it happened.
+    /// Events are queued for `client_take`, each with its causing event.
     Mailbox(VecDeque<(EventId, ClientEvent)>),
-    /// It is handed to the owner.
+    /// Events are routed to an owner.
     News(ClientOwner),
 }
 
 impl<P: Program> World<P> {
-    /// Opens a client's connection to an address. What is sent before it is established waits, and what the client
-    /// experiences until it is [taken](World::client_take).
+    /// Opens a client connection. Commands are buffered until it is established, and its events are
+    /// queued for [`World::client_take`].
     pub fn client_connect(&mut self, ip: IpAddr, port: u16) -> ClientNo {
         self.client_connect_at(Site::Clients, ip, port)
     }
 
-    /// The same for one that sits at a certain place.
+    /// Like [`World::client_connect`], but from a specific site.
     pub fn client_connect_at(&mut self, from: Site, ip: IpAddr, port: u16) -> ClientNo {
         self.open_client(from, ip, port, Kept::Mailbox(VecDeque::new()))
     }
 
-    /// Opens the connection of a client that sits at a certain place and has an owner, which is told what the client
-    /// experiences.
+    /// Opens a client connection from a site, routing its events to `owner`.
     pub fn client_connect_from(
         &mut self,
         from: Site,
@@ -173,7 +164,8 @@ impl<P: Program> World<P> {
         client
     }
 
-    /// A client that has just begun to connect has this port outside of the simulation. Its node will tell of that one.
+    /// Sets the source port that the server reports for a connecting client, to match its real
+    /// socket.
     pub fn client_comes_from(&mut self, client: ClientNo, port: u16) {
         if let Some(client) = self.clients.present.get_mut(&client) {
             client.port = Some(port);
@@ -184,7 +176,7 @@ impl<P: Program> World<P> {
         self.clients.present.get(&client)?.port
     }
 
-    /// Sends a command. If the connection is lost, the command is, too.
+    /// Sends a command. It is silently dropped if the connection is closed.
     pub fn client_send(&mut self, client: ClientNo, args: impl Into<Arc<Args>>) {
         self.begin_client_act(OutsideTag::ClientSend, client);
         if let Some(link) = self.clients.present.get(&client).and_then(|its| its.link) {
@@ -198,43 +190,42 @@ impl<P: Program> World<P> {
         }
     }
 
-    /// Begins something that a client does.
+    /// Starts an event for a client action, attributing it to the current reason.
     fn begin_client_act(&mut self, tag: OutsideTag, client: ClientNo) {
         let reason = self.reason();
         self.begin_outside(tag, client.0);
         self.cause = reason;
     }
 
-    /// The event that what clients do now has as its cause: the last experience that was taken, or
-    /// what was [named](World::react_to) since. It means nothing any more when time has passed.
+    /// Returns the event recorded as the cause of client actions. It is set by [`World::react_to`]
+    /// or by taking a client event, and resets when time advances.
     #[must_use]
     pub fn reason(&self) -> EventId {
         let (at, event) = self.clients.reason;
         if at == self.now { event } else { EventId::OUTSIDE }
     }
 
-    /// Names the event that what clients do now has as its cause. A client that waits between an experience and the
-    /// reaction to it, or keeps several conversations apart, remembers the [reason](World::reason) meanwhile.
+    /// Sets the event recorded as the cause of client actions. A client that reacts later or
+    /// interleaves several connections should save the [reason](World::reason) and restore it here.
     pub fn react_to(&mut self, event: EventId) {
         self.clients.reason = (self.now, event);
     }
 
-    /// How many clients are connected, on their way to be, or have experienced something that was not
-    /// taken yet. Nothing is kept of the others.
+    /// Returns the number of clients that are connecting, connected or have unread events.
     #[must_use]
     pub fn client_count(&self) -> usize {
         self.clients.present.len()
     }
 
-    /// What would come of a segment that the kernel under a client sends on its connection now. Of one
-    /// that the other side has closed, nothing more is to be found out.
+    /// Returns the outcome of a keepalive probe on a client's connection. A closed connection
+    /// counts as answered.
     #[must_use]
     pub fn client_probe(&self, client: ClientNo) -> Probe {
         let link = self.clients.present.get(&client).and_then(|its| its.link);
         link.map_or(Probe::Answered, |link| self.network.probe(self.now, link))
     }
 
-    /// The next thing that a client without an owner has experienced and that was not taken yet.
+    /// Removes and returns the next event of a client that has no owner.
     pub fn client_take(&mut self, client: ClientNo) -> Option<ClientEvent> {
         let (during, event) = self.clients.touch(client, |its| match &mut its.kept {
             Kept::Mailbox(events) => events.pop_front(),
@@ -244,13 +235,13 @@ impl<P: Program> World<P> {
         Some(event)
     }
 
-    /// The next experience of a client that has an owner, which is to be told.
+    /// Removes and returns the next event of any owned client.
     #[inline]
     pub fn client_news(&mut self) -> Option<(ClientOwner, News)> {
         self.clients.news.pop_front()
     }
 
-    /// The next experience of a client that redis-cli owns. That of others stays.
+    /// Removes and returns the next event of a redis-cli client, leaving other events queued.
     pub(crate) fn tool_news(&mut self) -> Option<(ToolNo, News)> {
         let tool = |(at, (owner, _)): (usize, &(ClientOwner, News))| match *owner {
             ClientOwner::Tool(tool) => Some((at, tool)),
@@ -260,11 +251,11 @@ impl<P: Program> World<P> {
         Some((tool, self.clients.news.remove(at)?.1))
     }
 
-    /// Lets time pass until an owner of clients has to be told something, or a node has reached a turn that observers
-    /// are told of, but not beyond `limit`. Says whether there was any; if not, it is `limit` now.
+    /// Runs until an owned client has an event or a node emits a notice other than a view change.
+    /// If neither happens, advances the clock to `limit` and returns false.
     ///
     /// # Errors
-    /// When the budget of events is used up.
+    /// Returns an error if the event budget is exhausted.
     pub(crate) fn run_until_news(&mut self, limit: Time) -> Result<bool, BudgetSpent> {
         let before = self.notices;
         while self.step_or_pass(limit)? {
@@ -275,7 +266,7 @@ impl<P: Program> World<P> {
         Ok(false)
     }
 
-    /// Closes a client's connection. What it has experienced can still be taken.
+    /// Closes a client's connection. Events that are already queued can still be taken.
     pub fn client_close(&mut self, client: ClientNo) {
         self.begin_client_act(OutsideTag::ClientClose, client);
         if let Some(link) = self.clients.touch(client, |its| its.link.take()) {
@@ -283,7 +274,7 @@ impl<P: Program> World<P> {
         }
     }
 
-    /// The kernel under a client gives its connection up, and the client is not told.
+    /// Drops a client's connection without notifying either side, as after a keepalive failure.
     pub fn client_give_up(&mut self, client: ClientNo) {
         self.begin_client_act(OutsideTag::ClientClose, client);
         if let Some(link) = self.clients.touch(client, |its| its.link.take()) {
@@ -291,11 +282,11 @@ impl<P: Program> World<P> {
         }
     }
 
-    /// Lets time pass until any client experiences something new, but not beyond `limit`. Says
-    /// whether one did; if not, it is `limit` now. Programs use this that have a world without a stage.
+    /// Runs until any client gets an event, for callers that have no `Stage`. If none does,
+    /// advances the clock to `limit` and returns false.
     ///
     /// # Errors
-    /// When the budget of events is used up.
+    /// Returns an error if the event budget is exhausted.
     #[doc(hidden)]
     pub fn run_until_client_event(&mut self, limit: Time) -> Result<bool, BudgetSpent> {
         let before = self.clients.events;
@@ -336,7 +327,7 @@ impl<P: Program> World<P> {
         Some(owner)
     }
 
-    /// Something comes back to a client.
+    /// Delivers an incoming message to a client.
     pub(super) fn client_message(&mut self, link: LinkId, message: Message) {
         let Kind::Client(client) = self.network.connection(link).kind else { return };
         match message {

@@ -1,4 +1,4 @@
-//! A node's virtual disk: what its next process finds there.
+//! A node's simulated disk, which persists across restarts.
 
 use sim_node::persistence::append_only::WRITE_BACK;
 use sim_node::process::{Death, Disk};
@@ -7,18 +7,18 @@ use sim_store::rng::SmallStream;
 use sim_store::text::file::FileText;
 use sim_store::time::{Span, Time, Wall};
 
-/// How long something takes that a process waits for.
+/// The distribution of an operation's duration.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Takes {
-    /// Always so long.
+    /// A fixed duration.
     Exactly(Span),
-    /// Mostly half to one and a half times as long; of four, one takes twice as long, of sixteen one
-    /// four times, and so on. Real disks have such a tail.
+    /// Between 0.5 and 1.5 times the given duration, with a heavy tail like a real disk: one sample
+    /// in 4 is at least doubled, one in 16 at least quadrupled, and so on.
     About(Span),
 }
 
 impl Takes {
-    /// How long it takes once.
+    /// Samples a duration.
     #[must_use]
     pub fn draw(self, mut draws: SmallStream) -> Span {
         match self {
@@ -31,24 +31,23 @@ impl Takes {
     }
 }
 
-/// How often the time that something takes doubles at the most.
+/// The maximum number of doublings in the tail of `Takes::About`.
 const TAIL: u32 = 6;
 
-/// How disks behave.
+/// The behaviour of simulated disks.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct DiskConfig {
-    /// Whether a disk has what it is told to sync; else it only says so, and has what the kernel writes
-    /// back of its own accord.
+    /// Whether `fsync` is honoured. If false, data only becomes durable through kernel writeback.
     pub syncs: bool,
-    /// Whether a failure of the power loses what was written and not synced.
+    /// Whether a power failure loses unsynced writes.
     pub loses_unsynced: bool,
-    /// Whether it leaves half of a nodes.conf that was not synced, in the place of the one before.
+    /// Whether a power failure leaves an unsynced nodes.conf half written, instead of reverting it.
     pub tears: bool,
-    /// Whether a process writes and syncs nodes.conf before it sends anything (§0.1.2).
+    /// Whether a process writes and syncs nodes.conf before sending any messages (§0.1.2).
     pub save_first: bool,
-    /// How long it takes to write nodes.conf.
+    /// The time to write nodes.conf.
     pub write_takes: Takes,
-    /// How long a sync takes.
+    /// The time to complete an `fsync`.
     pub sync_takes: Takes,
 }
 
@@ -67,21 +66,21 @@ impl Default for DiskConfig {
 
 /// The files of one node.
 ///
-/// A process that dies leaves what it wrote, synced or not: the kernel has it. Only a machine that
-/// loses its power loses what was not synced, unless the kernel has written it back meanwhile.
+/// Unsynced writes survive a process crash because they are in the page cache. They are only lost
+/// on power failure, and only if the kernel has not written them back yet.
 #[derive(Debug, Clone)]
 pub struct VirtualDisk {
     files: Disk,
     synced: Option<FileText>,
-    /// Since when nodes.conf is another one than that on the disk.
+    /// The time of the oldest unsynced write to nodes.conf.
     dirty_since: Option<Time>,
-    /// When the sync of nodes.conf ends that was begun last.
+    /// The completion time of the `fsync` in progress on nodes.conf.
     sync_ends: Option<Time>,
     config: DiskConfig,
 }
 
 impl VirtualDisk {
-    /// A disk with these files, all of them safely on it.
+    /// Creates a disk on which the given files are already durable.
     #[must_use]
     pub fn new(mut files: Disk, config: DiskConfig) -> VirtualDisk {
         files.ignores_syncs = !config.syncs;
@@ -94,13 +93,13 @@ impl VirtualDisk {
         }
     }
 
-    /// What a process finds.
+    /// Returns the files as a process would see them, including unsynced writes.
     #[must_use]
     pub fn files(&self) -> &Disk {
         &self.files
     }
 
-    /// Replaces nodes.conf, and begins to sync it if it is said how long that takes.
+    /// Replaces nodes.conf. If `sync` is given, also starts an `fsync` of that duration.
     pub(crate) fn write_config(&mut self, text: FileText, sync: Option<Span>, now: Time) {
         self.write_back(now);
         self.files.nodes_conf = Some(text);
@@ -108,19 +107,19 @@ impl VirtualDisk {
         self.sync_ends = sync.filter(|_| self.config.syncs).map(|takes| now + takes);
     }
 
-    /// A sync that has begun is over.
+    /// Completes any `fsync` in progress immediately.
     pub(crate) fn end_sync(&mut self, now: Time) {
         self.sync_ends = self.sync_ends.map(|end| end.min(now));
     }
 
-    /// What was written is on the disk.
+    /// Makes the current nodes.conf durable.
     pub(crate) fn sync(&mut self) {
         self.synced.clone_from(&self.files.nodes_conf);
         self.dirty_since = None;
         self.sync_ends = None;
     }
 
-    /// What was to be synced by now is on the disk, and what the kernel has held for long.
+    /// Makes nodes.conf durable if its `fsync` has completed or the writeback delay has passed.
     fn write_back(&mut self, now: Time) {
         let is_old = self.dirty_since.is_some_and(|since| now.since(since) >= WRITE_BACK);
         if is_old || self.sync_ends.is_some_and(|end| end <= now) {
@@ -128,7 +127,7 @@ impl VirtualDisk {
         }
     }
 
-    /// Whether a process finds the same on both.
+    /// Returns true if both disks have the same visible contents.
     pub(crate) fn holds_the_same(&self, other: &VirtualDisk) -> bool {
         let formed = |disk: &VirtualDisk| disk.files.formed.is_some();
         self.files.nodes_conf == other.files.nodes_conf
@@ -136,13 +135,13 @@ impl VirtualDisk {
             && formed(self) == formed(other)
     }
 
-    /// Removes everything. Says whether there was anything.
+    /// Deletes all files. Returns false if there were none.
     pub(crate) fn lose_everything(&mut self) -> bool {
         let had_keys = self.files.keys.take().is_some();
         self.lose_config() || had_keys
     }
 
-    /// Removes nodes.conf. Says whether there was one.
+    /// Deletes nodes.conf. Returns false if it did not exist.
     pub(crate) fn lose_config(&mut self) -> bool {
         let text = self.files.nodes_conf.take();
         let formed = self.files.formed.take();
@@ -150,7 +149,8 @@ impl VirtualDisk {
         text.is_some() || formed.is_some()
     }
 
-    /// Leaves the first half of nodes.conf. Says whether there was anything to tear.
+    /// Truncates nodes.conf to about half its length. Returns false if there is nothing to
+    /// truncate.
     pub(crate) fn tear_config(&mut self) -> bool {
         let Some(torn) = self.files.nodes_conf.as_deref().and_then(first_half) else {
             return false;
@@ -160,13 +160,12 @@ impl VirtualDisk {
         true
     }
 
-    /// Replaces the saved keys.
     pub(crate) fn write_keys(&mut self, keys: Option<Keyspace>) {
         self.files.keys = keys;
     }
 
-    /// The power fails: what was not synced is gone. Says how much of the keys is.
-    /// `clock` is the machine's own.
+    /// Discards unsynced writes after a power failure. The result determines how much of the
+    /// keyspace survives, and `clock` is the machine's local time.
     pub(crate) fn lose_power(&mut self, now: Time, clock: Wall) -> Death {
         if !self.config.loses_unsynced {
             return Death::Killed;
@@ -182,7 +181,7 @@ impl VirtualDisk {
     }
 }
 
-/// The first half of a file, up to the second word of the line that holds its middle.
+/// Truncates a file after the second word of its middle line.
 fn first_half(text: &str) -> Option<&str> {
     let line = text.bytes().take(text.len() / 2).rposition(|byte| byte == b'\n');
     let line = line.map_or(0, |end| end + 1);
@@ -195,7 +194,6 @@ mod tests {
     use super::*;
 
     const LATER: Time = Time(1_000);
-    /// How long a sync takes.
     const SYNC: Span = Span::millis(5);
 
     fn disk(config: DiskConfig) -> VirtualDisk {
@@ -209,7 +207,7 @@ mod tests {
     #[test]
     fn a_torn_file_ends_within_a_line() {
         let mut disk = disk(DiskConfig::default());
-        assert!(!disk.tear_config() && !disk.lose_config(), "there is none");
+        assert!(!disk.tear_config() && !disk.lose_config(), "there should be no file yet");
         let whole = "one two three four\nvars currentEpoch 0 lastVoteEpoch 0\n";
         disk.write_config(whole.into(), Some(Span::ZERO), LATER);
         assert!(disk.tear_config());
@@ -218,18 +216,18 @@ mod tests {
         assert!(disk.lose_config());
         assert_eq!(text(&disk), None);
         disk.write_config("öö öö öööööööö ö\n".into(), None, LATER);
-        assert!(disk.tear_config(), "its middle is within a letter");
+        assert!(disk.tear_config(), "a midpoint inside a UTF-8 character should work");
         assert_eq!(text(&disk), Some("öö öö"));
     }
 
-    /// What is left of two files when the power fails so long after the second was written.
+    /// Writes nodes.conf twice and returns what survives a power failure `after` the second write.
     fn left(config: DiskConfig, fsync: bool, after: Span) -> String {
         let mut disk = disk(config);
         disk.write_config("the first one".into(), Some(Span::ZERO), Time::ZERO);
         disk.write_back(LATER + WRITE_BACK);
         let then = LATER + WRITE_BACK;
         disk.write_config("the second one".into(), fsync.then_some(SYNC), then);
-        assert_eq!(text(&disk), Some("the second one"), "a process finds it");
+        assert_eq!(text(&disk), Some("the second one"), "the write should be visible immediately");
         disk.lose_power(then + after, Wall::default());
         text(&disk).unwrap_or("nothing").to_owned()
     }
@@ -238,7 +236,7 @@ mod tests {
     fn only_a_power_failure_loses_what_was_not_synced_or_written_back() {
         let config = DiskConfig::default();
         assert_eq!(left(config, true, SYNC), "the second one");
-        assert_eq!(left(config, true, Span::millis(4)), "the first one", "it is being synced");
+        assert_eq!(left(config, true, Span::millis(4)), "the first one", "the fsync should still be in progress");
         assert_eq!(left(config, false, Span::secs(29)), "the first one");
         assert_eq!(left(config, false, Span::secs(30)), "the second one");
     }

@@ -1,4 +1,4 @@
-//! Carrying out what processes do.
+//! Execution of the effects that processes emit.
 
 use std::net::IpAddr;
 
@@ -16,20 +16,20 @@ use sim_store::id::Endpoint;
 use sim_store::resp3::Frame;
 use sim_store::time::Span;
 
-/// When the first tick comes after the ports were opened (§0.1.3).
+/// The delay between opening the listening ports and the first cron tick (§0.1.3).
 const FIRST_TICK: Span = Span::millis(1);
 
-/// Whether a process goes on to its next effect.
+/// The control flow after executing an effect.
 enum Then {
     GoOn,
-    /// The rest waits until it is no longer busy.
+    /// The process is busy, so its remaining effects are deferred.
     Defer,
-    /// There is no process any more, or it will do nothing ever again.
+    /// The process has exited or is crashing.
     Stop,
 }
 
 impl<P: Program> World<P> {
-    /// Carries out everything that is in the outbox, which is the work of one node, in its order.
+    /// Executes all effects in the outbox in order, on behalf of `node`.
     pub(super) fn carry_out(&mut self, node: NodeNo) {
         let mut effects = std::mem::take(&mut self.out.effects);
         self.pass = 0;
@@ -38,7 +38,8 @@ impl<P: Program> World<P> {
         while let Some(effect) = rest.next() {
             match self.carry_out_one(node, effect) {
                 Then::GoOn => {}
-                // A process that dies within a pass has ended what it did before.
+                // The process dies later in this iteration, so treat its blocking calls as already
+                // complete.
                 Then::Defer if blow.is_some() => {
                     self.machines[node.index()].disk.end_sync(self.now);
                 }
@@ -59,8 +60,8 @@ impl<P: Program> World<P> {
         }
     }
 
-    /// Where it matters, puts what a pass does into its order, and finds out whether the process dies
-    /// on the way.
+    /// Orders disk writes relative to sends, and truncates the effects if an armed crash point is
+    /// reached.
     #[inline]
     fn look_at_pass(&mut self, node: NodeNo, effects: &mut Vec<Effect>) -> Option<DeathKind> {
         let writes =
@@ -151,7 +152,7 @@ impl<P: Program> World<P> {
         Then::GoOn
     }
 
-    /// A process does nothing for some time.
+    /// Blocks a process for the given duration.
     fn wait(&mut self, node: NodeNo, busy: Busy, span: Span) -> Then {
         if span == Span::ZERO {
             return Then::GoOn;

@@ -1,68 +1,68 @@
-//! Why something could not be done to a world.
+//! Errors from operations on a world.
 
 use crate::network::NodeNo;
 use crate::world::machine::ProcessStatus;
 
-/// Why a fault could not be carried out.
+/// The reason that a fault could not be applied.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum FaultError {
-    /// There is no such node.
-    #[error("there is no node number {}", .0.0)]
+    /// The node does not exist.
+    #[error("node {} does not exist", .0.0)]
     NoSuchNode(NodeNo),
-    /// It has a process already.
-    #[error("the node is running already")]
+    /// The node already has a running process.
+    #[error("the node is already running")]
     AlreadyRunning,
-    /// Its machine is switched off, or its power has failed.
-    #[error("its machine has no power")]
+    /// The node's machine is powered off.
+    #[error("the node's machine is powered off")]
     NoPower,
-    /// It has no process.
+    /// The node has no running process.
     #[error("the node is not running")]
     NotRunning,
-    /// Its process is no part of the simulation.
-    #[error("the node is a real server: start and end that yourself")]
+    /// The node is a real server, whose process the simulator does not control.
+    #[error("the node is a real server, so you must start and stop it yourself")]
     Real,
-    /// It is stopped already.
-    #[error("the node is paused already")]
+    /// The node is already paused.
+    #[error("the node is already paused")]
     AlreadyPaused,
-    /// It is not stopped.
+    /// The node is not paused.
     #[error("the node is not paused ({0:?})")]
     NotPaused(ProcessStatus),
-    /// It dies anyway.
-    #[error("the node is crashing already")]
+    /// The node is already crashing.
+    #[error("the node is already crashing")]
     AlreadyCrashing,
-    /// A trap for the same packets is set already.
+    /// The same messages are already being intercepted.
     #[error("an earlier step is already waiting for these messages")]
     TrapIsSet,
-    /// It is to die at some point already.
-    #[error("an earlier step is already waiting for the node to reach a point")]
+    /// The node already has a crash point armed.
+    #[error("an earlier step is already waiting for the node to reach a crash point")]
     IsArmed,
-    /// It is not to die at any point.
-    #[error("no earlier step is waiting for the node to reach a point")]
+    /// The node has no crash point armed.
+    #[error("no earlier step is waiting for the node to reach a crash point")]
     NotArmed,
-    /// There is no nodes.conf.
-    #[error("the node has written no nodes.conf yet")]
+    /// The node has no nodes.conf.
+    #[error("the node has not written a nodes.conf yet")]
     NoConfig,
-    /// Nothing is on the disk.
-    #[error("its disk is empty already")]
+    /// The node's disk is empty.
+    #[error("the node's disk is already empty")]
     NoFiles,
-    /// No snapshot was made of its disk.
-    #[error("no earlier step has made a snapshot of its disk")]
+    /// The node's disk has no snapshot.
+    #[error("the node's disk has no snapshot; take one in an earlier step")]
     NoSnapshot,
-    /// The disk is as it was.
-    #[error("its disk is as it was when the snapshot was made")]
+    /// The node's disk is identical to its snapshot.
+    #[error("the node's disk has not changed since the snapshot")]
     NothingChanged,
-    /// It runs, and would go on with what it has in memory.
-    #[error("the node is running: it reads its disk only when it starts")]
+    /// The node is running, so changing its disk would have no effect.
+    #[error("the node is running and only reads its disk at startup; stop it first")]
     ReadsNothing,
-    /// A node that runs has the address.
-    #[error("another node that runs has this address")]
+    /// Another running node has the address.
+    #[error("the address is in use by another running node")]
     AddressInUse,
 }
 
-/// The run was stopped because it processed as many events as it was allowed to.
+/// The error returned when a run reaches its event limit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("the run has used up its budget of {budget} events")]
+#[error("the run exceeded its budget of {budget} events")]
 pub struct BudgetSpent {
-    /// How many it was allowed.
+    /// The maximum number of events.
     pub budget: u64,
 }

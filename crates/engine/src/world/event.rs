@@ -1,4 +1,4 @@
-//! What can be waiting in the event queue.
+//! The events stored in the world's queue.
 
 use crate::network::NodeNo;
 use crate::network::message::Message;
@@ -8,71 +8,69 @@ use sim_node::effect::LinkId;
 use sim_store::rng::Seed;
 use sim_store::time::Time;
 
-/// An event and why it happens.
+/// A queued event and its cause.
 #[derive(Debug, Clone)]
 pub(crate) struct QueuedEvent {
-    /// The event during which this one was scheduled.
     pub(crate) cause: EventId,
     pub(crate) what: Happening,
 }
 
-/// What happens.
 #[derive(Debug, Clone)]
 pub(crate) enum Happening {
-    /// A node of a formed cluster is started.
+    /// Starts a member of a preformed cluster.
     Start(NodeNo),
-    /// A cluster is there that has been up for some time.
+    /// Brings up a preformed cluster in its converged state.
     Settled(Box<Formation>),
-    /// Something is due in a process, if it is still the same process.
+    /// A process timer, which is ignored if the node has restarted since it was set.
     Due(NodeNo, Incarnation, ProcessTimer),
-    /// The kernel has closed all sockets of a process that was killed.
+    /// The kernel finishes closing the sockets of a killed process.
     PortsClose(NodeNo, Incarnation),
-    /// What is left to chance is drawn from another seed from now on.
+    /// Switches all further randomness to a new seed.
     Reseed(Seed),
-    /// Something happens to a connection, which is not forgotten before.
+    /// An event on a connection, which holds a reference that keeps the connection alive.
     At(LinkId, LinkEvent),
 }
 
-/// What happens to an end of a connection.
+/// An event on one end of a connection.
 #[derive(Debug, Clone)]
 pub(crate) enum LinkEvent {
-    /// A SYN reaches the host that is dialled.
+    /// A SYN reaches the destination host.
     Syn,
-    /// The answer to a SYN reaches the opener: the connection is established.
+    /// The SYN-ACK reaches the connecting side, establishing the connection.
     SynAck,
-    /// The opener gets the RST for a SYN that was sent when no process listened. The SYN arrived in between, perhaps
-    /// when one did.
+    /// The reply to a SYN that was sent while no process was listening. The connect still succeeds
+    /// if a listener appeared before the SYN arrived.
     Unheard,
-    /// The RST for a SYN reaches the opener, or its last attempt has timed out.
+    /// The connect fails with an RST or a final timeout.
     Refused,
-    /// The opener sends its SYN again, for the given time.
+    /// The SYN is retransmitted with the given attempt number.
     Retry(u32),
-    /// A message reaches an end.
     Arrival(Message),
-    /// A kernel sends again what an end holds, unless it does not hold it since this time any more.
+    /// A retransmission timer, which is ignored unless the oldest buffered message still has this
+    /// send time.
     Resend(Time),
-    /// A kernel gives up what a closed end holds.
+    /// The kernel discards the unsent data of a closed socket.
     Orphan,
 }
 
-/// How many processes were started for a node before this one.
+/// The number of times a node was started before the current process.
 pub(crate) type Incarnation = u32;
 
-/// What can be due in a process.
+/// A timer belonging to a process.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum ProcessTimer {
-    /// The next stage of starting up.
+    /// The next startup phase begins.
     BootStep,
-    /// The end of a child with this process id.
+    /// The child process with this PID exits.
     ChildExit(u32),
-    /// The end of writing the part of a data set of this number.
+    /// The dataset transfer chunk with this number has been written.
     TransferDone(u32),
-    /// The end of its sleep.
+    /// A sleep or other blocking operation ends.
     Awake,
-    /// The time limit of its reading, unless something has come since.
+    /// A blocking read times out, unless a newer timeout has replaced this one.
     ReadTimeout(u32),
-    /// The end of its crash report.
+    /// The crash report is complete and the process exits.
     Death,
-    /// The time limit of its call, unless the call has come further since.
+    /// A blocking call times out, unless a newer timeout has replaced this one.
     CallTimeout(u32),
 }

@@ -1,8 +1,7 @@
-//! Everything that can be done to nodes, disks, clocks and the network, as data.
+//! Faults as plain data.
 //!
-//! A [`Fault`] is owned and says all there is to say, so that it can be made before a run, printed, saved
-//! and taken out of a [`Schedule`](crate::world::schedule::Schedule). [`World::apply`] is the one place that
-//! brings it about.
+//! A [`Fault`] is self-contained, so it can be generated ahead of a run, printed, saved and stored
+//! in a [`Schedule`](crate::world::schedule::Schedule). [`World::apply`] executes it.
 
 use std::net::SocketAddr;
 
@@ -16,67 +15,67 @@ use crate::world::{FaultError, Program, World};
 use sim_store::rules::Version;
 use sim_store::time::Span;
 
-/// Something that is done to nodes or to the network.
+/// A fault or repair applied to a process, disk, clock or network path.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Fault {
-    /// The process is started.
+    /// Starts the node's process.
     Start(NodeNo),
-    /// SIGKILL.
+    /// Sends SIGKILL.
     Kill(NodeNo),
-    /// SIGSEGV.
+    /// Sends SIGSEGV.
     Crash(NodeNo),
-    /// SIGTERM.
+    /// Sends SIGTERM.
     Terminate(NodeNo),
-    /// SIGSTOP.
+    /// Sends SIGSTOP.
     Pause(NodeNo),
-    /// SIGCONT.
+    /// Sends SIGCONT.
     Resume(NodeNo),
-    /// The machine loses its power.
+    /// Cuts the power to the node's machine.
     PowerOff(NodeNo),
-    /// The node is to die at some point.
+    /// Arms a crash point, at which the node will die.
     Arm(NodeNo, Armed),
-    /// It is not to die there any more.
+    /// Removes the node's crash point.
     Disarm(NodeNo),
-    /// The clock is so many microseconds ahead of the right time from now on.
+    /// Sets the clock's offset from true time, in microseconds.
     Clock(NodeNo, i64),
-    /// The clock is set forward by so many microseconds, or back.
+    /// Moves the clock forwards or backwards by the given number of microseconds.
     ClockJump(NodeNo, i64),
-    /// The clock gains so many microseconds in a second from now on.
+    /// Sets the clock's drift, in microseconds per second.
     Drift(NodeNo, i32),
-    /// Nodes of different groups cannot reach each other. Those in no group are one more.
+    /// Partitions the nodes into groups. Unlisted nodes form one extra group.
     Partition(Vec<Vec<NodeNo>>),
-    /// These directions are cut, all at once.
+    /// Cuts the given one-way paths simultaneously.
     Cut(Vec<(Site, Site)>),
-    /// These directions are mended, all at once.
+    /// Restores the given one-way paths simultaneously.
     Mend(Vec<(Site, Site)>),
-    /// Everything that was cut is mended.
+    /// Restores all cut paths.
     Heal,
-    /// One direction becomes slower, or normal again.
+    /// Sets the extra latency of a one-way path.
     Delay(Site, Site, Delay),
-    /// One direction loses so many of a thousand segments.
+    /// Sets the packet loss of a one-way path, in parts per thousand.
     Loss(Site, Site, u16),
-    /// A trap is set for packets.
+    /// Intercepts the messages that match a filter.
     Trap(MessageFilter, Trap),
-    /// What is held on the way from one node to another goes on.
+    /// Releases the messages held between two nodes.
     Release(NodeNo, NodeNo),
-    /// Syncing takes so long; with zero, as long as usual.
+    /// Sets the duration of `fsync`. Zero restores the default.
     SlowDisk(NodeNo, Span),
-    /// nodes.conf is removed.
+    /// Deletes the node's nodes.conf.
     LoseConfig(NodeNo),
-    /// Only the beginning of nodes.conf is left.
+    /// Truncates the node's nodes.conf.
     TearConfig(NodeNo),
-    /// What is on the node's disk is copied.
+    /// Takes a snapshot of the node's disk.
     Snapshot(NodeNo),
-    /// The node's disk holds again what it held when it was copied.
+    /// Restores the node's disk from its snapshot.
     Restore(NodeNo),
-    /// Everything on the node's disk is lost.
+    /// Erases the node's disk.
     LoseDisk(NodeNo),
-    /// The node gets another address.
+    /// Changes the node's address.
     Move(NodeNo, SocketAddr),
 }
 
 impl Fault {
-    /// The nodes that it is about. None, if it is about the whole network.
+    /// Returns the nodes that the fault names. The list is empty for `Heal`.
     #[must_use]
     pub fn nodes(&self) -> Vec<NodeNo> {
         let ends = |pairs: &[(Site, Site)]| {
@@ -111,8 +110,11 @@ impl Fault {
         }
     }
 
-    /// What ends it, if anything does. `ground` is how the network was before it. A trap that no message has run into yet
-    /// stays: [`World::remove_trap`] takes it away.
+    /// Returns the fault that reverses this one, if any, given the network state before it was
+    /// applied.
+    ///
+    /// An interceptor that has not matched a message yet stays installed; use
+    /// [`World::remove_trap`] to remove it.
     #[must_use]
     pub fn undone(&self, ground: &Ground) -> Option<Fault> {
         let was_open = |way: &&(Site, Site)| match (way.0.node(), way.1.node()) {
@@ -154,7 +156,7 @@ impl Fault {
         })
     }
 
-    /// What stands for it in the fingerprint: its kind, and the node that it hits first.
+    /// Returns the tag and subject that represent this fault in the fingerprint.
     pub(super) fn in_fingerprint(&self) -> (OutsideTag, u32) {
         let (tag, node) = match *self {
             Fault::Start(node) => (OutsideTag::Start, node),
@@ -188,10 +190,10 @@ impl Fault {
 }
 
 impl<P: Program> World<P> {
-    /// Puts another program on a node's disk. It is executed when the node is started again.
+    /// Installs a different server version on a node. It takes effect at the next start.
     ///
     /// # Errors
-    /// If there is no such node.
+    /// Returns an error if the node does not exist.
     pub fn upgrade(&mut self, node: NodeNo, version: Version) -> Result<(), FaultError> {
         self.check_node(node)?;
         self.begin_outside(OutsideTag::Upgrade, node.0);
@@ -199,10 +201,11 @@ impl<P: Program> World<P> {
         Ok(())
     }
 
-    /// Brings a fault about.
+    /// Applies a fault.
     ///
     /// # Errors
-    /// If it is about a node that does not exist, or is not possible now. Nothing has happened then.
+    /// Returns an error, leaving the world unchanged, if the fault names an unknown node or is not
+    /// applicable in the current state.
     pub fn apply(&mut self, fault: &Fault) -> Result<(), FaultError> {
         let missing = fault.nodes().into_iter().find(|node| node.index() >= self.node_count());
         if let Some(node) = missing {

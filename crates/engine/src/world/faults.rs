@@ -1,4 +1,4 @@
-//! What can be done to nodes and to the network from outside.
+//! Process, clock and network faults.
 
 use crate::network::graph::{Delay, Paths};
 use crate::network::{NodeNo, Site};
@@ -14,7 +14,7 @@ impl<P: Program> World<P> {
     /// Starts a node's process.
     ///
     /// # Errors
-    /// If it runs already, or another node that runs has its address: then it cannot listen, and ends at once.
+    /// Returns an error if the node is already running or its address is in use.
     pub fn start(&mut self, node: NodeNo) -> Result<(), FaultError> {
         let machine = self.machines.get(node.index()).ok_or(FaultError::NoSuchNode(node))?;
         if machine.running.is_some() {
@@ -29,10 +29,10 @@ impl<P: Program> World<P> {
         Ok(())
     }
 
-    /// Kills a node's process (SIGKILL).
+    /// Kills a node's process with SIGKILL.
     ///
     /// # Errors
-    /// If it does not run.
+    /// Returns an error if the node is not running.
     pub fn kill(&mut self, node: NodeNo) -> Result<(), FaultError> {
         self.running(node)?;
         self.interfere(&Fault::Kill(node));
@@ -40,10 +40,11 @@ impl<P: Program> World<P> {
         Ok(())
     }
 
-    /// Makes a node's process crash (SIGSEGV): it writes its report, answers nothing meanwhile, and dies.
+    /// Crashes a node's process with SIGSEGV. It is unresponsive while it writes its crash report,
+    /// and then exits.
     ///
     /// # Errors
-    /// If it does not run or crashes already.
+    /// Returns an error if the node is not running or is already crashing.
     pub fn crash(&mut self, node: NodeNo) -> Result<(), FaultError> {
         if matches!(self.running(node)?.busy, Busy::Crashing) {
             return Err(FaultError::AlreadyCrashing);
@@ -53,10 +54,10 @@ impl<P: Program> World<P> {
         Ok(())
     }
 
-    /// Asks a node's process to shut down (SIGTERM).
+    /// Sends SIGTERM to a node's process.
     ///
     /// # Errors
-    /// If it does not run.
+    /// Returns an error if the node is not running.
     pub fn terminate(&mut self, node: NodeNo) -> Result<(), FaultError> {
         self.running(node)?;
         self.interfere(&Fault::Terminate(node));
@@ -64,11 +65,11 @@ impl<P: Program> World<P> {
         Ok(())
     }
 
-    /// Stops a node's process (SIGSTOP). Its kernel still accepts connections and keeps what comes
-    /// in.
+    /// Pauses a node's process with SIGSTOP. The kernel still accepts connections and buffers
+    /// incoming data.
     ///
     /// # Errors
-    /// If it does not run or is stopped already.
+    /// Returns an error if the node is not running or is already paused.
     pub fn pause(&mut self, node: NodeNo) -> Result<(), FaultError> {
         if self.running(node)?.paused {
             return Err(FaultError::AlreadyPaused);
@@ -78,10 +79,10 @@ impl<P: Program> World<P> {
         Ok(())
     }
 
-    /// Lets a stopped process go on (SIGCONT).
+    /// Resumes a paused process with SIGCONT.
     ///
     /// # Errors
-    /// If it does not run or is not stopped.
+    /// Returns an error if the node is not running or is not paused.
     pub fn resume(&mut self, node: NodeNo) -> Result<(), FaultError> {
         if !self.running(node)?.paused {
             return Err(FaultError::NotPaused(self.status(node)));
@@ -94,11 +95,11 @@ impl<P: Program> World<P> {
         Ok(())
     }
 
-    /// Cuts the power of a node's machine: its process is gone without a word to its peers, and so is what it had
-    /// written and not synced. Starting it again gives the machine its power back.
+    /// Cuts the power to a node's machine. Peers are not notified and unsynced writes are lost.
+    /// Starting the node restores power.
     ///
     /// # Errors
-    /// If it does not run.
+    /// Returns an error if the node is not running.
     pub fn power_off(&mut self, node: NodeNo) -> Result<(), FaultError> {
         self.running(node)?;
         self.interfere(&Fault::PowerOff(node));
@@ -106,11 +107,11 @@ impl<P: Program> World<P> {
         Ok(())
     }
 
-    /// Switches a node's machine off, in order: no process runs on it any more, and all that was written is on
-    /// its disk. Starting a process switches it on again.
+    /// Powers off a machine cleanly after its process has exited, syncing its disk first. Starting
+    /// the node restores power.
     ///
     /// # Errors
-    /// If a process runs, or the machine has no power.
+    /// Returns an error if the node is running or the machine is already off.
     pub fn switch_off(&mut self, node: NodeNo) -> Result<(), FaultError> {
         let machine = self.machines.get_mut(node.index()).ok_or(FaultError::NoSuchNode(node))?;
         if machine.running.is_some() {
@@ -126,13 +127,13 @@ impl<P: Program> World<P> {
         Ok(())
     }
 
-    /// Whether a node's machine has power.
+    /// Returns true if a node's machine is powered on.
     #[must_use]
     pub fn has_power(&self, node: NodeNo) -> bool {
         self.network.has_power(node)
     }
 
-    /// Nothing answers at a machine any more, and nothing that it still had to send is sent.
+    /// Drops all of a machine's connections and unsent data without notifying its peers.
     fn go_silent(&mut self, node: NodeNo) {
         for link in self.network.ends_at(Site::Node(node)) {
             self.vanish(link);
@@ -147,10 +148,10 @@ impl<P: Program> World<P> {
         self.bury(node, None, death);
     }
 
-    /// Sets a node's clock: how far it is ahead of the right time, in microseconds.
+    /// Sets the offset of a node's clock from true time, in microseconds.
     ///
     /// # Errors
-    /// If there is no such node.
+    /// Returns an error if the node does not exist.
     pub fn set_clock(&mut self, node: NodeNo, offset: i64) -> Result<(), FaultError> {
         if self.machines.get(node.index()).is_none() {
             return Err(FaultError::NoSuchNode(node));
@@ -163,19 +164,19 @@ impl<P: Program> World<P> {
         Ok(())
     }
 
-    /// Sets a node's clock forward or back by so many microseconds.
+    /// Moves a node's clock forwards or backwards by `by` microseconds.
     ///
     /// # Errors
-    /// If there is no such node.
+    /// Returns an error if the node does not exist.
     pub fn jump_clock(&mut self, node: NodeNo, by: i64) -> Result<(), FaultError> {
         let machine = self.machines.get(node.index()).ok_or(FaultError::NoSuchNode(node))?;
         self.set_clock(node, machine.clock_offset.saturating_add(by))
     }
 
-    /// Lets a node's clock gain so many microseconds in a second from now on, or lose them.
+    /// Sets the drift of a node's clock, in microseconds per second.
     ///
     /// # Errors
-    /// If there is no such node.
+    /// Returns an error if the node does not exist.
     pub fn drift_clock(&mut self, node: NodeNo, drift: i32) -> Result<(), FaultError> {
         if self.machines.get(node.index()).is_none() {
             return Err(FaultError::NoSuchNode(node));
@@ -186,29 +187,29 @@ impl<P: Program> World<P> {
         Ok(())
     }
 
-    /// How many microseconds a node's clock gains in a second.
+    /// Returns the drift of a node's clock, in microseconds per second.
     #[must_use]
     pub fn drift(&self, node: NodeNo) -> i32 {
         self.machines.get(node.index()).map_or(0, |machine| machine.drift)
     }
 
-    /// Cuts all paths between nodes of different groups, in both directions. Nodes that are in no group are one more
-    /// group. Clients reach all nodes still.
+    /// Cuts all paths between nodes in different groups. Unlisted nodes form one extra group, and
+    /// clients can still reach every node.
     pub fn partition(&mut self, groups: &[Vec<NodeNo>]) {
         self.disturb(&Fault::Partition(groups.to_vec()), |paths| paths.partition(groups));
     }
 
-    /// Cuts the path in one direction.
+    /// Cuts a path in one direction.
     pub fn cut(&mut self, from: impl Into<Site>, to: impl Into<Site>) {
         self.change_cuts(&[(from.into(), to.into())], true);
     }
 
-    /// Mends a path that was cut.
+    /// Restores a path in one direction.
     pub fn mend(&mut self, from: impl Into<Site>, to: impl Into<Site>) {
         self.change_cuts(&[(from.into(), to.into())], false);
     }
 
-    /// Cuts these paths, all at once, or mends them.
+    /// Cuts or restores several one-way paths simultaneously.
     pub fn change_cuts(&mut self, paths: &[(Site, Site)], cut: bool) {
         let fault = if cut { Fault::Cut(paths.to_vec()) } else { Fault::Mend(paths.to_vec()) };
         self.disturb(&fault, |graph| {
@@ -218,18 +219,18 @@ impl<P: Program> World<P> {
         });
     }
 
-    /// All paths that anything met with something wrong on, and a time at which it did, not before the
-    /// paths last changed if it still does.
+    /// Returns the impaired paths that have carried traffic. If a path is still in use, its
+    /// timestamp is no earlier than the last path change.
     pub fn hits(&self) -> impl Iterator<Item = (Site, Site, Time)> {
         self.network.hits()
     }
 
-    /// Mends everything that was cut. Delays and losses stay.
+    /// Restores all cut paths, keeping any delay and packet loss.
     pub fn heal(&mut self) {
         self.disturb(&Fault::Heal, Paths::heal);
     }
 
-    /// Whether no fault is in force, but for processes that do not run.
+    /// Returns true if no fault is active. The state of the processes is not considered.
     #[must_use]
     pub fn is_undisturbed(&self) -> bool {
         self.network.is_undisturbed(self.now)
@@ -239,7 +240,7 @@ impl<P: Program> World<P> {
             && self.machines.iter().all(|machine| machine.drift == 0)
     }
 
-    /// Makes one direction slower than usual by this much, from now on; zero makes it normal again.
+    /// Sets the extra latency of a one-way path. Zero removes it.
     pub fn set_delay(
         &mut self,
         from: impl Into<Site>,
@@ -252,7 +253,7 @@ impl<P: Program> World<P> {
         });
     }
 
-    /// Makes one direction lose this many of a thousand segments, from now on.
+    /// Sets the packet loss of a one-way path, in parts per thousand.
     pub fn set_loss(&mut self, from: impl Into<Site>, to: impl Into<Site>, per_mille: u16) {
         let (from, to) = (from.into(), to.into());
         self.disturb(&Fault::Loss(from, to, per_mille), |paths| {
@@ -266,7 +267,7 @@ impl<P: Program> World<P> {
         machine.running.as_deref_mut().ok_or(none)
     }
 
-    /// Begins a fault, and tells observers of it.
+    /// Starts an event for a fault and reports it to the observers.
     pub(super) fn interfere(&mut self, fault: &Fault) {
         let (tag, subject) = fault.in_fingerprint();
         self.begin_outside(tag, subject);
@@ -275,7 +276,7 @@ impl<P: Program> World<P> {
         }
     }
 
-    /// Changes the network. Kernels that can send again what they hold will do so.
+    /// Applies a network fault and schedules retransmissions on any paths that it reopens.
     fn disturb(&mut self, fault: &Fault, change: impl FnOnce(&mut Paths)) {
         self.interfere(fault);
         self.change_paths(change);

@@ -1,10 +1,10 @@
-//! The fingerprint of a run: one number that every processed event goes into.
+//! A running hash of every event in a simulation.
 //!
-//! Two runs that did the same have the same fingerprint; two runs that differ anywhere almost
-//! certainly do not. Observers do not touch it.
+//! Identical runs have equal fingerprints, and any divergence almost certainly changes the value.
+//! Observers do not affect it.
 
-/// What happens within a run, as a fingerprint tells it apart. The numbers are part of every
-/// fingerprint that was ever noted down: they stay as they are.
+/// The fingerprint tags for internal events. Changing these values would invalidate every recorded
+/// fingerprint.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum EventTag {
     SynRetry = 1,
@@ -18,7 +18,7 @@ pub(crate) enum EventTag {
     Terminate = 18,
     Established = 19,
     Request = 20,
-    /// Closed or reset.
+    /// A connection was closed or reset.
     ConnectionOver = 21,
     Tick = 22,
     Awake = 23,
@@ -35,7 +35,8 @@ pub(crate) enum EventTag {
     Client = 50,
 }
 
-/// What is done to a run from outside, as a fingerprint tells it apart. The numbers stay as they are.
+/// The fingerprint tags for external actions. Changing these values would invalidate every recorded
+/// fingerprint.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum OutsideTag {
     ClientConnect = 1,
@@ -48,7 +49,7 @@ pub(crate) enum OutsideTag {
     Pause = 8,
     Resume = 9,
     Clock = 10,
-    /// Any change of the paths but that of many cuts at once.
+    /// Any path change other than `Fault::Cut` and `Fault::Mend`.
     Paths = 11,
     PowerOff = 12,
     Drift = 13,
@@ -68,7 +69,7 @@ pub(crate) enum OutsideTag {
     Remote = 27,
 }
 
-/// A running hash of 64 bits.
+/// An order-sensitive 64-bit hash.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Fingerprint(u64);
 
@@ -79,25 +80,25 @@ impl Default for Fingerprint {
 }
 
 impl Fingerprint {
-    /// Takes in a word. The order of words matters.
+    /// Mixes a word into the hash.
     #[inline]
     pub fn absorb(&mut self, word: u64) {
         let mixed = (self.0 ^ word).wrapping_mul(0x9e37_79b9_7f4a_7c15);
         self.0 = mixed ^ (mixed >> 29);
     }
 
-    /// Takes in what happens, and the number of the node, connection or client that it happens to.
+    /// Mixes in an event and the ID of the node, link or client that it affects.
     #[inline]
     pub(crate) fn absorb_event(&mut self, tag: EventTag, subject: u32) {
         self.absorb(u64::from(subject) << 8 | tag as u64);
     }
 
-    /// Takes in what is done from outside, and the number of the node or client that it is done to.
+    /// Mixes in an external action and the ID of the node or client that it affects.
     pub(crate) fn absorb_outside(&mut self, tag: OutsideTag, subject: u32) {
         self.absorb((tag as u64) << 32 ^ u64::from(subject));
     }
 
-    /// Takes in some bytes and how many they are.
+    /// Mixes in a byte string, prefixed by its length.
     pub fn absorb_bytes(&mut self, bytes: &[u8]) {
         self.absorb(bytes.len() as u64);
         let (words, rest) = bytes.as_chunks();
@@ -107,7 +108,6 @@ impl Fingerprint {
         }
     }
 
-    /// The number.
     #[must_use]
     pub const fn value(self) -> u64 {
         self.0

@@ -1,7 +1,7 @@
-//! Clusters that exist when the run begins.
+//! Preformed clusters, which already exist when the run starts.
 //!
-//! Every node begins as if it had loaded a nodes.conf that names all others, so a thousand nodes need
-//! no hour of joining.
+//! Each node starts as if it had loaded a nodes.conf that lists every member, so large clusters
+//! skip the slow join phase.
 
 use std::ops::RangeInclusive;
 use std::sync::Arc;
@@ -17,47 +17,43 @@ use sim_store::rng::{Purpose, Seed};
 use sim_store::slot::{Slot, SlotSet, deal};
 use sim_store::time::Span;
 
-/// The members of the cluster, and the owners of slots.
+/// The membership and slot assignment of a preformed cluster.
 #[derive(Debug, Clone)]
 pub struct Formation {
-    /// The masters.
     pub masters: Vec<FormedMaster>,
-    /// Members that do not run when it begins.
+    /// The members that are down at the start.
     pub absent: Vec<NodeNo>,
-    /// The currentEpoch, if it is known. Else it is what `redis-cli --cluster create` leaves behind: the
-    /// tool gives each node, replicas included, a config epoch of its own, from 1 on.
+    /// The initial `currentEpoch`. Defaults to the number of members, because
+    /// `redis-cli --cluster create` gives every node a distinct config epoch starting from 1.
     pub current_epoch: Option<Epoch>,
-    /// How it begins.
     pub start: Start,
-    /// Where processes are started, each is at a random time within this span, so that their crons
-    /// do not all run at once.
+    /// The window over which process starts are randomly spread, so that their crons are not in
+    /// lockstep.
     pub spread: Span,
 }
 
-/// How a cluster begins that exists when the run begins.
+/// The initial state of a preformed cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Start {
-    /// Its processes are started, find a nodes.conf that lists all, and dial each other.
+    /// The processes start from their nodes.conf files and connect to each other.
     #[default]
     Cold,
-    /// It has been up for some time.
+    /// The cluster is already connected and converged.
     Settled,
 }
 
-/// One master of a cluster.
+/// A master in a preformed cluster, with its slots and replicas.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct FormedMaster {
-    /// Which node it is.
     pub node: NodeNo,
-    /// Its configEpoch. No two masters may have the same.
+    /// The master's config epoch, which must be unique among masters.
     pub config_epoch: Epoch,
-    /// Its slots.
     pub slots: SlotSet,
-    /// Its replicas.
     pub replicas: Vec<NodeNo>,
 }
 
-/// A range of slots. With more masters than slots it may lie behind the last one.
+/// Converts a range to a slot set. The range can be out of bounds if there are more masters than
+/// slots, in which case the set is empty.
 fn slots(range: RangeInclusive<i32>) -> SlotSet {
     let slot = |number: &i32| u16::try_from(*number).ok().and_then(Slot::new);
     let mut slots = SlotSet::default();
@@ -68,8 +64,8 @@ fn slots(range: RangeInclusive<i32>) -> SlotSet {
 }
 
 impl Formation {
-    /// A cluster of this many masters, numbered first, with the ranges of slots that `redis-cli
-    /// --cluster create` deals them, and this many replicas for each of them, numbered after them.
+    /// Creates a cluster with the slot ranges that `redis-cli --cluster create` would assign.
+    /// Masters are numbered first, followed by the replicas.
     #[must_use]
     pub fn even(masters: u32, replicas_each: u32) -> Formation {
         let masters = (0..masters)
@@ -92,34 +88,36 @@ impl Formation {
         }
     }
 
-    /// The same cluster after some time: it begins with its links open and its replicas up to date.
+    /// Makes the cluster start converged, with its links open and its replicas in sync.
     #[must_use]
     pub fn settled(self) -> Formation {
         Formation { start: Start::Settled, ..self }
     }
 
-    /// Every node of the cluster.
+    /// Returns all masters and replicas.
     pub fn members(&self) -> impl Iterator<Item = NodeNo> {
         self.masters
             .iter()
             .flat_map(|master| std::iter::once(master.node).chain(master.replicas.iter().copied()))
     }
 
-    /// Whether a member runs when it begins.
+    /// Returns true if a member is running at the start.
     #[must_use]
     pub fn is_present(&self, node: NodeNo) -> bool {
         !self.absent.contains(&node)
     }
 
-    /// Gives every member an id, if it has none, and a disk that names all members. All share one list of them.
+    /// Assigns IDs to the members that lack one, and puts a shared description of the cluster on
+    /// each member's disk.
     pub(crate) fn write_disks(&self, seed: Seed, ids: &mut Ids, nodes: &mut [NodeSetup]) {
         let given: Vec<NodeId> = nodes.iter().filter_map(|node| node.id).collect();
         for node in self.members() {
             nodes[node.index()].id.get_or_insert_with(|| {
                 let mut draws = seed.stream(Purpose::Identity, u64::from(node.0), u64::MAX);
                 let mut ids = std::iter::repeat_with(|| NodeId::random(&mut draws));
-                // An id that was copied from the output of an earlier run belongs to the node that it was given to.
-                ids.find(|id| !given.contains(id)).expect("the stream has no end")
+                // Skip explicitly assigned IDs. One copied from an earlier run could otherwise be
+                // generated again for another node.
+                ids.find(|id| !given.contains(id)).expect("the ID stream is infinite")
             });
         }
         let created = Epoch(self.members().count() as u64);

@@ -1,4 +1,4 @@
-//! Handing to a process what comes in, or keeping it until the process can take it.
+//! Delivery of inputs to processes, with queueing while a process is blocked or paused.
 
 use crate::network::NodeNo;
 use crate::network::message::{Kind, Message};
@@ -13,22 +13,23 @@ use sim_node::wire::replication::ReplMessage;
 use sim_store::rules::Rule;
 use sim_store::time::Span;
 
-/// How much longer than its period a pass of the event loop takes (§0.1.3).
+/// The bounds of the jitter added to each cron period (§0.1.3).
 const TICK_EXTRA_LOW: Span = Span::micros(300);
 const TICK_EXTRA_HIGH: Span = Span::micros(800);
 
-/// Whether it says that a node has failed.
+/// Returns true if the input is a FAIL packet.
 fn is_fail(arrived: &ProcessInput) -> bool {
     matches!(arrived, ProcessInput::Message(_, Message::Packet(packet)) if packet.kind == MessageType::Fail)
 }
 
 impl<P: Program> World<P> {
-    /// Something comes in to a node. A process that is busy or stopped finds it later.
+    /// Delivers an input to a node, or queues it if the process is blocked or paused.
     #[inline]
     pub(super) fn take_in(&mut self, node: NodeNo, arrived: ProcessInput) {
         let machine = &mut self.machines[node.index()];
         let Some(running) = &mut machine.running else { return self.reach_remote(node, arrived) };
-        // Where a process acts on a failure before it sleeps, it counts that others have come in the same pass.
+        // Versions that act on FAIL in `beforeSleep` must see every FAIL that arrives in the same
+        // iteration, so wait briefly to batch them.
         let waits_for_more = !running.is_blocked()
             && is_fail(&arrived)
             && machine.setup.config.version.has(Rule::FailureActsAtOnce);
@@ -51,9 +52,11 @@ impl<P: Program> World<P> {
         self.hand_over(node, arrived);
     }
 
-    /// Lets a process go on that may have been blocked: it finishes what it was doing, then runs a
-    /// cron that is overdue, and what has come in meanwhile it reads in its next pass (§0.1.1). A
-    /// stopped process does the same: the signal ends its poll without an event.
+    /// Resumes a process that may have been blocked or paused.
+    ///
+    /// It finishes its deferred effects, runs any overdue cron, and only then reads queued input
+    /// (§0.1.1). The same order applies after SIGCONT, which interrupts the poll without returning
+    /// events.
     pub(super) fn wake(&mut self, node: NodeNo) {
         loop {
             let Some(running) = &mut self.machines[node.index()].running else { return };
@@ -82,13 +85,13 @@ impl<P: Program> World<P> {
         }
     }
 
-    /// A process reads something that has waited. If more has, it needs some time for it; elsewhere that could not be
-    /// told from the time that the message took.
+    /// Delivers a queued input. Processing time is only charged if more input is waiting, since
+    /// otherwise it is indistinguishable from network latency.
     fn read_waiting(&mut self, node: NodeNo, arrived: ProcessInput) {
         let Some(running) = &self.machines[node.index()].running else { return };
         self.out.reads_on = !running.inbox.is_empty();
         self.out.owes_rest = false;
-        // A replication stream is read in large pieces.
+        // The replication stream is read in large chunks, so it has no per-message cost.
         let is_long = !matches!(arrived, ProcessInput::Message(_, Message::Replication(_)));
         let link = arrived.link();
         self.hand_over(node, arrived);
@@ -173,7 +176,7 @@ impl<P: Program> World<P> {
         self.handle(node, Input::LinkLost(self.network.link_end(link), loss));
     }
 
-    /// A process reads a message.
+    /// Delivers a network message to a process.
     #[inline]
     fn read(&mut self, node: NodeNo, link: LinkId, message: Message) {
         if !self.network.is_open(link) {
@@ -247,7 +250,7 @@ impl<P: Program> World<P> {
         self.fingerprint.absorb(epochs ^ u64::from(packet.flags.0) << 48);
     }
 
-    /// The cron of a process is due.
+    /// Runs a cron tick, or marks it as overdue if the process is blocked.
     #[inline]
     pub(super) fn tick_due(&mut self, tick: NextTick) {
         let Some(running) = &mut self.machines[tick.node.index()].running else { return };
@@ -284,7 +287,7 @@ impl<P: Program> World<P> {
         self.ticks.push(key, tick);
     }
 
-    /// Something is due in a process.
+    /// Handles a process timer, ignoring timers from earlier incarnations.
     pub(super) fn due(&mut self, node: NodeNo, incarnation: Incarnation, due: ProcessTimer) {
         let Some(running) = &mut self.machines[node.index()].running else { return };
         if running.incarnation != incarnation {
@@ -307,7 +310,7 @@ impl<P: Program> World<P> {
         }
     }
 
-    /// Gives an input to a process and carries out what it does.
+    /// Passes an input to a process and executes the resulting effects.
     #[inline]
     pub(super) fn handle(&mut self, node: NodeNo, input: Input<'_>) {
         let machine = &mut self.machines[node.index()];

@@ -1,20 +1,20 @@
-//! A second lane beside the event queue, for the cron of each process.
+//! A separate queue for cron ticks.
 //!
-//! Crons are most of what happens in an idle cluster, and they are regular: a process that has just ticked ticks
-//! again about 100 ms later, after nearly all others. Inserting from the back of a sorted ring moves only those few
-//! that are due within the jitter of the cron's period.
+//! Ticks dominate an idle cluster and are regular: a process that has just ticked is due again
+//! after nearly every other process. Inserting from the back of a sorted ring therefore only moves
+//! the few entries within the jitter window.
 //!
-//! Entries carry the same keys as the queue's, so that the order of both lanes together is total.
+//! Entries use the same keys as the main queue, so the two merge into one total order.
 
 use std::collections::VecDeque;
 
 use crate::world::queue::EventKey;
 
-/// A sorted ring of what is due soon and regularly.
+/// A sorted ring buffer for periodic events.
 #[derive(Debug, Clone)]
 pub struct Lane<T> {
     ring: VecDeque<(EventKey, T)>,
-    /// When the earliest item is due: it is asked for all the time.
+    /// The key of the first item, cached because it is read on every step.
     earliest: EventKey,
 }
 
@@ -25,7 +25,7 @@ impl<T> Default for Lane<T> {
 }
 
 impl<T> Lane<T> {
-    /// Puts an item in, in constant time if it is due after nearly all others.
+    /// Inserts an item. This takes constant time if the item belongs near the back.
     #[inline]
     pub fn push(&mut self, key: EventKey, item: T) {
         self.earliest = self.earliest.min(key);
@@ -37,7 +37,7 @@ impl<T> Lane<T> {
         }
     }
 
-    /// Takes the earliest item out.
+    /// Removes and returns the earliest item.
     #[inline]
     pub fn pop(&mut self) -> Option<(EventKey, T)> {
         let first = self.ring.pop_front();
@@ -45,7 +45,7 @@ impl<T> Lane<T> {
         first
     }
 
-    /// When the earliest item is due; [`EventKey::NEVER`] if there is none.
+    /// Returns the earliest key, or [`EventKey::NEVER`] if the lane is empty.
     #[must_use]
     #[inline]
     pub fn peek(&self) -> EventKey {

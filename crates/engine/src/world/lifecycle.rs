@@ -1,4 +1,4 @@
-//! Starting and ending processes.
+//! Process startup and exit.
 
 use std::collections::BTreeSet;
 
@@ -19,10 +19,10 @@ use sim_store::id::Endpoint;
 use sim_store::rng::{Purpose, Seed};
 use sim_store::time::{Span, Time};
 
-/// Sets the stream that ticks are drawn from apart from the one of starting up.
+/// A tag that separates the random stream for tick jitter from the stream for startup.
 const TICKS: u64 = 1 << 32;
 
-/// How long a kernel needs to close a socket of a process that was killed.
+/// The time for the kernel to close one socket of a killed process.
 const CLOSING_TAKES: Span = Span::micros(3);
 
 impl<P: Program> Machine<P> {
@@ -47,13 +47,13 @@ impl<P: Program> Machine<P> {
 }
 
 impl<P: Program> World<P> {
-    /// Executes a program on a machine that runs none.
+    /// Starts a process on an idle machine and executes its initial effects.
     pub(super) fn execute(&mut self, node: NodeNo) {
         self.boot(node);
         self.carry_out(node);
     }
 
-    /// Makes a process on a machine that has none. What it does first is in the outbox.
+    /// Creates a process on an idle machine, leaving its initial effects in the outbox.
     pub(super) fn boot(&mut self, node: NodeNo) {
         let subject = u64::from(node.0);
         self.close_ports(node);
@@ -101,7 +101,7 @@ impl<P: Program> World<P> {
         }
     }
 
-    /// Lets the run take another course from this time on: processes then draw from this seed.
+    /// Schedules a switch to a new seed, so that the run diverges from that time on.
     pub fn reseed_at(&mut self, at: Time, seed: Seed) {
         self.schedule(at, Happening::Reseed(seed));
     }
@@ -116,7 +116,7 @@ impl<P: Program> World<P> {
         }
     }
 
-    /// A node of a formed cluster starts by itself, unless it was started before.
+    /// Starts a member of a preformed cluster unless it is already running.
     pub(super) fn start_formed(&mut self, node: NodeNo) {
         self.fingerprint.absorb_event(EventTag::FormedStart, node.0);
         if self.machines[node.index()].running.is_none() {
@@ -141,7 +141,7 @@ impl<P: Program> World<P> {
         }
     }
 
-    /// The process begins to write its crash report. It does nothing else any more.
+    /// Starts the crash report, during which the process handles nothing else.
     pub(super) fn begin_crash(&mut self, node: NodeNo) {
         if self.observers.wants.faults {
             self.record(What::Crashed { node });
@@ -155,7 +155,7 @@ impl<P: Program> World<P> {
         self.end_process(node, Some(Exit::Crash));
     }
 
-    /// A process is gone: its kernel closes its sockets, and what it had not read is lost.
+    /// Ends a process, closing its sockets and discarding unread input.
     pub(super) fn end_process(&mut self, node: NodeNo, exit: Option<Exit>) {
         let death = match exit {
             Some(Exit::Shutdown) => Death::Shutdown,
@@ -164,7 +164,7 @@ impl<P: Program> World<P> {
         self.bury(node, exit, death);
     }
 
-    /// A process is gone; what is on its disk now depends on how it died.
+    /// Removes a process and cleans up after it. `death` determines what survives on disk.
     pub(super) fn bury(&mut self, node: NodeNo, exit: Option<Exit>, death: Death) {
         let machine = &mut self.machines[node.index()];
         let Some(running) = machine.running.take() else { return };
@@ -208,8 +208,8 @@ impl<P: Program> World<P> {
         self.review_bulk_change();
     }
 
-    /// A kernel closes the sockets of a process that was killed in the opposite order of their opening: those on
-    /// which it listened last. A peer that connects in between is reset.
+    /// Closes the listening sockets of a killed process. The kernel closes them after its other
+    /// sockets, so a peer that connects in between is accepted and then reset.
     pub(super) fn close_ports(&mut self, node: NodeNo) {
         if !std::mem::take(&mut self.machines[node.index()].ports_outlive_it) {
             return;

@@ -1,8 +1,7 @@
-//! Opening, using and closing connections.
+//! The lifecycle of connections in the event loop.
 //!
-//! A connect takes a round trip: the SYN goes there, a SYN and ACK comes back, and then the ACK
-//! tells the other side, in front of the first data. The kernels do all this, also for a process
-//! that is stopped.
+//! Connecting takes a full three-way handshake, and the final ACK arrives ahead of the first data.
+//! The kernel completes the handshake even if the process is paused.
 
 use crate::network::connection::EndState;
 use crate::network::message::{Kind, Message};
@@ -16,14 +15,14 @@ use sim_node::effect::{CallError, LinkId, LinkLoss};
 use sim_store::time::{EventId, Time};
 
 impl<P: Program> World<P> {
-    /// Begins to open a connection.
+    /// Starts opening a connection.
     pub(super) fn dial(&mut self, dial: Dial) {
         self.stats.dialled += 1;
         self.network.dial(self.now, dial);
         self.attempt(self.current, dial.link, 0);
     }
 
-    /// Sends a SYN on behalf of the process that dialled during the event `by`.
+    /// Sends a SYN, attributing it to the event `by` that started the connect.
     fn attempt(&mut self, by: EventId, link: LinkId, attempt: u32) {
         let (at, what) = match self.network.attempt(self.now, link, attempt) {
             Attempt::Arrives(at) => (at, LinkEvent::Syn),
@@ -41,7 +40,7 @@ impl<P: Program> World<P> {
         }
     }
 
-    /// A SYN reaches the host that is dialled.
+    /// Handles a SYN arriving at the destination host.
     pub(super) fn syn(&mut self, link: LinkId) {
         self.fingerprint.absorb_event(EventTag::Syn, link.0);
         let connection = self.network.connection(link);
@@ -60,8 +59,8 @@ impl<P: Program> World<P> {
         self.schedule_for(self.cause, link, at, answer);
     }
 
-    /// An answer comes from where no process listened when the SYN was sent. If one did when it arrived, the
-    /// connection is established after all.
+    /// Handles the reply to a SYN that was sent while nothing was listening. The connect succeeds
+    /// if a listener appeared before the SYN arrived.
     pub(super) fn unheard(&mut self, link: LinkId) {
         let arrived = self.network.connection(link).last_arrival(link);
         match self.network.listener(link).filter(|listener| listener.since <= arrived) {
@@ -73,7 +72,7 @@ impl<P: Program> World<P> {
         }
     }
 
-    /// The other side has answered a SYN.
+    /// Handles a SYN-ACK arriving at the connecting side.
     pub(super) fn syn_ack(&mut self, link: LinkId) {
         self.fingerprint.absorb_event(EventTag::SynAck, link.0);
         if !self.network.establish(link) {
@@ -93,12 +92,12 @@ impl<P: Program> World<P> {
                 self.send_held(link);
                 self.client_event(client, ClientEvent::Connected);
             }
-            // Only clients open connections elsewhere than at a node.
+            // Only client connections can originate outside a node.
             (Kind::Bus(_) | Kind::Replication | Kind::Call, _) => {}
         }
     }
 
-    /// No process listens where a SYN was sent, or no answer ever came.
+    /// Handles a connect that was refused or timed out.
     pub(super) fn refused(&mut self, link: LinkId) {
         self.fingerprint.absorb_event(EventTag::Refused, link.0);
         let connection = self.network.connection(link);
@@ -117,12 +116,12 @@ impl<P: Program> World<P> {
                 self.forget_end(link);
                 self.client_event(client, ClientEvent::Refused);
             }
-            // Only clients open connections elsewhere than at a node.
+            // Only client connections can originate outside a node.
             (Kind::Bus(_) | Kind::Replication | Kind::Call, _) => {}
         }
     }
 
-    /// A message reaches an end.
+    /// Handles a message arriving at one end of a connection.
     #[inline]
     pub(super) fn arrival(&mut self, link: LinkId, message: Message) {
         if link.is_opener() && self.network.connection(link).may_go_on(self.pass()) {
@@ -147,13 +146,13 @@ impl<P: Program> World<P> {
         Pass { at: self.now, number: self.pass }
     }
 
-    /// Sends a message from an end.
+    /// Sends a message caused by the current event.
     #[inline]
     pub(super) fn transmit(&mut self, from: LinkId, message: Message) {
         self.transmit_for(self.current, from, message);
     }
 
-    /// Sends a message that was written during the event `by`.
+    /// Sends a message caused by the event `by`.
     fn transmit_for(&mut self, by: EventId, from: LinkId, message: Message) {
         match self.network.send(self.pass(), by, from, message) {
             Sent::Arrives(at, message) => {
@@ -169,8 +168,7 @@ impl<P: Program> World<P> {
         }
     }
 
-    /// Sends a message in front of everything that waits at this end for the connection to be established, on behalf
-    /// of the process that dialled.
+    /// Sends a message ahead of any data that was buffered during the handshake.
     fn transmit_first(&mut self, from: LinkId, message: Message) {
         let mut waiting = self.network.take_held(from);
         self.transmit_for(self.cause, from, message);
@@ -179,7 +177,7 @@ impl<P: Program> World<P> {
         }
     }
 
-    /// Sends everything that an end holds.
+    /// Flushes the messages buffered at an end, unless it is stopped.
     pub(super) fn send_held(&mut self, from: LinkId) {
         if self.network.is_stopped(from) {
             return;
@@ -190,8 +188,8 @@ impl<P: Program> World<P> {
         }
     }
 
-    /// A kernel's retransmission timer fires. If the path has been cut again meanwhile, mending it
-    /// sets a new timer.
+    /// Handles a retransmission timer. If the path has been cut again, this does nothing, and
+    /// restoring the path sets a new timer.
     pub(super) fn resend(&mut self, link: LinkId, since: Time) {
         self.fingerprint.absorb_event(EventTag::Resend, link.0);
         if self.network.resends_at(self.now, link).is_some_and(|(_, held)| held == since) {
@@ -199,12 +197,12 @@ impl<P: Program> World<P> {
         }
     }
 
-    /// A process closes its end.
+    /// Closes one end of a connection with a FIN.
     pub(super) fn close(&mut self, link: LinkId) {
         self.close_with(link, Message::Close);
     }
 
-    /// A process closes its end, and its kernel tells the other side so.
+    /// Closes one end of a connection, sending `last` (a FIN or RST) to the peer.
     pub(super) fn close_with(&mut self, link: LinkId, last: Message) {
         let connection = self.network.connection_mut(link);
         let was = std::mem::replace(&mut connection.end_mut(link).state, EndState::Closed);
@@ -220,7 +218,7 @@ impl<P: Program> World<P> {
             self.drop_held(link);
             self.forget_end(other);
         } else {
-            // What only waits for an acknowledgement goes at once.
+            // Closing flushes any data delayed by Nagle's algorithm.
             self.network.connection_mut(link).nagle.acknowledge(self.now);
             if self.network.connection(link).may_go_on(self.pass()) {
                 self.send_held(link);
@@ -233,8 +231,7 @@ impl<P: Program> World<P> {
         self.reuse_if_over(link);
     }
 
-    /// A kernel gives up what a closed end still holds (§3.9.2). The other side never learns that
-    /// the connection is over.
+    /// Discards the unsent data of an orphaned socket (§3.9.2). The peer never sees the close.
     pub(super) fn orphan(&mut self, link: LinkId) {
         self.fingerprint.absorb_event(EventTag::OrphanGivenUp, link.0);
         if self.network.gives_up_at(link).is_some_and(|at| at <= self.now) {
@@ -242,7 +239,7 @@ impl<P: Program> World<P> {
         }
     }
 
-    /// The machine at an end loses its power: the end is gone and its peer is not told.
+    /// Drops one end of a connection without notifying the peer, as in a power failure.
     pub(super) fn vanish(&mut self, link: LinkId) {
         let end = self.network.connection_mut(link).end_mut(link);
         let was = std::mem::replace(&mut end.state, EndState::Vanished);
@@ -253,7 +250,7 @@ impl<P: Program> World<P> {
         self.reuse_if_over(link);
     }
 
-    /// An end has seen that its connection is lost.
+    /// Marks an end as closed after it has observed the loss of the connection.
     #[inline]
     pub(super) fn forget_end(&mut self, link: LinkId) {
         self.network.connection_mut(link).end_mut(link).state = EndState::Closed;
@@ -276,7 +273,7 @@ impl<P: Program> World<P> {
         }
     }
 
-    /// A message will never be read.
+    /// Discards a message, counting it as lost if it is a bus packet.
     pub(super) fn lose(&mut self, from: LinkId, message: Message) {
         if let Message::Packet(packet) = message {
             self.stats.lost += 1;

@@ -1,5 +1,5 @@
-//! A process that loads a data set: blocked, but for short looks at what has come in, or for what it
-//! reads from one connection (15.37).
+//! Input handling while a process loads a dataset. The process is blocked, except for brief polls
+//! of its input or blocking reads from one connection (15.37).
 
 use crate::network::message::Kind;
 use crate::network::{Network, NodeNo};
@@ -10,7 +10,7 @@ use sim_node::effect::LinkId;
 use sim_store::time::Span;
 
 impl<P: Program> RunningProcess<P> {
-    /// Where in the inbox stands what the process can take in now, if anything does.
+    /// Returns the inbox index of the next input that the process can accept now.
     pub(super) fn next_to_read(&self, network: &Network) -> Option<usize> {
         if self.inbox.is_empty() {
             return None;
@@ -25,7 +25,7 @@ impl<P: Program> RunningProcess<P> {
         self.inbox.iter().position(|pending| !pending.arrived.link().is_some_and(is_bus))
     }
 
-    /// What it has waited for has come, if it reads from one connection.
+    /// Ends a blocking read, if one is in progress.
     pub(super) fn stop_reading(&mut self) {
         if matches!(self.busy, Busy::Reading(..)) {
             self.busy = Busy::No;
@@ -34,7 +34,7 @@ impl<P: Program> RunningProcess<P> {
 }
 
 impl<P: Program> World<P> {
-    /// A process loads for some time; then it looks at what has come in, and goes on.
+    /// Blocks a process for one chunk of loading, after which it polls its input and continues.
     pub(super) fn load_for(&mut self, node: NodeNo, span: Span) {
         self.make_busy(node, Busy::Sleeping);
         if let Some(running) = &mut self.machines[node.index()].running {
@@ -43,7 +43,7 @@ impl<P: Program> World<P> {
         self.due_in(node, span, ProcessTimer::Awake);
     }
 
-    /// A process waits for what comes in on one connection.
+    /// Blocks a process until data arrives on one connection or the timeout expires.
     pub(super) fn read_from(&mut self, node: NodeNo, link: LinkId, limit: Span) {
         let Some(running) = &mut self.machines[node.index()].running else { return };
         running.read_timeouts += 1;
@@ -59,7 +59,7 @@ impl<P: Program> World<P> {
         }
     }
 
-    /// Something comes that a process takes in although it is loading.
+    /// Delivers an input that interrupts loading.
     pub(super) fn take_at_once(&mut self, node: NodeNo, arrived: ProcessInput) {
         if let Some(running) = &mut self.machines[node.index()].running {
             running.stop_reading();

@@ -1,4 +1,4 @@
-//! A node's machine: the process that runs on it, if any, and what outlives processes.
+//! A node's machine, which holds its process and the state that survives restarts.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -12,42 +12,41 @@ use sim_store::resp::Reply;
 use sim_store::rng::Stream;
 use sim_store::time::{Span, Time, Wall};
 
-/// Where a process stands.
+/// The state of a node's process.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ProcessStatus {
-    /// There is no process.
+    /// No process is running.
     Down,
-    /// It is starting up and does not listen yet.
+    /// The process is starting and is not listening yet.
     Starting,
-    /// It runs.
     Running,
-    /// It is stopped by SIGSTOP.
+    /// The process is stopped by SIGSTOP.
     Paused,
-    /// It is busy with one thing and does nothing else: it sleeps, or waits for a call to end.
+    /// The process is sleeping or waiting on a blocking call or read.
     Blocked,
-    /// It writes its crash report and will die.
+    /// The process is writing its crash report and is about to exit.
     Crashing,
 }
 
-/// One node's machine.
 #[derive(Debug, Clone)]
 pub(crate) struct Machine<P> {
-    // What is rarely looked at is elsewhere: the engine walks over these records at random.
+    // Rarely used fields are boxed to keep this struct small, because machines are accessed in
+    // random order.
     pub(crate) setup: Box<NodeSetup>,
     pub(crate) disk: VirtualDisk,
     pub(crate) clock_offset: i64,
-    /// How many microseconds its clock gains in a second.
+    /// The clock drift in microseconds per second.
     pub(crate) drift: i32,
-    /// Since when it has gained them.
+    /// The time at which the drift was last set.
     pub(crate) drifts_since: Time,
     pub(crate) incarnations: Incarnation,
     pub(crate) pid_draws: Box<Stream>,
     pub(crate) running: Option<Box<RunningProcess<P>>>,
-    /// Whether the ports of its last process, which was killed, are still open.
+    /// Whether the listening sockets of a killed process are still open.
     pub(crate) ports_outlive_it: bool,
 }
 
-/// A process and what the kernel keeps for it.
+/// A running process and its kernel-side state.
 #[derive(Debug, Clone)]
 pub(crate) struct RunningProcess<P> {
     pub(crate) program: P,
@@ -56,55 +55,52 @@ pub(crate) struct RunningProcess<P> {
     pub(crate) listening: bool,
     pub(crate) paused: bool,
     pub(crate) busy: Busy,
-    /// What it will do when it is no longer busy with what it does now.
+    /// The effects to execute once the process is no longer busy.
     pub(crate) deferred: Vec<Effect>,
-    /// What has come in and waits to be read.
+    /// The inputs waiting to be read.
     pub(crate) inbox: VecDeque<Pending>,
-    /// It has put off what it does before it sleeps, because it had more to read.
+    /// Whether the process has postponed its `beforeSleep` work because more input was waiting.
     pub(crate) owes_rest: bool,
-    /// A cron was due while it could not run.
+    /// Whether a cron tick came due while the process was blocked.
     pub(crate) tick_overdue: bool,
     pub(crate) loop_draws: Stream,
-    /// How many time limits of calls were set so far.
+    /// A counter that identifies the current call timeout.
     pub(crate) call_timeouts: u32,
-    /// It is loading: before anything but its input it goes on with that.
+    /// Whether the process resumes loading once it has read its pending input.
     pub(crate) load_step_due: bool,
-    /// How many time limits of reading from one connection were set so far.
+    /// A counter that identifies the current read timeout.
     pub(crate) read_timeouts: u32,
 }
 
-/// What keeps a process from doing anything else.
+/// The reason that a process cannot handle input.
 #[derive(Debug, Clone)]
 pub(crate) enum Busy {
-    /// Nothing.
     No,
-    /// It sleeps.
     Sleeping,
-    /// It works, or waits for its disk, as it always does: that does not count as busy.
+    /// Ordinary CPU work or disk I/O, which is not reported as `ProcessStatus::Blocked`.
     Working,
-    /// It waits for another server.
+    /// A blocking call to another server.
     Calling(SyncCall),
-    /// It reads from this connection, until the time limit of this number.
+    /// A blocking read on a link, with the ID of its timeout.
     Reading(LinkId, u32),
-    /// It crashes.
     Crashing,
 }
 
-/// A synchronous call to another server.
+/// The state of a blocking call to another server.
 #[derive(Debug, Clone)]
 pub(crate) struct SyncCall {
     pub(crate) link: LinkId,
     pub(crate) connected: bool,
-    /// The time for opening the connection is over: it is written to all the same.
+    /// Whether the connect has timed out and the process has gone on to write anyway.
     pub(crate) written_blindly: bool,
     pub(crate) timeout: Span,
-    /// The number of the time limit that counts.
+    /// The ID of the current timeout. Earlier timers are ignored.
     pub(crate) limit: u32,
     pub(crate) expected: usize,
     pub(crate) replies: Vec<Reply>,
 }
 
-/// Something that waits until the process can take it.
+/// An input waiting in a process's inbox.
 #[derive(Debug, Clone)]
 pub(crate) struct Pending {
     pub(crate) id: EventId,
@@ -112,7 +108,6 @@ pub(crate) struct Pending {
     pub(crate) arrived: ProcessInput,
 }
 
-/// What comes in to a process.
 #[derive(Debug, Clone)]
 pub(crate) enum ProcessInput {
     BootStep,
@@ -143,7 +138,7 @@ impl ProcessInput {
 }
 
 impl<P> Machine<P> {
-    /// What its clock shows.
+    /// Returns the machine's local wall-clock time.
     #[inline]
     pub(crate) fn clock(&self, start: Wall, now: Time) -> Wall {
         let offset = match self.drift {
@@ -153,14 +148,14 @@ impl<P> Machine<P> {
         Wall((start.0 + now.0).saturating_add_signed(offset))
     }
 
-    /// How far its clock has drifted since it last changed its pace, in microseconds.
+    /// Returns the microseconds of drift accumulated since the rate was last set.
     fn drifted(&self, now: Time) -> i64 {
         let drifted =
             i128::from(now.since(self.drifts_since).0) * i128::from(self.drift) / 1_000_000;
         i64::try_from(drifted).unwrap_or(i64::MAX)
     }
 
-    /// Sets the pace of its clock, which goes on from what it shows now.
+    /// Changes the drift rate without making the clock jump.
     pub(crate) fn set_drift(&mut self, drift: i32, now: Time) {
         self.clock_offset = self.clock_offset.saturating_add(self.drifted(now));
         self.drift = drift;
@@ -174,7 +169,7 @@ impl<P> Machine<P> {
         }
     }
 
-    /// The process id of the next process.
+    /// Returns the PID for the next process.
     pub(crate) fn next_pid(&mut self) -> u32 {
         match self.setup.pids.get(self.incarnations as usize) {
             Some(pid) => *pid,
@@ -184,18 +179,19 @@ impl<P> Machine<P> {
 }
 
 impl<P> RunningProcess<P> {
-    /// Whether it takes no input now.
+    /// Returns true if the process is paused or busy.
     #[inline]
     pub(crate) fn is_blocked(&self) -> bool {
         self.paused || !matches!(self.busy, Busy::No)
     }
 
-    /// Whether a cron is overdue and can run now; it is not overdue any more then.
+    /// Returns true and clears the overdue flag if an overdue cron can run now.
     pub(crate) fn runs_overdue_cron(&mut self) -> bool {
         !self.is_blocked() && !self.load_step_due && std::mem::take(&mut self.tick_overdue)
     }
 
-    /// Whether it takes this all the same: what it reads, and a signal that ends its loading.
+    /// Returns true if an input is accepted even while blocked. This covers the target of a
+    /// blocking read, and SIGTERM during loading.
     pub(crate) fn takes(&self, arrived: &ProcessInput) -> bool {
         let loads = self.load_step_due || matches!(self.busy, Busy::Reading(..));
         !self.paused
@@ -208,8 +204,8 @@ impl<P> RunningProcess<P> {
             }
     }
 
-    /// Puts what has waited into the order in which a process that was stopped reads it: one connection after the other, each
-    /// until nothing is left of it, and the one that was written to first in front.
+    /// Reorders the inbox as a resumed process would read it, draining one connection at a time in
+    /// order of first arrival.
     pub(crate) fn sort_by_connection(&mut self) {
         let mut firsts = BTreeMap::new();
         let inbox = std::mem::take(&mut self.inbox).into_iter().enumerate();

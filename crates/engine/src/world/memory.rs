@@ -1,4 +1,4 @@
-//! The census for the [memory budget](sim_node::effect::memory), and stopping a run that exceeds it.
+//! Measurement and enforcement of the [memory budget](sim_node::effect::memory).
 
 use crate::network::message::Message;
 use crate::world::event::{Happening, LinkEvent};
@@ -9,20 +9,19 @@ use sim_node::effect::memory::MemoryExceeded;
 use sim_store::keys::footprint::{Footprint, MemoryTally};
 use sim_store::resp3::Reply;
 
-/// The response to an exceeded memory budget. Nodes always refuse the allocation.
+/// The action to take when the memory budget is exceeded. The allocation itself always fails.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum OverrunPolicy {
-    /// The run continues.
     Continue,
-    /// The run stops as soon as the ledger has recorded more refusals than these.
+    /// Stop the run once the ledger's refusal count exceeds this value.
     Stop { refusals: u64 },
-    /// The run has stopped. It had this event budget before.
+    /// The run has stopped, and this is the event budget to restore if it resumes.
     Stopped { event_budget: u64 },
 }
 
 impl<P: Program> World<P> {
-    /// Chooses whether exceeding the memory budget stops the run, or only fails the command. A stopped world processes
-    /// no more events, as if its event budget were spent.
+    /// Sets whether exceeding the memory budget stops the run or only fails the command. A stopped
+    /// world behaves as if its event budget were exhausted.
     pub fn stop_at_memory_overrun(&mut self, stops: bool) {
         if let OverrunPolicy::Stopped { event_budget } = self.overrun {
             self.event_budget = event_budget;
@@ -39,7 +38,7 @@ impl<P: Program> World<P> {
         matches!(self.overrun, OverrunPolicy::Stopped { .. }).then(|| self.out.memory.exceeded())
     }
 
-    /// Takes a census before a command if memory may have been freed since the last one.
+    /// Recounts memory before a command if some may have been freed since the last count.
     #[inline]
     pub(super) fn review_memory(&mut self) {
         if self.out.memory.begin_command() {
@@ -47,7 +46,8 @@ impl<P: Program> World<P> {
         }
     }
 
-    /// Takes a census if the estimates are too coarse, and stops the run if a node was refused memory.
+    /// Recounts memory if the estimate is too coarse, and stops the run if an allocation was
+    /// refused.
     #[inline]
     pub(super) fn enforce_memory_budget(&mut self) {
         if self.out.memory.is_census_due() {
@@ -56,17 +56,19 @@ impl<P: Program> World<P> {
         self.stop_if_refused();
     }
 
-    /// Takes a census after whole data sets were copied or freed, unless they are too small to matter.
+    /// Recounts memory after a dataset is copied or freed, unless usage is negligible.
     pub(super) fn review_bulk_change(&mut self) {
         if self.out.memory.used() > self.out.memory.slack() {
             self.take_census();
         }
     }
 
-    /// Charges a reply that a node sends. Replaces it with an error if its client could not print it.
+    /// Charges a reply to the budget, replacing it with an error if redis-cli would need too much
+    /// memory to print it.
     #[inline]
     pub(super) fn admit_reply(&mut self, link: LinkId, reply: &mut Reply) {
-        /// A byte can take four characters, and the text is copied on its way to the transcript.
+        /// Escaping can expand a byte to four characters, and the text is copied on its way to the
+        /// transcript.
         const PRINTED_FACTOR: u64 = 12;
         let bytes = reply.footprint();
         if bytes > self.out.memory.slack()
@@ -77,7 +79,7 @@ impl<P: Program> World<P> {
         } else {
             self.out.memory.charge(bytes);
         }
-        // Commands that were blocked run outside of any request.
+        // Check here too, because unblocked commands run outside request handling.
         self.stop_if_refused();
     }
 
@@ -97,7 +99,8 @@ impl<P: Program> World<P> {
         for machine in &mut self.machines {
             tally.objects += 1;
             let Some(running) = &mut machine.running else {
-                // A running process counts its own files.
+                // Only count the disk of a stopped node, because a running process includes its own
+                // files.
                 tally.all(&machine.disk.files().keys);
                 continue;
             };

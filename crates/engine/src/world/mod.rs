@@ -1,12 +1,12 @@
-//! The engine: nodes, their disks and clocks, the network between them, clients, and time.
+//! The simulated world: nodes with their disks and clocks, the network, client connections and
+//! virtual time.
 //!
-//! This is the only place where time advances. [`World::step_until`] takes the earliest event, hands it to
-//! the process that it concerns, and carries out what that process does: mostly by putting further
-//! events into the queue. Nothing else happens, so a run is decided by its [`Setup`] and by what is
-//! done to the world from outside, and by nothing else.
+//! [`World::step_until`] pops the earliest event, delivers it to a process and executes the
+//! resulting effects, most of which schedule further events. A run is therefore fully determined by
+//! its [`Setup`] and the external actions applied to it.
 //!
-//! *Architecture invariant:* the world never formats anything and knows nothing of scenarios. What it
-//! did can be seen through [`observe`], [`stats`] and the [`fingerprint`] only.
+//! *Architecture invariant:* the world does no formatting and does not depend on scenarios. Its
+//! activity is only visible through [`observe`], [`stats`] and the [`fingerprint`].
 
 mod addresses;
 mod calls;
@@ -85,7 +85,7 @@ use sim_store::resp::Reply;
 use sim_store::rng::{Purpose, Seed};
 use sim_store::time::{Span, Time, Wall};
 
-/// A running simulation.
+/// The complete state of a simulation.
 #[derive(Debug, Clone)]
 pub struct World<P: Program = Node> {
     seed: Seed,
@@ -96,7 +96,7 @@ pub struct World<P: Program = Node> {
     overrun: OverrunPolicy,
     now: Time,
     last_id: EventId,
-    /// The event that is being processed, and its cause.
+    /// The ID of the event being processed.
     current: EventId,
     cause: EventId,
     queue: Queue<QueuedEvent>,
@@ -110,22 +110,22 @@ pub struct World<P: Program = Node> {
     spare_messages: Spare<ReplMessage>,
     spare_replies: Spare<Reply>,
     traps: Traps,
-    /// Where nodes are to die.
+    /// The crash point armed on each node.
     armed: BTreeMap<NodeNo, Armed>,
     disk_config: DiskConfig,
     slow_disks: BTreeMap<NodeNo, SlowDisk>,
-    /// Which of the passes of a process that come at once is carried out.
+    /// The index of the current event loop iteration, among those a process runs at one instant.
     pass: u8,
-    /// What disks held when snapshots were made.
+    /// The saved disk snapshot of each node.
     snapshots: BTreeMap<NodeNo, Snapshot>,
     observers: Observers,
     stats: Stats,
     fingerprint: Fingerprint,
-    /// How many notices nodes have given.
+    /// The number of notices emitted so far, excluding view changes.
     notices: u64,
 }
 
-/// The next tick of a process.
+/// The next cron tick of a process.
 #[derive(Debug, Clone, Copy)]
 struct NextTick {
     node: NodeNo,
@@ -134,7 +134,8 @@ struct NextTick {
 }
 
 impl<P: Program> World<P> {
-    /// A world at time zero. No process runs yet; those of a formed cluster start by themselves.
+    /// Creates a world at time zero. No process is running yet, but the members of a preformed
+    /// cluster are scheduled to start.
     #[must_use]
     pub fn new(mut setup: Setup) -> World<P> {
         let seed = setup.seed;
@@ -208,62 +209,61 @@ impl<P: Program> World<P> {
         }
     }
 
-    /// The virtual time.
     #[must_use]
     pub fn now(&self) -> Time {
         self.now
     }
 
-    /// What a clock shows that is right.
+    /// Returns the true wall-clock time.
     #[must_use]
     pub fn wall(&self) -> Wall {
         self.start + Span(self.now.0)
     }
 
-    /// What the clock of a node shows.
+    /// Returns a node's local wall-clock time, including offset and drift.
     #[must_use]
     pub fn clock(&self, node: NodeNo) -> Wall {
         self.machines[node.index()].clock(self.start, self.now)
     }
 
-    /// How many nodes there are, running or not.
+    /// Returns the number of nodes, including those that are down.
     #[must_use]
     pub fn node_count(&self) -> usize {
         self.machines.len()
     }
 
-    /// The program of a node's process, if one runs.
+    /// Returns a node's program state, or `None` if the node is down.
     #[must_use]
     pub fn node(&self, node: NodeNo) -> Option<&P> {
         let running = self.machines.get(node.index())?.running.as_ref()?;
         Some(&running.program)
     }
 
-    /// Where a node's process stands.
     #[must_use]
     pub fn status(&self, node: NodeNo) -> ProcessStatus {
         self.machines.get(node.index()).map_or(ProcessStatus::Down, Machine::status)
     }
 
-    /// The process id of a node's process, if one runs.
+    /// Returns a node's process ID, or `None` if the node is down.
     #[must_use]
     pub fn pid(&self, node: NodeNo) -> Option<u32> {
         Some(self.machines.get(node.index())?.running.as_ref()?.pid)
     }
 
-    /// What a node was set up with.
+    /// Returns the setup of a node.
     #[must_use]
     pub fn node_setup(&self, node: NodeNo) -> Option<&NodeSetup> {
         self.machines.get(node.index()).map(|machine| &*machine.setup)
     }
 
-    /// What the next process of a node would find on its disk.
+    /// Returns the files that a node would find if it started now.
     #[must_use]
     pub fn disk(&self, node: NodeNo) -> Option<&Disk> {
         self.machines.get(node.index()).map(|machine| machine.disk.files())
     }
 
-    /// The text of a node's nodes.conf, if it exists. Members of a formed cluster begin with one.
+    /// Returns the contents of a node's nodes.conf, if it has one. Members of a preformed cluster
+    /// start with one.
     #[must_use]
     pub fn nodes_conf(&self, node: NodeNo) -> Option<String> {
         let Disk { nodes_conf, formed, .. } = self.disk(node)?;
@@ -271,7 +271,7 @@ impl<P: Program> World<P> {
         nodes_conf.as_deref().map(str::to_owned).or_else(begun)
     }
 
-    /// The lines of a node's configuration file.
+    /// Returns the lines of a node's redis.conf.
     #[must_use]
     pub fn config_lines(&self, node: NodeNo) -> &[String] {
         let Some(machine) = self.machines.get(node.index()) else { return &[] };
@@ -280,37 +280,36 @@ impl<P: Program> World<P> {
         &written.unwrap_or(&machine.setup.config).lines
     }
 
-    /// The id with which a node began, if that was not left to its first process.
+    /// Returns a node's preassigned ID, or `None` if its first process generates one.
     #[must_use]
     pub fn first_id(&self, node: NodeNo) -> Option<NodeId> {
         self.machines.get(node.index()).and_then(|machine| machine.setup.id)
     }
 
-    /// The table of ids and addresses.
+    /// Returns the table of interned node IDs and addresses.
     #[must_use]
     pub fn ids(&self) -> &Ids {
         &self.ids
     }
 
-    /// The graph of the network: which sites can reach which, and what is wrong with the paths.
+    /// Returns the network paths and their impairments.
     #[must_use]
     pub fn graph(&self) -> &Paths {
         self.network.paths()
     }
 
-    /// Counters.
     #[must_use]
     pub fn stats(&self) -> Stats {
         Stats { time: self.now, ..self.stats }
     }
 
-    /// The fingerprint of everything that has happened so far.
+    /// Returns the fingerprint of all events processed so far.
     #[must_use]
     pub fn fingerprint(&self) -> u64 {
         self.fingerprint.value()
     }
 
-    /// Adds an observer, which watches from now on.
+    /// Registers an observer for all subsequent events.
     pub fn observe(&mut self, observer: Box<dyn Observer>) {
         self.out.audience += u32::from(observer.wants().beliefs);
         self.observers.add(observer);
@@ -319,7 +318,7 @@ impl<P: Program> World<P> {
         self.out.beliefs = self.observers.wants.beliefs;
     }
 
-    /// When the next event is due.
+    /// Returns the time of the next event.
     #[must_use]
     #[inline]
     pub fn next_event(&self) -> Option<Time> {
@@ -327,10 +326,10 @@ impl<P: Program> World<P> {
         (next != EventKey::NEVER).then_some(next.at)
     }
 
-    /// Processes the next event, if it happens at this time at the latest. Says whether there was one.
+    /// Processes the next event if it is due by `limit`. Returns false if there is none.
     ///
     /// # Errors
-    /// When the budget of events is used up.
+    /// Returns an error if the event budget is exhausted.
     #[inline]
     pub fn step_until(&mut self, limit: Time) -> Result<bool, BudgetSpent> {
         let (event, tick) = (self.queue.peek(), self.ticks.peek());
@@ -354,7 +353,7 @@ impl<P: Program> World<P> {
         Ok(true)
     }
 
-    /// Processes the next event until `limit`. If there is none, it is `limit` afterwards. Says whether there was one.
+    /// Like `step_until`, but advances the clock to `limit` if no event is due.
     #[inline]
     pub(crate) fn step_or_pass(&mut self, limit: Time) -> Result<bool, BudgetSpent> {
         let happened = self.step_until(limit)?;
@@ -364,10 +363,10 @@ impl<P: Program> World<P> {
         Ok(happened)
     }
 
-    /// Processes everything that happens until `time`, which it is afterwards.
+    /// Processes every event up to `time` and advances the clock to it.
     ///
     /// # Errors
-    /// When the budget of events is used up.
+    /// Returns an error if the event budget is exhausted.
     pub fn run_until(&mut self, time: Time) -> Result<(), BudgetSpent> {
         while self.step_or_pass(time)? {}
         Ok(())
@@ -375,7 +374,7 @@ impl<P: Program> World<P> {
 
     #[inline]
     fn begin(&mut self, key: EventKey, cause: EventId) {
-        assert!(key.at >= self.now, "time never goes back");
+        assert!(key.at >= self.now, "virtual time must not go backwards");
         self.now = key.at;
         self.current = key.id;
         self.cause = cause;
@@ -383,8 +382,7 @@ impl<P: Program> World<P> {
         self.fingerprint.absorb(key.at.0);
     }
 
-    /// Begins something that comes from outside, and that nothing in the run has caused as far as the
-    /// world knows.
+    /// Starts an event for an external action, which has no cause inside the simulation.
     fn begin_outside(&mut self, tag: OutsideTag, subject: u32) {
         self.current = self.fresh_id();
         self.cause = EventId::OUTSIDE;
@@ -398,14 +396,14 @@ impl<P: Program> World<P> {
         self.last_id
     }
 
-    /// Schedules what happens to an end of a connection because of the present event.
+    /// Schedules a link event caused by the current event.
     #[inline]
     fn schedule_at(&mut self, link: LinkId, at: Time, what: LinkEvent) {
         self.schedule_for(self.current, link, at, what);
     }
 
-    /// Schedules what happens to an end of a connection because of some event. What kernels do on
-    /// the way is no cause: that is what the process did whose wish they carry out.
+    /// Schedules a link event with an explicit cause. Kernel activity is attributed to the process
+    /// action that started it.
     #[inline]
     fn schedule_for(&mut self, cause: EventId, link: LinkId, at: Time, what: LinkEvent) {
         self.network.connection_mut(link).references += 1;
@@ -418,7 +416,7 @@ impl<P: Program> World<P> {
 
     #[inline]
     fn put(&mut self, cause: EventId, at: Time, what: Happening) {
-        assert!(at >= self.now, "what is scheduled lies in the future");
+        assert!(at >= self.now, "cannot schedule an event in the past");
         let id = self.fresh_id();
         self.queue.push(EventKey { at, id }, QueuedEvent { cause, what });
     }
@@ -457,7 +455,7 @@ impl<P: Program> World<P> {
         self.reuse_if_over(link);
     }
 
-    /// Tells the observers, if any of them might want to know.
+    /// Sends a record to the observers.
     #[inline]
     fn record(&mut self, what: What<'_>) {
         let record = Record {

@@ -1,14 +1,14 @@
-//! Watching a run: a stream of typed records that observers subscribe to.
+//! Observation of a run through a stream of typed records.
 //!
-//! | to know | take |
+//! | Question | Source |
 //! |---|---|
-//! | what happened, and when | [`Record`]s, of the kinds that [`Wants`] names |
-//! | why | [`Record::cause`]: the event that led to this one. What was recorded during that event comes next in the chain, and so on, through messages, redis-cli and other clients, back to a fault, to something from outside, or to the cron of a node |
-//! | on what evidence | [`Notice`]s: how long a node was silent, the nodes that reported it, the masters that voted, which number was compared with which limit |
-//! | what each node believes of the others | a [`View`](crate::world::View), which is kept up to date from records |
+//! | What happened, and when? | The [`Record`]s selected by [`Wants`]. |
+//! | Why did it happen? | [`Record::cause`], which links each event to the one that triggered it. The chain ends at a fault, an external action or a cron tick. |
+//! | On what evidence? | [`Notice`]s, which carry details such as timeouts, failure reporters and votes. |
+//! | How does each node see its peers? | A [`View`](crate::world::View), which is built from the records. |
 //!
-//! *Architecture invariant:* nothing that looks can change what happens. An observer gets references and gives
-//! nothing back; a run has the same fingerprint with and without it. What no observer wants is not even put together.
+//! *Architecture invariant:* observers cannot affect the simulation, so a run has the same
+//! fingerprint with or without them. Records that no observer subscribes to are never built.
 
 use std::cell::RefCell;
 use std::net::SocketAddr;
@@ -28,16 +28,16 @@ use sim_store::resp::{Args, Reply};
 use sim_store::text::log::{Level, Role};
 use sim_store::time::{Span, Time, Wall};
 
-/// Watches a world.
+/// A subscriber to simulation records.
 pub trait Observer {
-    /// What it wants to see; asked once.
+    /// Returns the record categories to subscribe to. This is only read at registration.
     fn wants(&self) -> Wants;
 
-    /// Something happened that it wants to see.
+    /// Handles one record from a subscribed category.
     fn record(&mut self, record: &Record<'_>, ids: &Ids);
 }
 
-/// An observer may share its notes with others, which read them while the world owns the observer.
+/// Allows an observer to be read from outside while the world holds it.
 impl<T: Observer> Observer for Rc<RefCell<T>> {
     fn wants(&self) -> Wants {
         self.borrow().wants()
@@ -48,32 +48,31 @@ impl<T: Observer> Observer for Rc<RefCell<T>> {
     }
 }
 
-/// What an observer wants to see.
+/// The record categories that an observer subscribes to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Wants {
-    /// Log lines from this level up.
+    /// The minimum level of log lines, or `None` to disable logging.
     pub log: Option<Level>,
-    /// Packets sent, delivered and lost.
+    /// Bus packets being sent, delivered and lost.
     pub packets: bool,
-    /// Bus links opened and lost.
+    /// Bus links opening and closing.
     pub links: bool,
-    /// Processes started, paused, resumed, crashed and ended, and faults of the network with the packets
-    /// that ran into traps.
+    /// Process lifecycle events, injected faults and intercepted messages.
     pub faults: bool,
-    /// Turns in the life of nodes: [notices](Notice) that are no beliefs.
+    /// [Notices](Notice) of protocol events, excluding view changes.
     pub notices: bool,
-    /// What nodes believe of each other's roles, slots, epochs and failures. In a large cluster there are very many
-    /// of these notices. An observer that begins amid a run is told first all that each node believes, as soon as
-    /// that does anything.
+    /// Changes to each node's view of roles, slots, epochs and failures. These are very frequent in
+    /// a large cluster. An observer added mid-run receives each node's full view the next time that
+    /// node runs.
     pub beliefs: bool,
-    /// Clients' commands and the replies to them, as nodes and as clients see them.
+    /// Client commands and replies, on both the client and the server side.
     pub commands: bool,
-    /// Writes to disk.
+    /// Writes of nodes.conf.
     pub disk: bool,
 }
 
 impl Wants {
-    /// Everything that there is to see, with log lines from this level up.
+    /// Subscribes to every category, with log lines at `log` and above.
     #[must_use]
     pub const fn everything(log: Level) -> Wants {
         Wants {
@@ -88,7 +87,7 @@ impl Wants {
         }
     }
 
-    /// What either of two observers wants.
+    /// Returns the union of two subscriptions.
     #[must_use]
     pub fn or(self, other: Wants) -> Wants {
         Wants {
@@ -106,7 +105,7 @@ impl Wants {
         }
     }
 
-    /// Returns whether `what` is among the wanted records.
+    /// Returns true if this subscription includes the record.
     pub fn covers(&self, what: &What<'_>) -> bool {
         match what {
             What::Log { level, .. } => self.log.is_some_and(|lowest| *level >= lowest),
@@ -129,196 +128,160 @@ impl Wants {
     }
 }
 
-/// One thing that happened.
+/// A single observation from a simulation.
 #[derive(Debug, Clone, Copy)]
 pub struct Record<'a> {
-    /// When.
+    /// The virtual time of the record.
     pub at: Time,
-    /// What a right clock showed.
+    /// The true wall-clock time of the record.
     pub wall: Wall,
-    /// The event during which it happened.
+    /// The event that produced the record.
     pub event: EventId,
-    /// The event that caused that event; [`EventId::OUTSIDE`] if nothing in the run did. Whatever kernels do on the
-    /// way (hold, send again, establish a connection) is no event of the chain: a cause is something that a process
-    /// or a client did, or that was done from outside.
+    /// The event that caused `event`, or [`EventId::OUTSIDE`] if there is none. Kernel activity
+    /// such as retransmission is skipped, so a cause is always an action by a process, a client or
+    /// an external actor.
     pub cause: EventId,
-    /// What.
+    /// The contents of the record.
     pub what: What<'a>,
 }
 
-/// What happened.
+/// The payload of a [`Record`].
 #[derive(Debug, Clone, Copy)]
 pub enum What<'a> {
     /// A process wrote a log line.
     Log {
-        /// Whose.
         node: NodeNo,
-        /// The process id.
         pid: u32,
-        /// What the node's own clock showed.
+        /// The node's local wall-clock time.
         wall: Wall,
-        /// How important it is.
         level: Level,
-        /// The letter before the date.
+        /// The role character in the log line's prefix.
         role: Role,
-        /// The message.
         text: &'a str,
     },
-    /// A node put a packet into a link's output.
+    /// A node wrote a packet to a bus link.
     Sent {
-        /// The sender's end.
+        /// The sender's end of the link.
         link: LinkId,
-        /// The sender.
         from: NodeNo,
-        /// Where the link leads.
         to: Option<Site>,
-        /// The packet.
         packet: &'a Packet,
     },
-    /// A node read a packet. The record's cause is the event during which it was sent.
+    /// A node read a packet. The record's cause is the event that sent it.
     Delivered {
-        /// The receiver's end.
+        /// The receiver's end of the link.
         link: LinkId,
-        /// Where the link comes from.
         from: Option<Site>,
-        /// The receiver.
         to: NodeNo,
-        /// The packet.
         packet: &'a Packet,
     },
-    /// A packet will never be read.
+    /// A packet was dropped before being read.
     Lost {
-        /// The sender's end.
+        /// The sender's end of the link.
         link: LinkId,
-        /// The packet.
         packet: &'a Packet,
     },
-    /// A node began to open a bus link.
+    /// A node started opening a bus link.
     Connecting {
-        /// The opener's end.
+        /// The connecting node's end of the link.
         link: LinkId,
-        /// The opener.
         from: NodeNo,
-        /// Where the link will lead, if any node ever had that address.
+        /// The destination, or `None` if no node has that address.
         to: Option<Site>,
     },
-    /// A bus link is established, as its opener sees it.
+    /// The connecting node saw its bus link become established.
     LinkUp {
-        /// The opener's end.
+        /// The connecting node's end of the link.
         link: LinkId,
-        /// The opener.
         from: NodeNo,
-        /// Where it leads.
         to: Option<Site>,
     },
-    /// A node sees that a bus link is lost, or has closed it itself (no loss).
+    /// A node closed a bus link or detected that it was lost.
     LinkDown {
-        /// The end that sees it.
         link: LinkId,
-        /// The node that sees it.
         node: NodeNo,
-        /// Why, if it is not the node's own doing.
+        /// The reason for the loss, or `None` if the node closed the link itself.
         loss: Option<LinkLoss>,
     },
-    /// A process was started.
+    /// A process started.
     Started {
-        /// For which node.
         node: NodeNo,
-        /// What it is.
         mode: Mode,
-        /// Its process id.
         pid: u32,
-        /// How many were started before.
+        /// The number of earlier processes on this node.
         incarnation: u32,
     },
-    /// A process got a SIGSEGV, from outside or by its own doing (DEBUG SEGFAULT): from now on it answers nothing.
+    /// A process received SIGSEGV, either as a fault or from `DEBUG SEGFAULT`, and stopped
+    /// responding.
     Crashed {
-        /// Whose.
         node: NodeNo,
     },
-    /// A process ended.
+    /// A process exited.
     Ended {
-        /// Whose.
         node: NodeNo,
-        /// Its process id.
         pid: u32,
-        /// By what doing of its own; it was killed if there is none.
+        /// The exit reason, or `None` if the process was killed.
         exit: Option<Exit>,
     },
-    /// Something was done from outside.
+    /// A fault was applied.
     Fault(&'a Fault),
-    /// A packet ran into a trap that was set for its kind.
+    /// A message matched an interception rule.
     Trapped(MessageFilter, Trap),
-    /// A turn in a node's life.
+    /// A node reported a protocol event or a view change.
     Notice {
-        /// Whose.
         node: NodeNo,
-        /// The turn.
         notice: Notice,
     },
-    /// A node read a command.
+    /// A node received a command.
     Command {
-        /// The node.
         node: NodeNo,
-        /// The node's end of the client's connection.
+        /// The server's end of the connection.
         client: LinkId,
-        /// What the connection is used for.
         kind: Kind,
-        /// The command.
         args: &'a Args,
     },
-    /// A node answered a command.
+    /// A node sent a reply.
     Reply {
-        /// The node.
         node: NodeNo,
-        /// The node's end of the client's connection.
+        /// The server's end of the connection.
         client: LinkId,
-        /// The answer.
         reply: &'a Reply,
     },
-    /// A client began to open its connection.
+    /// A client started connecting.
     ClientDials {
-        /// The client.
         client: ClientNo,
-        /// The address.
         to: SocketAddr,
     },
-    /// A client sent a command. The record's cause is the event during which it heard what made it do
-    /// so.
+    /// A client sent a command. The record's cause is the event that the client was reacting to.
     ClientSends {
-        /// The client.
         client: ClientNo,
-        /// The command.
         args: &'a Args,
     },
-    /// A client experienced something: its connection stands or is gone, or a reply came. The record's
-    /// cause is the event during which that was sent.
+    /// A client received a reply or a change of connection state. The record's cause is the event
+    /// that sent it.
     ClientHears {
-        /// The client.
         client: ClientNo,
-        /// What.
         event: &'a ClientEvent,
     },
     /// A node wrote its nodes.conf.
     Saved {
-        /// The node.
         node: NodeNo,
-        /// Whether it waits until it is on disk.
+        /// Whether the write is followed by an `fsync`.
         fsync: bool,
-        /// How long that, or the writing alone, takes.
+        /// The duration of the write, including any `fsync`.
         takes: Span,
     },
 }
 
-/// All observers of a run.
+/// The observers registered with a world.
 #[derive(Default)]
 pub(crate) struct Observers {
     all: Vec<(Wants, Box<dyn Observer>)>,
-    /// What any of them wants.
+    /// The union of all subscriptions.
     pub(crate) wants: Wants,
 }
 
-/// A copy of a world has no observers.
+/// Observers are not cloned, so a cloned world starts with none.
 impl Clone for Observers {
     fn clone(&self) -> Observers {
         Observers::default()

@@ -1,8 +1,8 @@
-//! Crash points: a process dies between two things that one pass of its event loop does.
+//! Crash points, which kill a process partway through one event loop iteration.
 //!
-//! A pass decides and logs, writes nodes.conf, syncs it, and only then sends (§0.1.2). Where a process
-//! dies within it decides what its next process finds and what others have heard. A point is armed and
-//! comes when the process gets there the next time.
+//! An iteration decides and logs, writes nodes.conf, syncs it, and only then sends (§0.1.2). The
+//! position of the crash determines what survives on disk and what peers have received. An armed
+//! point fires the next time the process reaches it.
 
 use std::slice;
 
@@ -13,43 +13,42 @@ use sim_node::Milestone;
 use sim_node::effect::Effect;
 use sim_node::wire::packet::MessageType;
 
-/// A point within a pass of the event loop.
+/// A position within an event loop iteration.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Point {
-    /// It has decided to vote: nothing is written, nothing is sent.
+    /// After granting a vote, but before saving or sending it.
     AfterVote,
-    /// It is about to write nodes.conf.
+    /// Just before writing nodes.conf.
     BeforeSave,
-    /// It has written nodes.conf and is about to sync it.
+    /// After writing nodes.conf, but before syncing it.
     BeforeFsync,
-    /// It has written nodes.conf, and synced it if it was to.
+    /// After writing nodes.conf and completing any requested sync.
     AfterSave,
-    /// It is about to send a packet of this type, or of any.
+    /// Just before sending a packet of the given type, or of any type if `None`.
     BeforeSend(Option<MessageType>),
-    /// An atomic migration of slots has got into this state. What follows from it is written, and not sent.
+    /// On reaching this state of an atomic slot migration, after any resulting writes but before
+    /// any sends.
     At(Milestone),
 }
 
-/// How a process dies.
+/// The way a process dies at a crash point.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum DeathKind {
-    /// It is killed; what it wrote is there, synced or not.
+    /// The process is killed, so unsynced writes survive.
     Kill,
-    /// Its machine loses its power; what it wrote and did not sync is gone.
+    /// The machine loses power, so unsynced writes are lost.
     PowerOff,
 }
 
-/// A point that is armed.
+/// An armed crash point.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Armed {
-    /// Where.
     pub point: Point,
-    /// What happens there.
     pub blow: DeathKind,
 }
 
 impl Point {
-    /// Whether a pass that does this gets there.
+    /// Returns true if an iteration with these effects reaches the point.
     fn is_reached(self, effects: &[Effect]) -> bool {
         effects.iter().any(|effect| match (self, effect) {
             (Point::AfterVote, Effect::Send(_, packet)) => packet.kind == MessageType::AuthAck,
@@ -63,7 +62,8 @@ impl Point {
         })
     }
 
-    /// Whether something is done before a pass gets there.
+    /// Returns true if the effect happens before this point. At `BeforeFsync`, this also strips the
+    /// sync from a save.
     fn comes_after(self, effect: &mut Effect) -> bool {
         match effect {
             Effect::Log { .. } | Effect::Notice(_) | Effect::SyncKeys => true,
@@ -76,7 +76,8 @@ impl Point {
     }
 }
 
-/// Leaves of a pass whose output waits for nothing what it does before it gets to a point.
+/// Truncates the effects at a crash point, for when `save_first` is off and they run in emission
+/// order.
 fn cut_as_it_comes(point: Point, effects: &mut Vec<Effect>) {
     let Some(at) = effects.iter().position(|effect| point.is_reached(slice::from_ref(effect)))
     else {
@@ -89,8 +90,8 @@ fn cut_as_it_comes(point: Point, effects: &mut Vec<Effect>) {
     effects.truncate(at + usize::from(keeps));
 }
 
-/// Puts what is logged and written in front of what is sent by the same pass (§0.1.2). Not so if `save_first` is off; but the append-only file is
-/// always synced before a reply leaves.
+/// Moves logging and disk writes ahead of the sends in each iteration (§0.1.2). If `save_first` is
+/// off, only the AOF sync is moved.
 pub(super) fn write_before_sending(effects: &mut [Effect], save_first: bool) {
     let is_end = |effect: &Effect| {
         matches!(
@@ -119,10 +120,10 @@ pub(super) fn write_before_sending(effects: &mut [Effect], save_first: bool) {
 }
 
 impl<P: Program> World<P> {
-    /// Lets a node die when it gets to a point the next time.
+    /// Arms a crash point, killing the node the next time it gets there.
     ///
     /// # Errors
-    /// If it does not run, or is to die already.
+    /// Returns an error if the node is not running or already has a point armed.
     pub fn arm(&mut self, node: NodeNo, armed: Armed) -> Result<(), FaultError> {
         self.running(node)?;
         if self.armed.contains_key(&node) {
@@ -133,23 +134,24 @@ impl<P: Program> World<P> {
         Ok(())
     }
 
-    /// Lets a node live that was to die at some point.
+    /// Removes a node's crash point.
     ///
     /// # Errors
-    /// If it was not, or has got there.
+    /// Returns an error if no point is armed, including when it has already fired.
     pub fn disarm(&mut self, node: NodeNo) -> Result<(), FaultError> {
         self.armed.remove(&node).ok_or(FaultError::NotArmed)?;
         self.interfere(&Fault::Disarm(node));
         Ok(())
     }
 
-    /// The point at which a node is to die, if it has not got there yet.
+    /// Returns a node's crash point if it has not fired yet.
     #[must_use]
     pub fn armed(&self, node: NodeNo) -> Option<Armed> {
         self.armed.get(&node).copied()
     }
 
-    /// Takes what a pass does no more because the process dies before. Says how it dies.
+    /// If the effects reach the node's crash point, drops those after it and returns how the
+    /// process dies.
     pub(super) fn cut_short(
         &mut self,
         node: NodeNo,
@@ -167,7 +169,7 @@ impl<P: Program> World<P> {
         Some(blow)
     }
 
-    /// A process dies within a pass.
+    /// Kills a process that has reached its crash point.
     pub(super) fn strike(&mut self, node: NodeNo, blow: DeathKind) {
         let fault = match blow {
             DeathKind::Kill => Fault::Kill(node),
@@ -213,7 +215,8 @@ mod tests {
         }
     }
 
-    /// What of a vote is done before a point: `l`ogged, `s`ent, `w`ritten, written and s`y`nced.
+    /// Returns the effects of a vote that precede a point: `l`og, `s`end, `w`rite, or write and
+    /// s`y`nc.
     fn done(point: Point) -> String {
         let mut effects = vec![send(MessageType::AuthAck), log(), save(true)];
         write_before_sending(&mut effects, true);
@@ -232,7 +235,7 @@ mod tests {
         assert_eq!(done(Point::BeforeSend(None)), "ly");
         assert_eq!(done(Point::BeforeSend(Some(MessageType::AuthAck))), "ly");
         let other = done(Point::BeforeSend(Some(MessageType::Ping)));
-        assert_eq!(other, "lys", "it does not get there");
+        assert_eq!(other, "lys", "an unreached point should drop nothing");
     }
 
     #[test]

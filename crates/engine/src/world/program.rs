@@ -1,7 +1,6 @@
-//! What the engine asks of a program that it runs on its nodes.
+//! The interface between the engine and the program that runs on each node.
 //!
-//! There is one program, [`Node`]. The engine's own tests run smaller ones, in which every message
-//! is the test's.
+//! [`Node`] is the only real implementation. The engine's tests use small scripted programs.
 
 use std::sync::Arc;
 
@@ -15,25 +14,25 @@ use sim_store::keys::keyspace::Keyspace;
 use sim_store::rng::{Purpose, Stream};
 use sim_store::time::{Span, Wall};
 
-/// A process as a pure state machine.
+/// A server process, modelled as a state machine with no I/O of its own.
 pub trait Program: Sized {
-    /// Executes the program.
+    /// Creates the initial state of a new process.
     fn start(boot: Boot, ctx: &mut Ctx<'_>) -> Self;
 
-    /// Handles one input.
     fn handle(&mut self, input: Input<'_>, ctx: &mut Ctx<'_>);
 
-    /// Has nothing to do in this tick but to count it, and does so; or says that there may be more.
+    /// A fast path for idle ticks. Returns true if the tick was fully handled, or false if it needs
+    /// `handle`.
     fn passes_quietly(&mut self, _now: Wall) -> bool {
         false
     }
 
-    /// Has been a member of a cluster for some time: these are its links to the members, in their order,
-    /// all of them open.
+    /// Initialises the process as a member of a converged cluster. `links` has its open link to
+    /// each member, in member order.
     fn settle(&mut self, _links: &[Option<LinkId>], _ctx: &mut Ctx<'_>) {}
 
-    /// Has had a replica with this configuration for some time, at the other end of a link. Returns what
-    /// it has sent there.
+    /// Attaches an already synchronised replica to this master, and returns the dataset that the
+    /// replica should load.
     fn settle_replica(
         &mut self,
         _end: &LinkEnd,
@@ -43,36 +42,36 @@ pub trait Program: Sized {
         None
     }
 
-    /// Has followed its master on this link for some time, since this came.
+    /// Initialises the process as a replica that has already synchronised from the given dump.
     fn settle_upstream(&mut self, _link: LinkId, _sent: &Arc<Dump>, _ctx: &mut Ctx<'_>) {}
 
-    /// Draws from these streams from now on.
+    /// Replaces the process's random streams.
     fn reseed(&mut self, _stream: &dyn Fn(Purpose) -> Stream) {}
 
-    /// How long after one tick the next is due, apart from what the ticks themselves take.
+    /// Returns the cron period, excluding jitter.
     fn tick_period(&self) -> Span;
 
-    /// Whether it takes in what comes on the bus while it is loading.
+    /// Returns true if the process handles bus traffic while loading.
     fn takes_in_peers(&self) -> bool {
         true
     }
 
-    /// The configuration file as it is on disk now, if the program may have rewritten it.
+    /// Returns the current redis.conf, if the program can rewrite it.
     fn config_file(&self) -> Option<&Config> {
         None
     }
 
-    /// The keys that a copy of the files would hold now.
+    /// Returns the keys that a disk snapshot taken now would contain.
     fn keys_on_disk(&self) -> Option<Keyspace> {
         None
     }
 
-    /// Counts its data for the memory budget.
+    /// Measures the process's data for the memory budget.
     fn count_memory(&mut self) -> MemoryTally {
         MemoryTally::default()
     }
 
-    /// The keys that the next process on the same disk will find.
+    /// Returns the keys that remain on disk after the process dies.
     fn surviving_keys(self, death: Death) -> Option<Keyspace>;
 }
 

@@ -1,11 +1,11 @@
-//! The event queue: what happens next.
+//! The event queue.
 //!
-//! Events are ordered by time, and among equals by the number that they got when they were put in.
-//! No two events have the same number, so the order is total by construction; meeting two equal keys
-//! is a bug of the engine and panics. Three methods hide how it is done: the few events that come next
-//! are kept sorted. Whatever is later lies unsorted in a hierarchy of timing wheels: time is cut into
-//! short ticks, and the slots of each wheel are as long as the whole wheel before it. Where many events share a tick,
-//! as when real clients send commands by the hundred, a heap has those that are not among the next few.
+//! Events are ordered by time and then by a unique ID assigned on insertion, so the order is total.
+//! A duplicate key is an engine bug and causes a panic.
+//!
+//! The next few events are kept in a sorted vector, and later ones in a hierarchical timing wheel.
+//! When many events share one tick, as happens when real clients pipeline commands, the overflow
+//! goes into a binary heap.
 
 use std::cmp::{Ordering, Reverse};
 use std::collections::BinaryHeap;
@@ -13,80 +13,77 @@ use std::collections::BinaryHeap;
 pub use sim_store::time::EventId;
 use sim_store::time::Time;
 
-/// When an event happens.
+/// The sort key of an event.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct EventKey {
-    /// The time.
     pub at: Time,
-    /// The event.
     pub id: EventId,
 }
 
 impl EventKey {
-    /// Later than everything that happens.
+    /// A key that sorts after every real event.
     pub const NEVER: EventKey = EventKey { at: Time(u64::MAX), id: EventId(u64::MAX) };
 }
 
-/// A tick has 2^6 µs: about as long as a message travels at least.
+/// A tick is 2^6 µs, which is of the same order as the minimum network latency.
 const TICK_BITS: u32 = 6;
 
-/// A wheel has 2^6 slots: as many as a word has bits.
+/// Each wheel has 2^6 slots, so its occupancy fits in a `u64` bitmap.
 const SLOT_BITS: u32 = 6;
 const SLOTS: usize = 1 << SLOT_BITS;
 
-/// So many wheels turn for all times that there are.
+/// The number of wheels needed to cover the full range of `Time`.
 const WHEELS: usize = (u64::BITS - TICK_BITS).div_ceil(SLOT_BITS) as usize;
 
-/// So many events are sorted wherever they lie in time; when they are twice as many, the later half is
-/// put into the wheels.
+/// The target size of the sorted vector. At twice this size, the later half is evicted.
 const FEW: usize = 16;
 
-/// The end of a list of places.
+/// The terminator of a linked list in the slab.
 const NOWHERE: u32 = u32::MAX;
 
-/// A priority queue. Pushing and popping cost O(1) as long as few events share a tick.
+/// A priority queue with O(1) push and pop, provided that few events share a tick.
 #[derive(Debug, Clone)]
 pub struct Queue<T> {
-    /// What comes next, the latest first: all of the present tick, and as much more as is easily
-    /// sorted. It comes before anything in the crowd and in the wheels.
+    /// The earliest events, sorted latest first. They precede everything in the heap and the
+    /// wheels.
     soon: Vec<(EventKey, T)>,
-    /// The later ones of the present tick, if they are many. They come before anything in the wheels.
+    /// The overflow from the current tick, which precedes everything in the wheels.
     crowd: Crowd,
     wheels: Wheels<T>,
 }
 
-/// Events of one tick, by their places.
+/// A heap of slab indices for events that overflowed the sorted vector.
 #[derive(Debug, Clone)]
 struct Crowd {
     heap: BinaryHeap<Reverse<(EventKey, u32)>>,
-    /// None of them is later.
+    /// An upper bound on the keys in the heap.
     latest: EventKey,
 }
 
-/// What is later than the present tick.
+/// A hierarchical timing wheel for events after the current tick.
 #[derive(Debug, Clone)]
 struct Wheels<T> {
-    /// The present tick: all that is in the wheels is later.
+    /// The current tick. Every event in the wheels is later.
     tick: u64,
     wheels: Box<[Wheel; WHEELS]>,
-    /// The wheels that hold anything, a bit each.
+    /// A bitmap of the non-empty wheels.
     turning: u16,
-    /// The earliest that is in the wheels.
+    /// The smallest key in the wheels.
     earliest: EventKey,
-    /// Where items are while they wait.
+    /// The slab that stores the items.
     places: Vec<QueuePlace<T>>,
-    /// The first place that is free.
+    /// The head of the slab's free list.
     free: u32,
 }
 
 #[derive(Debug, Clone, Copy)]
 struct Wheel {
-    /// The slots that hold anything, a bit each.
+    /// A bitmap of the non-empty slots.
     occupied: u64,
     slots: [QueueSlot; SLOTS],
 }
 
-/// A list of places.
+/// A linked list of slab entries.
 #[derive(Debug, Clone, Copy)]
 struct QueueSlot {
     first: u32,
@@ -122,7 +119,6 @@ impl<T> Default for Queue<T> {
 }
 
 impl<T> Queue<T> {
-    /// Puts an item in.
     #[inline]
     pub fn push(&mut self, key: EventKey, item: T) {
         if !self.crowd.heap.is_empty() {
@@ -140,7 +136,7 @@ impl<T> Queue<T> {
         }
     }
 
-    /// Takes the earliest item out.
+    /// Removes and returns the earliest item.
     #[inline]
     pub fn pop(&mut self) -> Option<(EventKey, T)> {
         if self.soon.is_empty() {
@@ -149,7 +145,7 @@ impl<T> Queue<T> {
         self.soon.pop()
     }
 
-    /// When the earliest item is due; [`EventKey::NEVER`] if there is none.
+    /// Returns the earliest key, or [`EventKey::NEVER`] if the queue is empty.
     #[must_use]
     #[inline]
     pub fn peek(&self) -> EventKey {
@@ -162,7 +158,7 @@ impl<T> Queue<T> {
         }
     }
 
-    /// Finds out what comes next.
+    /// Refills the sorted vector from the heap or the wheels.
     fn fetch(&mut self) {
         while let Some(Reverse((key, at))) = self.crowd.heap.pop() {
             if let Some(item) = self.wheels.take(at) {
@@ -178,7 +174,7 @@ impl<T> Queue<T> {
         }
     }
 
-    /// Puts an item in while there is a crowd.
+    /// The slow path of `push`, used while the overflow heap is not empty.
     #[cold]
     fn push_beside_crowd(&mut self, key: EventKey, item: T) {
         if self.soon.first().is_some_and(|(last, _)| key < *last) {
@@ -200,8 +196,8 @@ impl<T> Queue<T> {
         self.soon.insert(behind, (key, item));
     }
 
-    /// Puts what is late of the sorted events into the wheels, but nothing of the present tick: if that is too much, the
-    /// later ones become a crowd.
+    /// Evicts the latest events from the sorted vector. They go into the wheels if possible, and
+    /// otherwise into the overflow heap.
     #[cold]
     fn put_off(&mut self) {
         if self.crowd.heap.is_empty() && self.put_into_wheels() > 0 {
@@ -212,7 +208,8 @@ impl<T> Queue<T> {
             .for_each(|(key, item)| crowd.join(key, wheels.store(key, item)));
     }
 
-    /// Puts some of the sorted events into the wheels, if they are later than the present tick. Says how many.
+    /// Moves events that are past the current tick into the wheels, and returns how many were
+    /// moved.
     fn put_into_wheels(&mut self) -> usize {
         let wheels = &mut self.wheels;
         if wheels.turning == 0 {
@@ -227,7 +224,6 @@ impl<T> Queue<T> {
 }
 
 impl Crowd {
-    /// Takes an event in that is at this place.
     fn join(&mut self, key: EventKey, at: u32) {
         self.latest = if self.heap.is_empty() { key } else { self.latest.max(key) };
         self.heap.push(Reverse((key, at)));
@@ -235,14 +231,14 @@ impl Crowd {
 }
 
 impl<T> Wheels<T> {
-    /// Puts in an item that is later than the present tick.
+    /// Inserts an item that is later than the current tick.
     #[inline]
     fn put(&mut self, key: EventKey, item: T) {
         let at = self.store(key, item);
         self.put_into_slot(key, at);
     }
 
-    /// Gives an item a place.
+    /// Stores an item in the slab and returns its index.
     #[inline]
     fn store(&mut self, key: EventKey, item: T) -> u32 {
         let place = QueuePlace { key, item: Some(item), next: NOWHERE };
@@ -256,7 +252,7 @@ impl<T> Wheels<T> {
         self.places.len() as u32 - 1
     }
 
-    /// Takes an item from its place.
+    /// Removes an item from the slab.
     #[inline]
     fn take(&mut self, at: u32) -> Option<T> {
         let place = self.places.get_mut(at as usize)?;
@@ -264,8 +260,8 @@ impl<T> Wheels<T> {
         place.item.take()
     }
 
-    /// Puts what is later than the present tick into the finest wheel that has one slot for it and
-    /// another one for the present.
+    /// Links an entry into the wheel selected by the highest bit in which its tick differs from the
+    /// current one.
     #[inline]
     fn put_into_slot(&mut self, key: EventKey, at: u32) {
         let tick = tick_of(key);
@@ -280,8 +276,8 @@ impl<T> Wheels<T> {
         self.places[at as usize].next = std::mem::replace(&mut slot.first, at);
     }
 
-    /// Turns the finest wheel that holds anything to its next slot. The earliest tick there is the
-    /// present one then, and all of it comes next; what is later goes into finer wheels.
+    /// Advances to the next occupied slot. Events in its earliest tick move to `soon`, and the rest
+    /// cascade into finer wheels.
     fn turn(&mut self, soon: &mut Vec<(EventKey, T)>) {
         let number = self.turning.trailing_zeros() as usize;
         let wheel = &mut self.wheels[number];
@@ -321,14 +317,14 @@ const fn tick_of(key: EventKey) -> u64 {
     key.at.0 >> TICK_BITS
 }
 
-/// Which of two keys comes first.
+/// Compares two keys.
 ///
 /// # Panics
-/// If they are equal.
+/// Panics if the keys are equal.
 #[inline]
 fn order(a: EventKey, b: EventKey) -> Ordering {
     match a.cmp(&b) {
-        Ordering::Equal => panic!("two events with the number {}", a.id.0),
+        Ordering::Equal => panic!("duplicate event ID {}", a.id.0),
         order => order,
     }
 }
@@ -353,7 +349,7 @@ mod tests {
     use std::collections::BTreeSet;
 
     #[test]
-    #[should_panic(expected = "two events with the number 7")]
+    #[should_panic(expected = "duplicate event ID 7")]
     fn equal_keys_are_refused() {
         let mut queue = Queue::default();
         let key = EventKey { at: Time(1), id: EventId(7) };
@@ -405,7 +401,7 @@ mod tests {
     }
 
     proptest! {
-        /// As where real clients send many commands at once: hundreds of events share a tick.
+        /// Many events share each tick, as when real clients pipeline commands.
         #[test]
         fn crowds_come_out_in_order(
             steps in prop::collection::vec((0_u64..70, 0_usize..4), 1..600)
@@ -427,7 +423,7 @@ mod tests {
             prop_assert!(rest.eq(model));
         }
 
-        /// What is put in lies any distance ahead of what was taken out last, or, rarely, behind it.
+        /// Pushes land any distance after the last popped event, and occasionally before it.
         #[test]
         fn items_come_out_by_time_and_then_in_the_order_they_were_put_in(
             steps in prop::collection::vec(

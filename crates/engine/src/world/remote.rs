@@ -1,8 +1,8 @@
-//! Nodes whose processes run outside of the simulation: real servers.
+//! Real servers that take part in a simulation as nodes.
 //!
-//! Such a node has its place in the network, so that it can be cut off like any other. What reaches it there is told to
-//! the program that has the real connections, as [`RemoteEvent`]; what the real server does comes back as
-//! [`RemoteAct`]. Both carry the bytes of the real wire.
+//! A remote node has a site in the simulated network, so it can be partitioned like any other.
+//! Traffic that reaches it is passed to the caller as a [`RemoteEvent`], and its output is injected
+//! as a [`RemoteAct`]. Both use the real wire format.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::SocketAddr;
@@ -20,45 +20,45 @@ use sim_node::effect::LinkId;
 use sim_node::table::PeerIx;
 use sim_store::id::{Endpoint, NodeIx};
 
-/// The number of a connection that a real server has opened or accepted.
+/// The ID of a connection to or from a real server.
 pub type RemoteLink = u32;
 
-/// Something that a real server does.
+/// An action by a real server.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum RemoteAct {
-    /// The server at the first address opens a connection to the bus port at the second one.
+    /// The server at the first address connects to the bus port at the second.
     Connect(SocketAddr, SocketAddr),
-    /// It accepts a connection.
+    /// The server accepts a connection.
     Accept,
-    /// It sends a whole message: a packet of the bus, or a reply to a command.
+    /// The server sends one complete bus packet or reply.
     Say(Vec<u8>),
-    /// It closes a connection, or refuses one.
+    /// The server closes or refuses a connection.
     Close,
 }
 
-/// Something that reaches a real server.
+/// An event to forward to a real server.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum RemoteEvent {
-    /// A node wants to connect to this address of it.
+    /// A node or client is connecting to this address.
     Dialled(SocketAddr),
-    /// A whole message.
+    /// One complete bus packet or command.
     Said(Vec<u8>),
-    /// The connection is over.
+    /// The connection was closed.
     Closed,
 }
 
-/// The real servers among the nodes, and their connections.
+/// The remote nodes and their connections.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct RemoteServers {
     nodes: BTreeSet<NodeNo>,
-    /// Those whose packets say that they take extensions.
+    /// The remote nodes that have advertised support for ping extensions.
     extended: BTreeSet<NodeNo>,
-    /// The name that each has given itself.
+    /// The node ID that each server has announced.
     names: BTreeMap<NodeNo, NodeIx>,
-    /// The servers' ends of the connections that are not over.
+    /// The server's end of each open connection.
     open: BTreeMap<RemoteLink, LinkId>,
     numbers: BTreeMap<LinkId, RemoteLink>,
-    /// The number of the next connection.
+    /// The next connection ID to allocate.
     next: RemoteLink,
     news: VecDeque<(RemoteLink, RemoteEvent)>,
     is_heard: bool,
@@ -77,7 +77,7 @@ impl RemoteServers {
 }
 
 impl<P: Program> World<P> {
-    /// From now on the process of a node that was never started is a real server, which listens at the node's address.
+    /// Marks a node that has never been started as a real server listening on its address.
     pub fn make_remote(&mut self, node: NodeNo) {
         let Some(machine) = self.machines.get(node.index()) else { return };
         let (ip, port) = (machine.setup.ip, machine.setup.config.port);
@@ -88,35 +88,35 @@ impl<P: Program> World<P> {
         self.remote.nodes.insert(node);
     }
 
-    /// Whether the process of a node is a real server.
+    /// Returns true if a node is a real server.
     #[must_use]
     pub fn is_remote(&self, node: NodeNo) -> bool {
         self.remote.has(node)
     }
 
-    /// The name that a real server has in the cluster, if it has said anything there.
+    /// Returns a real server's node ID, once it has sent a bus packet.
     #[must_use]
     pub fn remote_name(&self, node: NodeNo) -> Option<NodeIx> {
         self.remote.names.get(&node).copied()
     }
 
-    /// From now on it is kept what reaches real servers, until it is [taken](World::remote_news).
+    /// Starts queueing events for real servers, to be read with [`World::remote_news`].
     pub fn hear_for_remote(&mut self) {
         self.remote.is_heard = true;
     }
 
-    /// The next thing that has reached a real server.
+    /// Removes and returns the next event for a real server.
     pub fn remote_news(&mut self) -> Option<(RemoteLink, RemoteEvent)> {
         self.remote.news.pop_front()
     }
 
-    /// The number of the next connection that a real server opens.
+    /// Returns the ID that the next remote connection will get.
     #[must_use]
     pub fn next_remote_link(&self) -> RemoteLink {
         self.remote.next
     }
 
-    /// A real server does something. It is nothing if the connection is over.
+    /// Applies an action by a real server. Actions on closed connections are ignored.
     pub fn remote_act(&mut self, link: RemoteLink, act: RemoteAct) {
         self.begin_outside(OutsideTag::Remote, link);
         if let RemoteAct::Connect(from, to) = act {
@@ -149,7 +149,7 @@ impl<P: Program> World<P> {
         let is_there = |node: &&NodeNo| self.address(**node) == from;
         let Some(node) = self.remote.nodes.iter().find(is_there).copied() else { return };
         let link = self.out.new_link();
-        // No table of a virtual node has the opener's peer.
+        // The peer index is a placeholder, because a real server has no simulated node table.
         let (kind, from) = (Kind::Bus(PeerIx(0)), Site::Node(node));
         self.dial(Dial { link, kind, from, to_ip: to.ip(), to_port: to.port() });
         self.number_remote(link);
@@ -164,7 +164,8 @@ impl<P: Program> World<P> {
         number
     }
 
-    /// The SYN of a node or client reaches the machine of a real server, which will answer.
+    /// Forwards a SYN to a real server, which decides whether to accept. Replication links are
+    /// always refused.
     pub(super) fn dial_remote(&mut self, opener: LinkId) {
         let connection = self.network.connection(opener);
         if connection.kind == Kind::Replication {
@@ -196,7 +197,7 @@ impl<P: Program> World<P> {
             }
             return;
         }
-        // A node passes over what it does not know.
+        // Like Redis, ignore packets that cannot be decoded.
         let Ok(packet) = bus::decode(bytes, &mut self.ids) else { return };
         if bus::takes_extensions(bytes) {
             self.remote.extended.insert(node);
@@ -205,7 +206,8 @@ impl<P: Program> World<P> {
         self.send_packet(node, end, Box::new(packet));
     }
 
-    /// Something arrives at a machine on which no virtual process runs.
+    /// Handles an input for a machine with no simulated process, forwarding it if the node is
+    /// remote.
     #[cold]
     pub(super) fn reach_remote(&mut self, node: NodeNo, arrived: ProcessInput) {
         if !self.remote.has(node) {
@@ -247,7 +249,7 @@ impl<P: Program> World<P> {
         }
     }
 
-    /// A real server is told that its connection is over, if it is one.
+    /// Notifies a real server that a connection has closed. Does nothing for other connections.
     pub(super) fn end_remote(&mut self, end: LinkId) {
         self.tell_remote(end, RemoteEvent::Closed);
         self.forget_remote(end);

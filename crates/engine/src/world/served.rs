@@ -1,4 +1,4 @@
-//! Which slots are served, as the nodes themselves see it.
+//! Slot availability, computed from each master's own view.
 
 use std::collections::BTreeMap;
 
@@ -9,15 +9,16 @@ use sim_node::effect::notice::NodeRole;
 use sim_store::slot::{SLOTS, SlotSet};
 use sim_store::time::Time;
 
-/// Masters that hold back writes for a manual failover, and since when.
+/// The masters that have paused writes for a manual failover, with the start time of each pause.
 pub type Holding = BTreeMap<NodeNo, Time>;
 
-/// The slots whose masters take requests, or would if they did not wait for a replica.
+/// Returns the slots that are being served, ignoring manual failover pauses.
 pub fn served_by(view: &View) -> SlotSet {
     served(view, &Holding::new(), Time::ZERO)
 }
 
-/// The slots whose masters take requests.
+/// Returns the slots whose master is responsive, has cluster state OK and is not paused for a
+/// failover.
 pub fn served(view: &View, holding: &Holding, now: Time) -> SlotSet {
     let mut served = SlotSet::default();
     for (node, its) in view.nodes() {
@@ -32,14 +33,14 @@ pub fn served(view: &View, holding: &Holding, now: Time) -> SlotSet {
 }
 
 impl View {
-    /// Whether each slot has a master that takes requests.
+    /// Returns true if every slot has a master that is serving requests.
     #[must_use]
     pub fn serves_all_slots(&self) -> bool {
         served_by(self).len() == SLOTS
     }
 }
 
-/// Whether other slots may be served after this.
+/// Returns true if a record can change the set of served slots.
 pub fn may_change(what: &What<'_>) -> bool {
     match what {
         What::Fault(fault) => matches!(fault, Fault::Pause(_) | Fault::Resume(_)),

@@ -1,7 +1,7 @@
-//! Clusters that have been up for some time when the run begins.
+//! Startup of clusters that are already converged when the run begins.
 //!
-//! Their processes do in no time all that a start takes, and what takes a cluster some time is done, too: each has
-//! its links open and has lately heard of all others, each replica has its master's data.
+//! Processes boot in zero virtual time, with their bus links open, recent pongs from every peer,
+//! and replicas in sync.
 
 use crate::network::message::Kind;
 use crate::network::{Dial, NodeNo, Site};
@@ -13,8 +13,8 @@ use sim_node::table::PeerIx;
 use sim_store::time::Span;
 
 impl<P: Program> World<P> {
-    /// The run begins, and a cluster is there. If a node is missing, because its configuration keeps it from
-    /// starting, the others dial each other as after any start.
+    /// Brings up a converged cluster. If any member fails to start, the others connect normally
+    /// instead.
     pub(super) fn begin_settled(&mut self, formation: &Formation) {
         let members: Vec<NodeNo> = formation.members().collect();
         let present = |node: &NodeNo| formation.is_present(*node);
@@ -40,7 +40,7 @@ impl<P: Program> World<P> {
         }
     }
 
-    /// Starts a process and lets it do in no time what it does before it serves.
+    /// Starts a process and runs its boot steps in zero virtual time.
     fn start_at_once(&mut self, node: NodeNo) {
         self.boot(node);
         while self.takes_out(|effect| matches!(effect, Effect::BootStepIn(_))) {
@@ -51,21 +51,21 @@ impl<P: Program> World<P> {
         if listens {
             self.open_ports(node);
             let Some(running) = &mut self.machines[node.index()].running else { return };
-            // Its cron has had its own pace for long.
+            // Give the cron a random phase, as if the process had been running for a while.
             let next = running.loop_draws.span(Span::ZERO, running.program.tick_period());
             let incarnation = running.incarnation;
             self.next_tick(node, incarnation, next);
         }
     }
 
-    /// Takes such effects out of the outbox; says whether there were any.
+    /// Removes the matching effects from the outbox and returns true if there were any.
     fn takes_out(&mut self, such: impl Fn(&Effect) -> bool) -> bool {
         let before = self.out.effects.len();
         self.out.effects.retain(|effect| !such(effect));
         self.out.effects.len() < before
     }
 
-    /// Opens a node's links to all other members that run.
+    /// Opens a node's bus links to every other running member.
     fn settle(&mut self, node: NodeNo, formation: &Formation, members: &[NodeNo]) {
         let mut links = Vec::with_capacity(members.len());
         for (at, &peer) in members.iter().enumerate() {
@@ -76,7 +76,7 @@ impl<P: Program> World<P> {
         self.tell(node, |program, ctx| program.settle(&links, ctx));
     }
 
-    /// A replica follows its master.
+    /// Connects a replica to its master in the synchronised state.
     fn attach(&mut self, replica: NodeNo, master: NodeNo) {
         let link = self.open_connection(replica, master, Kind::Replication);
         let end = self.network.link_end(link.other());
@@ -87,7 +87,7 @@ impl<P: Program> World<P> {
         }
     }
 
-    /// Makes a connection that is open already.
+    /// Creates an established connection without a handshake.
     fn open_connection(&mut self, from: NodeNo, to: NodeNo, kind: Kind) -> LinkId {
         let link = self.out.new_link();
         let setup = &self.machines[to.index()].setup;
@@ -107,7 +107,7 @@ impl<P: Program> World<P> {
         link
     }
 
-    /// Lets a process know what has happened.
+    /// Calls a function on a node's program and executes the resulting effects.
     fn tell<T>(&mut self, node: NodeNo, what: impl FnOnce(&mut P, &mut Ctx<'_>) -> T) -> Option<T> {
         let answer = self.let_act(node, what);
         self.carry_out(node);

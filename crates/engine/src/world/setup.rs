@@ -1,4 +1,4 @@
-//! What a run is made of, as plain data.
+//! The initial conditions of a simulation.
 
 use std::net::{IpAddr, Ipv4Addr};
 
@@ -12,53 +12,51 @@ use sim_store::id::NodeId;
 use sim_store::rng::Seed;
 use sim_store::time::{Span, Wall};
 
-/// Everything that decides how a run begins.
+/// The complete initial state of a run.
 #[derive(Debug, Clone)]
 pub struct Setup {
-    /// Where all randomness comes from.
+    /// The seed for all randomness.
     pub seed: Seed,
-    /// What clocks that are right show at the start.
+    /// The true wall-clock time at the start of the run.
     pub start: Wall,
-    /// The network.
     pub network: NetworkConfig,
-    /// The nodes, by their number.
+    /// The nodes, indexed by `NodeNo`.
     pub nodes: Vec<NodeSetup>,
-    /// If given, the nodes make up a cluster already and are started by the engine.
+    /// A preformed cluster, whose members the engine starts automatically.
     pub formed: Option<Formation>,
-    /// How long a crashing process writes its report before it dies. It answers nothing meanwhile, and its sockets
-    /// stay open.
+    /// The time that a crashing process spends writing its report. It is unresponsive meanwhile,
+    /// but its sockets stay open.
     pub crash_report: Span,
-    /// How long a process needs for each of the messages that have waited for it.
+    /// The time that a process takes to handle each queued message.
     pub input_takes: Span,
-    /// How all disks behave.
     pub disks: DiskConfig,
-    /// How many events may be processed before the run is stopped.
+    /// The maximum number of events to process.
     pub event_budget: u64,
-    /// The number of bytes that the data of all nodes may take. Commands that need more fail with an `OOM` error.
+    /// The memory limit in bytes for all nodes together. Commands that would exceed it fail with an
+    /// `OOM` error.
     pub memory_budget: u64,
 }
 
-/// One node: a machine, a configuration file and a disk.
+/// The initial state of one node's machine.
 #[derive(Debug, Clone)]
 pub struct NodeSetup {
-    /// The address that its processes bind.
+    /// The address that the server binds to.
     pub ip: IpAddr,
-    /// Its configuration file.
+    /// The contents of redis.conf.
     pub config: Config,
-    /// The id to take if there is no nodes.conf; random if not given.
+    /// The node ID to use if there is no nodes.conf, or `None` to generate one.
     pub id: Option<NodeId>,
-    /// The process ids of its first processes; later ones are drawn.
+    /// The PIDs of the first processes. Later PIDs are random.
     pub pids: Vec<u32>,
-    /// What is on its disk.
+    /// The initial contents of the disk.
     pub disk: Disk,
-    /// The machine.
     pub host: Host,
-    /// How far its clock is ahead of the right time, in microseconds.
+    /// The clock's offset from true time, in microseconds.
     pub clock_offset: i64,
 }
 
 impl Setup {
-    /// Nodes that have never been started, on an undisturbed network.
+    /// Creates a setup with stopped nodes and a healthy network.
     #[must_use]
     pub fn new(seed: Seed, nodes: Vec<NodeSetup>) -> Setup {
         Setup {
@@ -75,8 +73,8 @@ impl Setup {
         }
     }
 
-    /// A cluster that exists from the beginning: so many masters and so many replicas for each of them, all
-    /// at 127.0.0.1, on ports from that of `config` on, which each of them has.
+    /// Creates a preformed cluster on 127.0.0.1. Every node uses `config`, with consecutive ports
+    /// starting at `config.port`.
     #[must_use]
     pub fn cluster(seed: Seed, masters: u16, replicas_each: u16, config: &Config) -> Setup {
         let node = |number: u16| {
@@ -91,7 +89,7 @@ impl Setup {
 }
 
 impl NodeSetup {
-    /// A node with an empty disk and a right clock.
+    /// Creates a node with an empty disk and an accurate clock.
     #[must_use]
     pub fn new(ip: IpAddr, config: Config) -> NodeSetup {
         NodeSetup {

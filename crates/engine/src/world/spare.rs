@@ -1,9 +1,9 @@
-//! Emptied boxes: what travels does so in boxes, and hardly any of them has to be a new one.
+//! A pool of boxes, which avoids an allocation for most messages.
 
-/// Boxes to be used again.
+/// A free list of boxes.
 #[derive(Debug)]
 pub(super) struct Spare<T> {
-    #[allow(clippy::vec_box, reason = "the boxes are what is kept")]
+    #[allow(clippy::vec_box, reason = "the pool exists to reuse the box allocations")]
     boxes: Vec<Box<T>>,
 }
 
@@ -13,7 +13,7 @@ impl<T> Default for Spare<T> {
     }
 }
 
-/// What is empty is not copied.
+/// The pool holds no state worth copying, so a clone starts empty.
 impl<T> Clone for Spare<T> {
     fn clone(&self) -> Spare<T> {
         Spare::default()
@@ -21,7 +21,7 @@ impl<T> Clone for Spare<T> {
 }
 
 impl<T> Spare<T> {
-    /// Puts something into a box.
+    /// Boxes a value, reusing an allocation if one is available.
     #[inline]
     pub(super) fn pack(&mut self, content: T) -> Box<T> {
         match self.boxes.pop() {
@@ -33,7 +33,7 @@ impl<T> Spare<T> {
         }
     }
 
-    /// Takes something out of its box, which keeps a filling in its place.
+    /// Moves a value out of its box and returns the box to the pool, leaving a placeholder inside.
     #[inline]
     pub(super) fn unpack(&mut self, mut full: Box<T>, filling: T) -> T {
         let content = std::mem::replace(&mut *full, filling);

@@ -1,37 +1,35 @@
-//! Counters of a run.
+//! Counters for a simulation run.
 
 use sim_node::wire::packet::MessageType;
 use sim_store::time::Time;
 
-/// What happened how often. Wall-clock time is the caller's to measure.
+/// Event and traffic counts. Wall-clock time is left to the caller to measure.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Stats {
-    /// Virtual time since the start.
+    /// The virtual time since the start of the run.
     pub time: Time,
-    /// Events processed.
+    /// The number of events processed, including cron ticks.
     pub events: u64,
-    /// Ticks among them.
     pub ticks: u64,
-    /// Packets put into a link's output, by type.
+    /// The number of bus packets sent, indexed by message type.
     pub sent: [u64; MessageType::COUNT],
-    /// Packets read.
+    /// The number of bus packets read by their receiver.
     pub delivered: u64,
-    /// Packets that will never be read.
+    /// The number of bus packets dropped.
     pub lost: u64,
-    /// Bytes of the packets that were sent.
+    /// The total size of the bus packets sent.
     pub bytes: u64,
-    /// Gossip entries in them.
+    /// The number of gossip entries sent.
     pub gossip_entries: u64,
-    /// Messages sent on replication links.
     pub replication: u64,
-    /// Connections that were dialled.
+    /// The number of connection attempts.
     pub dialled: u64,
-    /// Clients' commands that were read.
+    /// The number of client commands received.
     pub commands: u64,
 }
 
 impl Stats {
-    /// Packets put into a link's output.
+    /// Returns the total number of bus packets sent.
     #[must_use]
     pub fn packets(&self) -> u64 {
         self.sent.iter().sum()

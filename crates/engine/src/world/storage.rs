@@ -1,4 +1,4 @@
-//! What can be done to the disks of nodes.
+//! Disk faults and snapshots.
 
 use crate::network::NodeNo;
 use crate::world::disk::{Takes, VirtualDisk};
@@ -10,20 +10,20 @@ use sim_store::keys::keyspace::Keyspace;
 use sim_store::rng::{Purpose, SmallStream};
 use sim_store::time::Span;
 
-/// A disk that takes its time.
+/// The state of a slow disk fault.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct SlowDisk {
-    /// How long a sync takes.
+    /// The duration of each `fsync`.
     takes: Span,
-    /// Whether any process has waited for it.
+    /// Whether any process has blocked on the slow disk.
     was_waited_for: bool,
 }
 
-/// What was on a node's disk at some time.
+/// A point-in-time copy of a node's disk.
 #[derive(Debug, Clone)]
 pub(crate) struct Snapshot {
     disk: VirtualDisk,
-    /// The id that a process takes if there is no nodes.conf.
+    /// The node ID to use if there is no nodes.conf.
     id: Option<NodeId>,
 }
 
@@ -34,11 +34,11 @@ impl Snapshot {
 }
 
 impl<P: Program> World<P> {
-    /// Makes each sync of a node's nodes.conf take so long, from now on; its process does nothing else
-    /// meanwhile. With zero its disk is again as all disks are.
+    /// Sets the duration of each `fsync` on a node, during which its process is blocked. Zero
+    /// restores the default.
     ///
     /// # Errors
-    /// If there is no such node.
+    /// Returns an error if the node does not exist.
     pub fn slow_disk(&mut self, node: NodeNo, takes: Span) -> Result<(), FaultError> {
         self.check_node(node)?;
         self.interfere(&Fault::SlowDisk(node, takes));
@@ -49,20 +49,21 @@ impl<P: Program> World<P> {
         Ok(())
     }
 
-    /// How long each sync of a node takes.
+    /// Returns the distribution of `fsync` durations on a node.
     #[must_use]
     pub fn sync_takes(&self, node: NodeNo) -> Takes {
         let slow = self.slow_disks.get(&node);
         slow.map_or(self.disk_config.sync_takes, |disk| Takes::Exactly(disk.takes))
     }
 
-    /// Whether a process has waited for a slow disk; `None` if the disk is not slow.
+    /// Returns whether a process has blocked on a node's slow disk, or `None` if the disk is not
+    /// slow.
     #[must_use]
     pub fn was_waited_for(&self, node: NodeNo) -> Option<bool> {
         self.slow_disks.get(&node).map(|disk| disk.was_waited_for)
     }
 
-    /// What keeps a process busy that syncs a file now, and for how long.
+    /// Returns the busy state and duration for an `fsync` that starts now.
     pub(super) fn begin_sync(&mut self, node: NodeNo) -> (Busy, Span) {
         match self.slow_disks.get_mut(&node) {
             Some(disk) => {
@@ -73,7 +74,7 @@ impl<P: Program> World<P> {
         }
     }
 
-    /// What keeps a process busy that writes nodes.conf now, and for how long.
+    /// Returns the busy state and duration for a write of nodes.conf that starts now.
     pub(super) fn begin_write(&self, node: NodeNo) -> (Busy, Span) {
         (Busy::Working, self.disk_config.write_takes.draw(self.disk_draws(node)))
     }
@@ -82,31 +83,32 @@ impl<P: Program> World<P> {
         self.seed.small_stream(Purpose::Disk, u64::from(node.0), self.now.0)
     }
 
-    /// Removes a node's nodes.conf. A process that runs does not notice, and writes another.
+    /// Deletes a node's nodes.conf. A running process does not notice, and recreates the file on
+    /// its next save.
     ///
     /// # Errors
-    /// If there is none.
+    /// Returns an error if the file does not exist.
     pub fn lose_config(&mut self, node: NodeNo) -> Result<(), FaultError> {
         self.check_node(node)?;
         let machine = &mut self.machines[node.index()];
         if !machine.disk.lose_config() {
             return Err(FaultError::NoConfig);
         }
-        // The id stood in that file and nowhere else.
+        // The node ID is only stored in nodes.conf, so it is lost too.
         machine.setup.id = None;
         self.interfere(&Fault::LoseConfig(node));
         Ok(())
     }
 
-    /// Leaves only the beginning of a node's nodes.conf, up to the middle of a line.
+    /// Truncates a node's nodes.conf in the middle of a line.
     ///
     /// # Errors
-    /// If there is none.
+    /// Returns an error if the file does not exist.
     pub fn tear_config(&mut self, node: NodeNo) -> Result<(), FaultError> {
         self.check_node(node)?;
         let whole = self.nodes_conf(node);
         let disk = &mut self.machines[node.index()].disk;
-        // A member of a formed cluster has one that no process has written.
+        // A preformed member's nodes.conf is implicit, so write it out before truncating it.
         if let Some(whole) = whole {
             disk.write_config(whole.into(), None, self.now);
         }
@@ -117,10 +119,10 @@ impl<P: Program> World<P> {
         Ok(())
     }
 
-    /// Copies what is on a node's disk, with all that a process has written, synced or not.
+    /// Takes a snapshot of a node's disk, including unsynced writes.
     ///
     /// # Errors
-    /// If there is no such node.
+    /// Returns an error if the node does not exist.
     pub fn snapshot(&mut self, node: NodeNo) -> Result<(), FaultError> {
         self.check_node(node)?;
         self.interfere(&Fault::Snapshot(node));
@@ -135,10 +137,10 @@ impl<P: Program> World<P> {
         Ok(())
     }
 
-    /// Puts on a node's disk what it held when it was copied the last time.
+    /// Restores a node's disk from its latest snapshot.
     ///
     /// # Errors
-    /// If the node runs, if there is no snapshot of its disk, or if nothing has changed since.
+    /// Returns an error if the node is running, has no snapshot, or its disk has not changed.
     pub fn restore(&mut self, node: NodeNo) -> Result<(), FaultError> {
         self.check_node(node)?;
         let Some(Snapshot { disk, id }) = self.snapshots.get(&node) else {
@@ -158,10 +160,10 @@ impl<P: Program> World<P> {
         Ok(())
     }
 
-    /// Empties the disk of a node that does not run: its nodes.conf and its keys are gone.
+    /// Erases a stopped node's nodes.conf and data.
     ///
     /// # Errors
-    /// If it runs, or nothing is on its disk.
+    /// Returns an error if the node is running or its disk is already empty.
     pub fn lose_disk(&mut self, node: NodeNo) -> Result<(), FaultError> {
         self.check_node(node)?;
         let machine = &mut self.machines[node.index()];

@@ -1,8 +1,9 @@
-//! Traps for single messages: the next ones of a type on a path are lost, or the next one is held.
+//! Interception of individual messages, which drops the next few of a type on a path or holds the
+//! next one.
 //!
-//! The network never looks into a message, so it is here that packets are picked, before they are
-//! given to it. A message that is held stands where TCP would have it stand: everything that its sender
-//! puts on the same connection later waits behind it, and the other direction goes on.
+//! The network never inspects payloads, so messages are matched here before they reach it. Holding
+//! a message preserves TCP ordering: later data on the same connection queues behind it, and the
+//! other direction is unaffected.
 
 use std::collections::BTreeMap;
 
@@ -14,15 +15,15 @@ use crate::world::{FaultError, Program, What, World};
 use sim_node::effect::LinkId;
 use sim_node::wire::packet::MessageType;
 
-/// What a trap waits for: a kind of messages on a path.
+/// The sender, receiver and kind of the messages to intercept.
 pub type MessageFilter = (NodeNo, NodeNo, MessageMatch);
 
-/// A kind of messages.
+/// A class of messages to intercept.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum MessageMatch {
-    /// Those of this type on the bus.
+    /// Bus packets of the given type.
     Bus(MessageType),
-    /// What a master and its replica say to each other, above all the writes that the replica copies.
+    /// Any message on a replication link.
     Replication,
 }
 
@@ -32,23 +33,23 @@ impl From<MessageType> for MessageMatch {
     }
 }
 
-/// What happens to a message that runs into a trap.
+/// The action to take on an intercepted message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Trap {
-    /// It is lost; the trap is set for so many packets.
+    /// Drops this many matching messages.
     Lose(u32),
-    /// It is held.
+    /// Holds the next matching message until it is released.
     Hold,
 }
 
-/// All traps that are set.
+/// The active interception rules.
 pub(crate) type Traps = BTreeMap<MessageFilter, Trap>;
 
 impl<P: Program> World<P> {
-    /// Sets a trap for what one node sends to another.
+    /// Intercepts the messages that match a filter.
     ///
     /// # Errors
-    /// If one is set for the same packets already.
+    /// Returns an error if the same filter is already active.
     pub fn set_trap(&mut self, filter: MessageFilter, trap: Trap) -> Result<(), FaultError> {
         if self.traps.contains_key(&filter) {
             return Err(FaultError::TrapIsSet);
@@ -58,25 +59,25 @@ impl<P: Program> World<P> {
         Ok(())
     }
 
-    /// The trap that is set for these packets, if there is one.
+    /// Returns the active interception for a filter, if any.
     #[must_use]
     pub fn trap(&self, filter: MessageFilter) -> Option<Trap> {
         self.traps.get(&filter).copied()
     }
 
-    /// Lets through what would still run into a trap.
+    /// Stops intercepting new messages for a filter. Messages that are already held stay held.
     pub fn remove_trap(&mut self, filter: MessageFilter) {
         self.traps.remove(&filter);
     }
 
-    /// Whether anything is held on the way from one node to another until it is released.
+    /// Returns true if any message from one node to another is being held.
     #[must_use]
     pub fn holds_back(&self, from: NodeNo, to: NodeNo) -> bool {
         !self.network.stopped_between(from.into(), to.into()).is_empty()
     }
 
-    /// Lets go on what is held on the way from one node to another. Says on how many connections
-    /// anything was.
+    /// Releases the messages held from one node to another, and returns the number of connections
+    /// affected.
     pub fn release(&mut self, from: NodeNo, to: NodeNo) -> usize {
         self.interfere(&Fault::Release(from, to));
         let held = self.network.stopped_between(from.into(), to.into());
@@ -87,7 +88,7 @@ impl<P: Program> World<P> {
         held.len()
     }
 
-    /// Takes a message that runs into a trap; gives it back if it does not.
+    /// Applies any matching interception to a message. Returns the message if there is no match.
     pub(super) fn trapped(
         &mut self,
         node: NodeNo,
@@ -120,7 +121,7 @@ impl<P: Program> World<P> {
         None
     }
 
-    /// What only waits for an acknowledgement is not behind what is held, so it goes.
+    /// Flushes earlier messages that Nagle's algorithm was delaying, so that they are not held too.
     fn send_what_is_in_front(&mut self, link: LinkId) {
         if self.network.is_held_back(link) {
             return;

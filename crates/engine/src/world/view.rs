@@ -1,11 +1,11 @@
-//! What an outsider that sees everything knows of a cluster: which nodes run, and what each believes of the others.
+//! A global view of a cluster: which nodes are running, and how each one sees its peers.
 //!
-//! A [`View`] is an observer's memory. It is kept up to date from [records](crate::world::observe) alone and never
-//! looks at a node, so it can also be kept of a run that is over and of which only the records are left. It knows as
-//! much as it is told: to ask it for roles, slots and epochs, let it want [beliefs](Wants::beliefs); for the rest
-//! [`View::BRIEF`] is enough.
+//! A [`View`] is built from [records](crate::world::observe) alone, so it also works on a recorded
+//! run. Roles, slots and epochs require a subscription to [view changes](Wants::beliefs);
+//! everything else only needs [`View::BRIEF`].
 //!
-//! A node that waits for its disk tells what it has decided when that is done, as it answers nothing until then.
+//! A node that is blocked on its disk publishes its changes once the write completes, which is also
+//! when it resumes replying.
 //!
 //! ```
 //! use std::{cell::RefCell, net::Ipv4Addr, rc::Rc};
@@ -29,9 +29,9 @@
 //! world.run_until(Time::ZERO + Span::secs(60))?;
 //!
 //! let view = view.borrow();
-//! let dead = view.node(NodeNo(0)).name().expect("it had started");
+//! let dead = view.node(NodeNo(0)).name().expect("the node has started");
 //! assert!(view.node(NodeNo(1)).holds_failed(dead));
-//! assert_eq!(view.node(NodeNo(3)).role(), NodeRole::Master, "its replica has taken over");
+//! assert_eq!(view.node(NodeNo(3)).role(), NodeRole::Master, "the replica should be promoted");
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 
@@ -49,15 +49,15 @@ use sim_store::rules::Timing;
 use sim_store::slot::owners::Owners;
 use sim_store::time::Millis;
 
-/// All nodes, as what they have said makes them out.
+/// The state of every node, reconstructed from the records of a run.
 #[derive(Debug, Clone, Default)]
 pub struct View {
     nodes: Vec<NodeView>,
-    /// By name, the node that has had it last.
+    /// The node that most recently used each node ID, indexed by `NodeIx`.
     names: Vec<Option<NodeNo>>,
 }
 
-/// A node and what it believes. Other nodes are called by their names there, as it calls them.
+/// One node's view of the cluster. Peers are identified by node ID.
 #[derive(Debug, Clone, Default)]
 pub struct NodeView {
     runs: bool,
@@ -77,11 +77,11 @@ pub struct NodeView {
     settings: Option<Settings>,
 }
 
-/// What is known of a node that was never heard of.
+/// The view returned for a node that has produced no records.
 static UNHEARD: NodeView = NodeView::new(None);
 
 impl View {
-    /// What must be recorded for all but roles, slots, epochs and reports.
+    /// The subscription needed for everything except roles, slots, epochs and failure reports.
     pub const BRIEF: Wants = Wants {
         log: None,
         packets: false,
@@ -93,10 +93,10 @@ impl View {
         disk: false,
     };
 
-    /// What must be recorded for everything.
+    /// The subscription needed for a complete view.
     pub const FULL: Wants = Wants { beliefs: true, ..View::BRIEF };
 
-    /// Takes note of something that has happened.
+    /// Updates the view from a record.
     pub fn absorb(&mut self, what: &What<'_>) {
         match *what {
             What::Started { node, mode, .. } => {
@@ -127,45 +127,45 @@ impl View {
         &mut self.nodes[node.index()]
     }
 
-    /// A node and what it believes.
+    /// Returns one node's view of the cluster.
     #[must_use]
     pub fn node(&self, node: NodeNo) -> &NodeView {
         self.nodes.get(node.index()).unwrap_or(&UNHEARD)
     }
 
-    /// All nodes up to the last that was heard of.
+    /// Returns each node's view, up to the highest node number seen in the records.
     pub fn nodes(&self) -> impl ExactSizeIterator<Item = (NodeNo, &NodeView)> {
         self.nodes.iter().enumerate().map(|(node, its)| (NodeNo(node as u32), its))
     }
 
-    /// Whether a node runs and is a master in its own view.
+    /// Returns true if a node is running and considers itself a master.
     #[must_use]
     pub fn is_master(&self, node: NodeNo) -> bool {
         self.node(node).runs() && self.node(node).role() == NodeRole::Master
     }
 
-    /// Whether any node suspects this one (PFAIL).
+    /// Returns true if any node flags this node as PFAIL.
     #[must_use]
     pub fn is_suspected(&self, node: NodeNo) -> bool {
         let name = self.node(node).name;
         name.is_some_and(|name| self.nodes.iter().any(|other| other.suspects(name)))
     }
 
-    /// Whether this node has failed for any other one: a majority of the masters could not reach it (FAIL).
+    /// Returns true if any node marks this node as FAIL.
     #[must_use]
     pub fn has_failed(&self, node: NodeNo) -> bool {
         let name = self.node(node).name;
         name.is_some_and(|name| self.nodes.iter().any(|other| other.holds_failed(name)))
     }
 
-    /// The node that others call so.
+    /// Returns the node that currently has the given node ID.
     #[must_use]
     pub fn named(&self, name: NodeIx) -> Option<NodeNo> {
         let node = self.names.get(name.0 as usize).copied().flatten();
         node.filter(|&node| self.node(node).name == Some(name))
     }
 
-    /// Whether a node knows all others that answer, and is in no handshake.
+    /// Returns true if a node knows every responsive node and has no handshake in progress.
     #[must_use]
     pub fn knows_all(&self, node: NodeNo) -> bool {
         let its = self.node(node);
@@ -175,7 +175,6 @@ impl View {
     }
 }
 
-/// Wants everything.
 impl Observer for View {
     fn wants(&self) -> Wants {
         View::FULL
@@ -224,7 +223,7 @@ impl NodeView {
             }
             Notice::State { ok, .. } => self.state_ok = ok,
             Notice::Myself(name) => {
-                // Its start may have been before the first record.
+                // The node may have started before this view began receiving records.
                 self.runs = true;
                 if let Some(old) = self.name.replace(name).filter(|&old| old != name) {
                     self.forget(old);
@@ -253,7 +252,7 @@ impl NodeView {
             Notice::CurrentEpoch(epoch) => self.current_epoch = epoch,
             Notice::MasterLink { up } => self.master_link = up,
             Notice::Settings(settings) => self.settings = Some(settings),
-            // What comes of these is told as beliefs.
+            // The effects of these events arrive as separate view change notices.
             Notice::Candidate { .. }
             | Notice::DataTooOld { .. }
             | Notice::Election { .. }
@@ -286,78 +285,77 @@ impl NodeView {
         self.config_epochs.remove(&node);
     }
 
-    /// Whether its process runs, and is a node of a cluster.
+    /// Returns true if the node is running in cluster mode.
     #[must_use]
     pub fn runs(&self) -> bool {
         self.runs
     }
 
-    /// Whether its process runs and is not stopped, nor writes its crash report.
+    /// Returns true if the node is running and is neither paused nor crashing.
     #[must_use]
     pub fn answers(&self) -> bool {
         self.runs && !self.mute
     }
 
-    /// Its own name, as soon as it has one. It is kept while the node is down.
+    /// Returns the node's own ID, once it has one. The ID is retained while the node is down.
     #[must_use]
     pub fn name(&self) -> Option<NodeIx> {
         self.name
     }
 
-    /// Whether the cluster is ok for it.
+    /// Returns true if the node's cluster state is OK.
     #[must_use]
     pub fn state_ok(&self) -> bool {
         self.state_ok
     }
 
-    /// Whether it suspects a node (PFAIL).
+    /// Returns true if this node flags the peer as PFAIL.
     #[must_use]
     pub fn suspects(&self, node: NodeIx) -> bool {
         self.suspected.contains(&node)
     }
 
-    /// Whether a node is in FAIL for it.
+    /// Returns true if this node marks the peer as FAIL.
     #[must_use]
     pub fn holds_failed(&self, node: NodeIx) -> bool {
         self.failed.contains(&node)
     }
 
-    /// The masters that have told it that a node fails, as far as their word counts.
+    /// Returns the masters from which this node has a failure report about the peer.
     pub fn reporters(&self, about: NodeIx) -> impl Iterator<Item = NodeIx> {
         let reports = self.reports.range((about, NodeIx(0))..=(about, NodeIx(u32::MAX)));
         reports.map(|&(_, by)| by)
     }
 
-    /// Whether it knows another node by its real name.
+    /// Returns true if this node has completed a handshake with the peer.
     #[must_use]
     pub fn knows(&self, node: NodeIx) -> bool {
         self.known.contains(&node)
     }
 
-    /// All other nodes that it knows by their real names.
+    /// Returns the peers with which this node has completed a handshake.
     pub fn known(&self) -> impl ExactSizeIterator<Item = NodeIx> {
         self.known.iter().copied()
     }
 
-    /// What a node does in the cluster, as far as it knows; it may be itself.
+    /// Returns the role that this node records for a peer or for itself.
     #[must_use]
     pub fn role_of(&self, node: NodeIx) -> NodeRole {
         self.roles.get(&node).copied().unwrap_or_default()
     }
 
-    /// Its own role.
     #[must_use]
     pub fn role(&self) -> NodeRole {
         self.name.map_or(NodeRole::Unknown, |name| self.role_of(name))
     }
 
-    /// Whether a node owns any slots, as far as it knows.
+    /// Returns true if this node's slot map assigns any slot to the given node.
     #[must_use]
     pub fn owns_slots(&self, node: NodeIx) -> bool {
         self.slots.runs().iter().any(|run| run.owner == node)
     }
 
-    /// The masters that own slots, as far as it knows, itself among them if it is one: those that vote.
+    /// Returns the masters that own slots in this node's view, which are the ones entitled to vote.
     #[must_use]
     pub fn voters(&self) -> SmallVec<[NodeIx; 8]> {
         let mut voters = SmallVec::new();
@@ -369,49 +367,48 @@ impl NodeView {
         voters
     }
 
-    /// The configEpoch of a node, as far as it knows; it may be itself.
+    /// Returns the config epoch that this node records for a peer or for itself.
     #[must_use]
     pub fn config_epoch_of(&self, node: NodeIx) -> Epoch {
         self.config_epochs.get(&node).copied().unwrap_or_default()
     }
 
-    /// Its own configEpoch.
     #[must_use]
     pub fn config_epoch(&self) -> Epoch {
         self.name.map_or(Epoch(0), |name| self.config_epoch_of(name))
     }
 
-    /// The greatest epoch that it has heard of.
+    /// Returns the node's current epoch.
     #[must_use]
     pub fn current_epoch(&self) -> Epoch {
         self.current_epoch
     }
 
-    /// Whether its master's stream reaches it.
+    /// Returns true if the node's replication link to its master is up.
     #[must_use]
     pub fn master_link(&self) -> bool {
         self.master_link
     }
 
-    /// For how long others may be silent before it suspects them.
+    /// Returns the node's `cluster-node-timeout`.
     #[must_use]
     pub fn node_timeout(&self) -> Millis {
         self.settings().node_timeout
     }
 
-    /// How long things take for it by the protocol.
+    /// Returns the protocol timeouts derived from the node's version and node timeout.
     #[must_use]
     pub fn timing(&self) -> Timing {
         Timing::new(self.settings().version, self.node_timeout())
     }
 
-    /// What its configuration says.
+    /// Returns the node's cluster settings.
     #[must_use]
     pub fn settings(&self) -> Settings {
         self.settings.unwrap_or_default()
     }
 
-    /// The owners of slots, as far as it knows.
+    /// Returns the node's slot map.
     #[must_use]
     pub fn slots(&self) -> &Owners<NodeIx> {
         &self.slots

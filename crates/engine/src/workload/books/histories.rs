@@ -1,7 +1,8 @@
-//! Whatever failovers, restarts and flushes do to some writes, the books say of each what the data say.
+//! Property test that the audit matches the actual data after any mix of failovers, restarts and
+//! flushes.
 //!
-//! A counter does not tell whose increments it has. So each write counts one key up and appends its
-//! own number to a list, in one transaction: the list tells.
+//! A counter does not show which increments survived, so each write also appends its sequence
+//! number to a list in the same transaction. The list is the ground truth.
 
 use std::collections::VecDeque;
 
@@ -18,14 +19,14 @@ use sim_store::resp::{Reply, args};
 use sim_store::rng::Seed;
 use sim_store::time::{Millis, Span};
 
-/// A master and its two replicas, which hold the slot of the keys, among three masters.
+/// The master and two replicas that serve the test keys, in a cluster of three shards.
 const SHARD: [NodeNo; 3] = [NodeNo(0), NodeNo(3), NodeNo(6)];
 const COUNTER: &str = "{b}:0:0";
 const LIST: &str = "{b}l:0:0";
 
 #[derive(Debug, Clone, Copy)]
 enum BookStep {
-    /// So many writes; the answers to the last of them are not read.
+    /// A node, a number of writes, and how many of the final replies are ignored.
     Write(usize, u8, u8),
     Pass(u16),
     Takeover(usize, bool),
@@ -62,13 +63,13 @@ fn step() -> impl Strategy<Value = BookStep> {
     ]
 }
 
-/// A cluster, and the books of a client that counts and of one that appends.
+/// A cluster with one write history for the counter and one for the list.
 struct BookTest {
     world: World,
     chronicle: SharedChronicle,
     counts: WriteBooks,
     lists: WriteBooks,
-    /// The numbers of the writes that were acknowledged.
+    /// The sequence numbers of the acknowledged writes.
     acknowledged: Vec<u64>,
     begun: u64,
 }
@@ -101,7 +102,7 @@ impl BookTest {
     }
 
     fn step(&mut self) {
-        self.world.step_until(Time(u64::MAX)).expect("there is no budget");
+        self.world.step_until(Time(u64::MAX)).expect("no event budget is set");
         let turns = std::mem::take(&mut self.chronicle.borrow_mut().0);
         for (at, node, turn) in turns {
             self.counts.turn(&self.world, at, node, turn);
@@ -114,10 +115,10 @@ impl BookTest {
         while self.world.next_event().is_some_and(|next| next <= end) {
             self.step();
         }
-        self.world.run_until(end).expect("there is no budget");
+        self.world.run_until(end).expect("no event budget is set");
     }
 
-    /// What a node answers to some commands on one connection, as far as it does so in time.
+    /// Pipelines commands to a node and returns the replies that arrive within 50 ms.
     fn ask(&mut self, node: NodeNo, commands: &[&str]) -> VecDeque<Reply> {
         let (address, end) = (self.world.address(node), self.world.now() + Span::millis(50));
         let client = self.world.client_connect(address.ip(), address.port());
@@ -155,15 +156,15 @@ impl BookTest {
     }
 
     fn act(&mut self, step: BookStep) {
-        // A node that is resumed does in one moment all that it was told meanwhile: how far it had counted in between
-        // cannot be seen.
+        // A resumed node executes its queued commands in one event, so the history cannot observe
+        // the values in between.
         if let BookStep::Takeover(node, _) | BookStep::Flush(node) = step
             && self.world.status(SHARD[node]) == ProcessStatus::Paused
         {
             return;
         }
         let world = &mut self.world;
-        // What cannot be done is left out.
+        // Steps that are not applicable are ignored.
         match step {
             BookStep::Write(node, all, deaf) => {
                 for number in (0..all).rev() {
@@ -191,7 +192,7 @@ impl BookTest {
         self.pass(Span::millis(1));
     }
 
-    /// Everything is mended, and the nodes get time to agree.
+    /// Heals the network, restarts all nodes and waits for the cluster to converge.
     fn settle(&mut self) {
         self.world.heal();
         for node in SHARD {
@@ -201,7 +202,7 @@ impl BookTest {
         self.pass(Span::secs(20));
     }
 
-    /// Which writes the owner of the slot has, and how far it has counted.
+    /// Returns the list contents and the counter value on the slot's owner.
     fn truth(&self) -> Option<(Vec<u64>, u64)> {
         let its = self.world.node(owner(&self.world, Slot::of_key(LIST.as_bytes()))?)?;
         let value = |key: &str| its.keys.get(key.as_bytes()).map(|entry| entry.value.clone());
@@ -232,7 +233,7 @@ fn check(case: &BookTest) -> Result<(), TestCaseError> {
         prop_assert_eq!(lost, all - kept);
         let unseen = verdict.events.iter().find(|event| matches!(event.cause, Cause::Unseen(_)));
         prop_assert!(unseen.is_none(), "{:?}", verdict);
-        // A merge begins with the first write that it takes.
+        // A merge is the only cause whose event can precede the writes that it loses.
         let is_older = |loss: &Loss| {
             let event = &verdict.events[loss.event];
             let is_merge = matches!(event.cause, Cause::Merge { .. });
@@ -265,7 +266,7 @@ fn what_is_said_to_be_kept_is_what_the_keys_hold_whatever_has_happened() {
 }
 
 #[test]
-#[ignore = "some minutes: cargo test --profile ci --lib histories -- --ignored"]
+#[ignore = "takes minutes; run with: cargo test --profile ci --lib histories -- --ignored"]
 fn the_same_over_many_histories() {
     for seed in 0..100 {
         histories(50, seed);

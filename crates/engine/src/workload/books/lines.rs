@@ -1,12 +1,11 @@
-//! Which data set comes from which.
+//! The ancestry of datasets.
 //!
-//! A line is what one data set has been through. It branches where a replica is promoted (its master
-//! may go on), where a process comes back with what its disk had, and where all keys are deleted. How
-//! far each key had been counted there tells what both sides have in common: an increment is in all
-//! lines that branched off later than it, and in no other.
+//! A lineage is the history of one dataset. It forks when a replica is promoted, when a process
+//! restarts from disk, and when all keys are flushed. The value of each key at a fork identifies
+//! the writes that both sides share.
 //!
-//! Servers name their lines themselves: by the id of the replication history, which changes with a
-//! promotion, and which replicas take over with the data.
+//! Lineages are matched to nodes by replication ID, which changes on promotion and which replicas
+//! adopt along with the data.
 
 use std::collections::BTreeMap;
 
@@ -15,63 +14,60 @@ use sim_node::Node;
 use sim_store::keys::position::ReplicationId;
 use sim_store::time::Time;
 
-/// A line, by its number. Later ones have greater numbers.
+/// The index of a lineage. Newer lineages have higher indices.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct LineNo(u32);
 
-/// How a line branched off another one.
+/// A lineage and the point at which it forked from its parent.
 #[derive(Debug)]
 pub(super) struct DataLine {
-    /// The other one, if there was any.
     pub(super) parent: Option<LineNo>,
-    /// The first of all that it comes from.
+    /// The oldest ancestor of this lineage.
     pub(super) root: LineNo,
-    /// When.
     pub(super) began: Time,
-    /// What made it, by its place among the [incidents](super::WriteBooks::incidents).
+    /// The index in [`incidents`](super::WriteBooks::incidents) of the event that caused the fork.
     pub(super) incident: Option<usize>,
-    /// When others branched off it.
+    /// The times at which child lineages forked from this one.
     forks: Vec<Time>,
-    /// By key, how far it had been counted. Of those that are missing at the end nothing was there.
+    /// The value of each key at the fork. Keys past the end of the slice were absent.
     inherited: Box<[u32]>,
 }
 
 impl DataLine {
-    /// Whether no other line branched off it between two times.
+    /// Returns true if no lineage forked from this one between the two times.
     pub(super) fn is_calm(&self, from: Time, to: Time) -> bool {
         let forks = |until| self.forks.partition_point(|&fork| fork <= until);
         forks(from) == forks(to)
     }
 
-    /// How far a key had been counted when the line began.
     pub(super) fn inherited(&self, key: usize) -> u32 {
         self.inherited.get(key).copied().unwrap_or(0)
     }
 }
 
-/// The present line of a node's data.
+/// A period during which a node's data belonged to one lineage.
 #[derive(Debug, Clone, Copy)]
 struct Stay {
     since: Time,
     line: LineNo,
-    /// Whether it only follows others there, and acknowledges nothing.
+    /// Whether the node was a replica, and so could not acknowledge writes.
     follows: bool,
 }
 
-/// What a server calls its line: the id of its replication history, and how often all its keys were
-/// deleted, which gives the history no new name.
+/// The identity of a lineage: the replication ID plus a flush count, since a flush does not change
+/// the ID.
 type Name = (ReplicationId, u32);
 
 fn name(node: &Node) -> Name {
     (node.replication.history.id, node.keys.flushes)
 }
 
-/// All lines, and which nodes were in which of them when.
+/// All lineages, and the lineage of each node over time.
 #[derive(Debug, Default)]
 pub(super) struct DataLines {
     all: Vec<DataLine>,
     named: BTreeMap<Name, LineNo>,
-    /// By node. The last stay is the present one, also of a node that is down.
+    /// The periods of each node in time order. The last one is current, even if the node is down.
     stays: Vec<Vec<Stay>>,
 }
 
@@ -84,12 +80,12 @@ impl std::ops::Index<LineNo> for DataLines {
 }
 
 impl DataLines {
-    /// The line that a node's data are in, or those on its disk if it is down.
+    /// Returns the lineage of a node's data, or of its disk if the node is down.
     pub(super) fn present(&self, node: NodeNo) -> Option<LineNo> {
         self.stays.get(node.index())?.last().map(|stay| stay.line)
     }
 
-    /// The same. If nothing is known of the node, a line begins with it.
+    /// Returns a node's current lineage, creating one if the node has not been seen before.
     pub(super) fn present_or_new(&mut self, node: NodeNo) -> LineNo {
         self.present(node).unwrap_or_else(|| {
             let line = self.begin(None, Time::ZERO, None, Box::default());
@@ -98,8 +94,8 @@ impl DataLines {
         })
     }
 
-    /// The lines in which a node may have carried out a command that was sent at some time, latest
-    /// first, and whether it is certain that it was that one.
+    /// Returns the lineages in which a node could have executed a command sent at `sent`, newest
+    /// first. The flag is true for the lineage that was current at the time of sending.
     pub(super) fn candidates(
         &self,
         node: NodeNo,
@@ -112,7 +108,6 @@ impl DataLines {
         possible.filter(|stay| !stay.follows).map(move |stay| (stay.line, stay.since <= sent))
     }
 
-    /// A line begins.
     pub(super) fn begin(
         &mut self,
         parent: Option<LineNo>,
@@ -129,7 +124,7 @@ impl DataLines {
         line
     }
 
-    /// A node's data are in another line from now on.
+    /// Records that a node's data now belongs to the given lineage.
     pub(super) fn enter(&mut self, node: NodeNo, since: Time, line: LineNo, follows: bool) {
         if self.stays.len() <= node.index() {
             self.stays.resize(node.index() + 1, Vec::new());
@@ -137,22 +132,22 @@ impl DataLines {
         self.stays[node.index()].push(Stay { since, line, follows });
     }
 
-    /// The line that a node says it is in.
+    /// Looks up a node's lineage by its replication ID and flush count.
     pub(super) fn named(&self, node: &Node) -> Option<LineNo> {
         self.named.get(&name(node)).copied()
     }
 
-    /// A node says from now on that it is in this line.
+    /// Associates a node's replication ID and flush count with a lineage.
     pub(super) fn christen(&mut self, node: &Node, line: LineNo) {
         self.named.insert(name(node), line);
     }
 
-    /// The line that the data of a process come from that has just loaded them from its disk.
+    /// Returns the lineage of the data that a node has just loaded from disk.
     pub(super) fn on_disk(&self, node: &Node) -> Option<LineNo> {
         self.named.get(&(node.keys.copied_in?, node.keys.flushes)).copied()
     }
 
-    /// The line that a replica was in before it was promoted.
+    /// Returns the lineage that a replica belonged to before its promotion.
     pub(super) fn former(&self, node: &Node) -> Option<LineNo> {
         let (id, _) = node.replication.history.former?;
         self.named.get(&(id, node.keys.flushes)).copied()

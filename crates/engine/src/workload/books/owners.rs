@@ -1,4 +1,4 @@
-//! The holders of slots, seen from outside.
+//! Slot ownership as determined from the state of all nodes.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -11,7 +11,7 @@ use sim_store::id::{NodeId, NodeIx};
 use sim_store::slot::owners::Owners;
 use sim_store::slot::{Slot, SlotSet};
 
-/// The slots that a node says are its own.
+/// Returns the slots that a node claims for itself.
 pub(super) fn own_slots(bus: &Bus) -> SlotSet {
     let mut slots = SlotSet::default();
     for (first, last, _) in bus.slots.runs().filter(|&(_, _, owner)| owner == bus.myself) {
@@ -20,7 +20,8 @@ pub(super) fn own_slots(bus: &Bus) -> SlotSet {
     slots
 }
 
-/// The slots that masters with a greater epoch than that of a node say are their own. They keep them (§5.8.3).
+/// Returns the slots claimed by masters with a higher config epoch than this node. Those claims win
+/// (§5.8.3).
 pub(super) fn claimed_later(world: &World, bus: &Bus) -> SlotSet {
     let own = bus.table.peer(bus.myself).config_epoch.0;
     let mut slots = SlotSet::default();
@@ -30,20 +31,20 @@ pub(super) fn claimed_later(world: &World, bus: &Bus) -> SlotSet {
     slots
 }
 
-/// What a node knows of its cluster, once it has read its nodes.conf.
+/// Returns a node's cluster state, or `None` if it has not loaded nodes.conf yet.
 pub(super) fn bus_of(node: &Node) -> Option<&Bus> {
     node.cluster().filter(|bus| !bus.table.is_empty())
 }
 
-/// The node that has a name, if it runs.
+/// Finds the running node with the given ID.
 pub(super) fn named(world: &World, name: NodeIx) -> Option<(NodeNo, &Node)> {
     let nodes = (0..world.node_count() as u32).map(NodeNo);
     let mut running = nodes.filter_map(|node| Some((node, world.node(node)?)));
     running.find(|(_, its)| bus_of(its).is_some_and(|bus| bus.table.node(bus.myself) == name))
 }
 
-/// The masters that have their data, and what each says of its slots with: of several the greatest
-/// config epoch wins, and of two with the same one the smaller id (§5.11).
+/// Returns the masters that have finished loading, each with the priority of its slot claims. The
+/// higher config epoch wins, and the smaller ID breaks ties (§5.11).
 fn masters(world: &World) -> impl Iterator<Item = (NodeNo, &Bus, (u64, Reverse<NodeId>))> {
     let nodes = (0..world.node_count() as u32).map(NodeNo);
     let serving = nodes.filter_map(|node| Some((node, world.node(node)?)));
@@ -55,7 +56,7 @@ fn masters(world: &World) -> impl Iterator<Item = (NodeNo, &Bus, (u64, Reverse<N
     })
 }
 
-/// The owner of each slot.
+/// Returns the effective owner of every slot.
 pub(super) fn owners(world: &World) -> Owners<NodeNo> {
     let mut owners = Owners::new();
     let mut masters: Vec<_> = masters(world).collect();
@@ -68,13 +69,13 @@ pub(super) fn owners(world: &World) -> Owners<NodeNo> {
     owners
 }
 
-/// The owner of a slot.
+/// Returns the master with the highest-priority claim to a slot.
 pub(super) fn owner(world: &World, slot: Slot) -> Option<NodeNo> {
     let owners = masters(world).filter(|(_, bus, _)| bus.slots.owner(slot) == Some(bus.myself));
     owners.max_by_key(|&(_, _, claim)| claim).map(|(node, _, _)| node)
 }
 
-/// The nodes that slots are being moved to.
+/// Returns the masters that are importing each slot.
 pub(super) fn importers(world: &World) -> BTreeMap<Slot, Vec<NodeNo>> {
     let mut importers: BTreeMap<Slot, Vec<NodeNo>> = BTreeMap::new();
     for (node, bus, _) in masters(world) {
@@ -85,7 +86,7 @@ pub(super) fn importers(world: &World) -> BTreeMap<Slot, Vec<NodeNo>> {
     importers
 }
 
-/// Whether a node is getting a slot.
+/// Returns true if a node has the slot in the importing state.
 pub(super) fn imports(world: &World, node: NodeNo, slot: Slot) -> bool {
     let bus = world.node(node).and_then(Node::cluster);
     bus.is_some_and(|bus| bus.slots.importing.contains_key(&slot))

@@ -1,4 +1,4 @@
-//! The page of a key: which writes to it were acknowledged, in which line of data.
+//! The acknowledged writes to a single key, grouped by lineage.
 
 use std::collections::VecDeque;
 
@@ -10,66 +10,66 @@ use sim_store::slot::Slot;
 use sim_store::text::number;
 use sim_store::time::Time;
 
-/// Of so many acknowledged writes to a key it is known when each was acknowledged, and by which node. Of earlier ones
-/// only the numbers are.
+/// The number of recent writes per key for which the time and node are kept. Older writes are
+/// compacted into ranges.
 pub(super) const REMEMBERED: usize = 256;
 
-/// The writes to a key in one line, or in a part of it if something happened to the key alone.
+/// The writes to a key within one lineage, or within part of it if the key diverged on its own.
 #[derive(Debug)]
 pub(super) struct Branch {
     pub(super) line: LineNo,
-    /// The branch of which it goes on, if it is not for the line to say.
+    /// The branch that this one continues, or `None` if it follows the lineage's ancestry.
     pub(super) from: Option<Box<Origin>>,
-    /// The number that the last acknowledged write brought the key to.
+    /// The highest value acknowledged in this branch.
     pub(super) last: u32,
 }
 
-/// How the writes to a key went on elsewhere or otherwise than the data set as a whole: the key was moved to another
-/// master, or another client has changed it.
+/// A point at which one key diverged from its dataset, because it was migrated or another client
+/// modified it.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Origin {
     pub(super) branch: usize,
-    /// How far the key had been counted.
+    /// The key's value at that point.
     pub(super) inherited: u32,
     pub(super) at: Time,
     pub(super) incident: Option<usize>,
 }
 
-/// An acknowledged write.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct AckedWrite {
     pub(super) at: Time,
-    /// The number that it brought its key to.
+    /// The counter value or list length that the write returned.
     pub(super) value: u32,
     pub(super) by: NodeNo,
     pub(super) branch: u32,
 }
 
-/// Acknowledged writes with one number after the other.
+/// A range of acknowledged writes with consecutive values.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct WriteRun {
     pub(super) first: u32,
-    /// The last of them; of the others it is known that nothing branched off in between.
+    /// The last write in the range. No lineage forked between the first write and this one.
     pub(super) last: AckedWrite,
 }
 
-/// What was appended to a list.
+/// An acknowledged list element.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Element {
-    /// How long the list was with it.
+    /// The length of the list after the push.
     pub(super) length: u32,
     pub(super) branch: u32,
     pub(super) number: u64,
 }
 
-/// Whose acknowledgement the last one was. The next one is like it as long as nothing has happened.
+/// The cached branch of the last acknowledged write, which is reused until the node or its data
+/// changes.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Tip {
     pub(super) by: NodeNo,
-    /// How many turns nodes had taken.
+    /// The history's change counter when this entry was cached.
     pub(super) turns: u32,
     pub(super) branch: u32,
-    /// Whether the node held the key rightfully.
+    /// Whether the node was the slot's owner or was importing it.
     pub(super) is_rightful: bool,
 }
 
@@ -77,15 +77,15 @@ pub(super) struct Tip {
 pub(super) struct WritePage {
     pub(super) name: Box<[u8]>,
     pub(super) slot: Slot,
-    /// How far its rightful holder has counted it, as far as is known.
+    /// The highest known value of the key on the slot's owner.
     pub(super) value: u32,
-    /// Where its rightful holder had it last.
+    /// The lineage in which the slot's owner last held the key.
     pub(super) home: Option<LineNo>,
     pub(super) tip: Option<Tip>,
     pub(super) branches: Vec<Branch>,
     pub(super) older: Vec<WriteRun>,
     pub(super) recent: VecDeque<AckedWrite>,
-    /// If it is a list.
+    /// The acknowledged elements, or `None` if the key is a counter.
     pub(super) elements: Option<Vec<Element>>,
 }
 
@@ -104,10 +104,10 @@ impl WritePage {
         }
     }
 
-    /// One more write was acknowledged. `is_calm` says whether nothing branched off the line of a
-    /// branch between two times.
+    /// Records an acknowledged write. `is_calm` reports whether a lineage had no forks between two
+    /// times.
     pub(super) fn note(&mut self, entry: AckedWrite, is_calm: impl Fn(LineNo, Time, Time) -> bool) {
-        // Its place is that of the oldest: no more memory is needed.
+        // Evict before pushing so that the deque never grows.
         if self.recent.len() == REMEMBERED
             && let Some(oldest) = self.recent.pop_front()
         {
@@ -128,7 +128,7 @@ impl WritePage {
         *last = entry.value.max(*last);
     }
 
-    /// The last branch in a line among the first so many.
+    /// Returns the last branch in a lineage, searching only the first `among` branches.
     pub(super) fn branch_in(&self, line: LineNo, among: usize) -> Option<usize> {
         self.branches[..among].iter().rposition(|branch| branch.line == line)
     }
@@ -138,7 +138,7 @@ impl WritePage {
         self.branches.len() - 1
     }
 
-    /// From now on the key is in another line, which does not come from the one that it was in.
+    /// Moves the key to an unrelated lineage, as happens in a slot migration.
     pub(super) fn move_to(
         &mut self,
         line: LineNo,
@@ -158,7 +158,7 @@ impl WritePage {
         Key { bytes: &self.name, slot: self.slot }
     }
 
-    /// How far the key has been counted in a node's data.
+    /// Returns the key's counter value or list length on a node.
     pub(super) fn count(&self, node: &Node) -> u32 {
         match (node.keys.get(self.key()).map(|entry| &entry.value), &self.elements) {
             (Some(Value::String(text)), None) => counted(text),
@@ -167,8 +167,8 @@ impl WritePage {
         }
     }
 
-    /// How long the list is in a node's data up to the first element that is not where it was
-    /// acknowledged to be. `limit` says how much of a branch is part of these data.
+    /// Returns the length of the list on a node, up to the first element that differs from the
+    /// acknowledged one. `limit` gives the surviving length of each branch.
     pub(super) fn in_place(&self, node: &Node, limit: impl Fn(usize) -> u32) -> u32 {
         let entry = node.keys.get(self.key()).map(|entry| &entry.value);
         let (Some(Value::List(list)), Some(elements)) = (entry, &self.elements) else {
@@ -176,16 +176,16 @@ impl WritePage {
         };
         let is_wrong = |element: &&Element| {
             let place = element.length.checked_sub(1).and_then(|place| list.get(place as usize));
-            let its = place.map(|text| number::parse(text).and_then(|its| u64::try_from(its).ok()));
+            let its = place.map(|text| number::parse(text).and_then(|n| u64::try_from(n).ok()));
             element.length <= limit(element.branch as usize)
-                && its.is_some_and(|its| its != Some(element.number))
+                && its.is_some_and(|number| number != Some(element.number))
         };
         let wrong = elements.iter().filter(is_wrong).map(|element| element.length - 1).min();
         wrong.unwrap_or_else(|| self.count(node))
     }
 }
 
-/// How far a key has been counted that has this value.
+/// Parses a counter value, returning 0 if it is invalid or out of range.
 pub(crate) fn counted(text: &[u8]) -> u32 {
     number::parse(text).and_then(|number| u32::try_from(number).ok()).unwrap_or(0)
 }
@@ -217,7 +217,7 @@ mod tests {
             prop_assert_eq!(page.recent.len(), numbers.len().min(REMEMBERED));
             for run in &page.older {
                 let first = run.last.at.0 - u64::from(run.last.value - run.first);
-                prop_assert!(first >= fork || run.last.at.0 < fork, "a run is on one side of a fork");
+                prop_assert!(first >= fork || run.last.at.0 < fork, "a range must not span a fork");
             }
         }
     }

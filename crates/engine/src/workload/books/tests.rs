@@ -1,4 +1,4 @@
-//! Each verdict, by its cause: writes are made by hand, in a cluster to which something is done.
+//! Tests for each cause of write loss, using manually issued writes.
 
 use super::page::REMEMBERED;
 use super::*;
@@ -9,21 +9,21 @@ use sim_store::resp::{Reply, args};
 use sim_store::rng::Seed;
 use sim_store::time::{Millis, Span};
 
-/// All keys are in slot 3300: it is this node's, which has this replica.
+/// The master that owns slot 3300, which holds all test keys.
 const MASTER: NodeNo = NodeNo(0);
 const REPLICA: NodeNo = NodeNo(3);
-/// Another master.
+/// The master of a different shard.
 const OTHER: NodeNo = NodeNo(1);
 
 const A: KeyNo = KeyNo(0);
 const B: KeyNo = KeyNo(1);
 
-/// Three masters, a replica of each, and the books of a client that writes to them.
+/// A cluster of three masters with one replica each, and a write history.
 struct Desk {
     world: World,
     chronicle: SharedChronicle,
     books: WriteBooks,
-    /// When the last question was asked.
+    /// The time at which the last command was sent.
     asked: Time,
 }
 
@@ -51,9 +51,9 @@ impl Desk {
         desk
     }
 
-    /// Lets the next thing happen, and takes it into account.
+    /// Runs one event and records any data changes in the history.
     fn step(&mut self) {
-        self.world.step_until(Time(u64::MAX)).expect("there is no budget");
+        self.world.step_until(Time(u64::MAX)).expect("no event budget is set");
         let turns = std::mem::take(&mut self.chronicle.borrow_mut().0);
         for (at, node, turn) in turns {
             self.books.turn(&self.world, at, node, turn);
@@ -71,7 +71,7 @@ impl Desk {
     fn wait_until(&mut self, is_so: impl Fn(&World) -> bool) {
         let limit = self.world.now() + Span::secs(30);
         while !is_so(&self.world) {
-            assert!(self.world.now() < limit, "it never is so");
+            assert!(self.world.now() < limit, "timed out waiting for the condition");
             self.step();
         }
     }
@@ -81,7 +81,7 @@ impl Desk {
         self.wait_until(|world| world.node(node).is_some_and(|its| its.bus.is_master() == master));
     }
 
-    /// What a node answers to a client, which reaches all of them.
+    /// Sends a command to a node and waits for the reply.
     fn ask(&mut self, node: NodeNo, command: &str) -> Reply {
         self.asked = self.world.now();
         let address = self.world.address(node);
@@ -100,7 +100,7 @@ impl Desk {
         }
     }
 
-    /// INCR, whose answer was not read yet.
+    /// Runs `INCR` without recording an acknowledgement.
     #[track_caller]
     fn increment(&mut self, node: NodeNo, key: KeyNo) -> u32 {
         let name = String::from_utf8(self.books.name(key).to_vec()).unwrap();
@@ -115,7 +115,7 @@ impl Desk {
         self.books.acknowledged(&self.world, key, written, node);
     }
 
-    /// So many acknowledged writes, and time to replicate them if nothing is in the way.
+    /// Performs `times` acknowledged increments and allows time for replication.
     #[track_caller]
     fn write(&mut self, node: NodeNo, key: KeyNo, times: u32) {
         for _ in 0..times {
@@ -125,12 +125,12 @@ impl Desk {
         self.pass(Span::millis(50));
     }
 
-    /// RPUSH of what the so many-th write pushes, which is acknowledged.
+    /// Pushes `number` onto a list and records the acknowledgement.
     #[track_caller]
     fn push(&mut self, key: KeyNo, number: u64) {
         let name = String::from_utf8(self.books.name(key).to_vec()).unwrap();
         let Reply::Int(length) = self.ask(MASTER, &format!("rpush {name} {number}")) else {
-            panic!("a number")
+            panic!("expected an integer reply")
         };
         let written =
             AckedValue { value: u32::try_from(length).unwrap(), number, sent: self.asked };
@@ -146,7 +146,7 @@ impl Desk {
         self.world.partition(&[vec![MASTER]]);
     }
 
-    /// The books at last: kept, unknown, applied.
+    /// Returns the audit's kept, unknown and applied counts.
     fn balance(&self) -> (u64, u64, u64) {
         let verdict = self.verdict();
         (verdict.kept, verdict.unknown, verdict.applied)
@@ -156,7 +156,7 @@ impl Desk {
         self.books.verdict(&self.world)
     }
 
-    /// The values that are lost, each with what took it.
+    /// Returns each lost value with its cause.
     fn losses(&self) -> Vec<(u32, Cause)> {
         let WriteAudit { losses, events, .. } = self.verdict();
         losses.iter().map(|loss| (loss.value, events[loss.event].cause)).collect()
@@ -184,7 +184,7 @@ fn what_is_there_without_an_acknowledgement_is_applied() {
 fn a_write_that_is_repeated_after_a_time_out_is_kept_once_and_applied_once() {
     let mut desk = Desk::new();
     desk.write(MASTER, A, 1);
-    assert_eq!(desk.increment(MASTER, A), 2, "its answer comes too late to be read");
+    assert_eq!(desk.increment(MASTER, A), 2, "the unacknowledged write should be applied");
     desk.write(MASTER, A, 1);
     assert_eq!(desk.balance(), (2, 0, 1));
     assert_eq!(desk.losses(), []);
@@ -232,7 +232,7 @@ fn what_a_promoted_replica_has_not_got_is_lost_by_the_failover() {
     assert_eq!((desk.books.failovers, desk.verdict().events.len()), (1, 1));
     assert_eq!(desk.verdict().events[0].lost, 3);
     assert_eq!(desk.balance(), (2, 0, 0));
-    // The next write gets a number that was lost, and is another write.
+    // The next write reuses a lost value but is counted as a new write.
     desk.write(REPLICA, A, 1);
     assert_eq!((desk.balance(), desk.books.value(A)), ((3, 0, 0), 3));
 }
@@ -259,14 +259,14 @@ fn what_a_replaced_master_acknowledges_is_lost_when_it_drops_its_data() {
     let failover = Cause::Failover { heir: REPLICA, master: Some(MASTER), epoch: 7 };
     assert_eq!(desk.losses(), [(2, failover)]);
 
-    // It does not know yet, and goes on.
+    // The old master is unaware of the takeover and keeps accepting writes.
     desk.write(MASTER, A, 2);
     let merge = |over| Cause::Merge { master: MASTER, heir: REPLICA, epoch: 7, over };
     assert_eq!(desk.losses(), [(2, failover), (4, merge(false)), (3, merge(false))]);
     desk.write(REPLICA, A, 1);
     assert_eq!(desk.balance(), (2, 0, 0));
 
-    // A full synchronisation takes what it had.
+    // A full resync discards the old master's data.
     let healed = desk.world.now();
     desk.world.heal();
     desk.wait_for_role(MASTER, false);
@@ -363,7 +363,7 @@ fn a_write_to_a_key_that_somebody_else_has_set_below_zero_is_lost_with_all_befor
     desk.write(MASTER, A, 2);
     desk.ask(MASTER, "set {b}:0:0 -1");
     desk.write(MASTER, A, 2);
-    assert_eq!(desk.balance(), (1, 0, 0), "the last has brought it from 0 to 1");
+    assert_eq!(desk.balance(), (1, 0, 0), "only the increment from 0 to 1 should be kept");
     let unseen = Cause::Unseen(MASTER);
     assert_eq!(desk.losses(), [(0, unseen), (2, unseen), (1, unseen)]);
 }
@@ -381,7 +381,7 @@ fn nobody_knows_of_slots_that_nobody_serves() {
 #[test]
 fn what_wait_has_counted_survives_a_failover_and_what_it_has_not_was_not_acknowledged() {
     let mut desk = Desk::new();
-    // WAIT is about the writes of its own connection.
+    // WAIT only covers writes made on the same connection.
     let write = |desk: &mut Desk| {
         let address = desk.world.address(MASTER);
         let client = desk.world.client_connect(address.ip(), address.port());
@@ -404,7 +404,7 @@ fn what_wait_has_counted_survives_a_failover_and_what_it_has_not_was_not_acknowl
     assert_eq!((write(&mut desk), write(&mut desk)), (1, 1));
     desk.separate();
     assert_eq!(write(&mut desk), 0);
-    assert_eq!(desk.balance(), (2, 0, 1), "it is there, and may go");
+    assert_eq!(desk.balance(), (2, 0, 1), "the unconfirmed write should count as applied");
     desk.world.kill(MASTER).unwrap();
     desk.wait_for_role(REPLICA, true);
     assert_eq!((desk.balance(), desk.losses()), ((2, 0, 0), vec![]));
@@ -425,7 +425,7 @@ fn long_ago_only_the_number_of_writes_is_known() {
     assert_eq!(desk.balance(), (0, 0, 0));
 }
 
-/// Begins to move the slot to another master, and moves one of its keys.
+/// Starts migrating the slot to another master and moves one key.
 fn move_key(desk: &mut Desk, key: &str) {
     let id = |desk: &mut Desk, node| desk.ask(node, "cluster myid").text().unwrap().to_owned();
     let (from, to) = (id(desk, MASTER), id(desk, OTHER));
@@ -463,7 +463,7 @@ fn who_has_given_a_slot_away_can_lose_nothing_of_it() {
     desk.world.start(MASTER).unwrap();
     desk.pass(Span::secs(3));
     assert_eq!((desk.balance(), desk.losses()), ((2, 0, 0), vec![]));
-    // The node that has got it can.
+    // Restarting the new owner does lose the writes.
     desk.world.kill(OTHER).unwrap();
     desk.world.start(OTHER).unwrap();
     desk.pass(Span::secs(3));

@@ -1,11 +1,11 @@
-//! The way back from the data that hold a key now, through all lines that they come from.
+//! The ancestry of a key, traced back from the dataset that currently holds it.
 
 use crate::workload::books::lines::{DataLines, LineNo};
 use crate::workload::books::page::WritePage;
 use sim_store::time::Time;
 
-/// A place where data came from another line, or where the key alone went on otherwise. Whatever had
-/// been written to the key beyond `inherited` did not come along.
+/// A point at which a dataset or a single key diverged. Writes with values above `inherited` did
+/// not survive it.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct BranchPoint {
     inherited: u32,
@@ -13,18 +13,18 @@ pub(super) struct BranchPoint {
     pub(super) incident: Option<usize>,
 }
 
-/// The way back of one key. Cuts are counted from now backwards; what is said to be behind so many of
-/// them is older than these.
+/// The branch points in one key's ancestry, newest first.
 #[derive(Debug, Default)]
 pub(super) struct Trail {
     cuts: Vec<BranchPoint>,
     lines: Vec<(LineNo, usize)>,
-    /// By branch of the page, behind how many cuts it is, and how much of it came through.
+    /// For each branch of the key, the number of later branch points and the highest value that
+    /// survived them.
     branches: Vec<Option<(usize, u32)>>,
 }
 
 impl Trail {
-    /// Goes back from a line.
+    /// Rebuilds the ancestry by walking back from a lineage.
     pub(super) fn follow(&mut self, lines: &DataLines, page: &WritePage, key: usize, from: LineNo) {
         self.cuts.clear();
         self.lines.clear();
@@ -32,7 +32,7 @@ impl Trail {
         self.branches.resize(page.branches.len(), None);
         let (mut line, mut limit) = (from, u32::MAX);
         let mut branch = page.branch_in(line, page.branches.len());
-        // Each branch comes from an earlier one.
+        // A branch always descends from one with a lower index.
         let mut among = page.branches.len();
         loop {
             self.lines.push((line, self.cuts.len()));
@@ -61,18 +61,19 @@ impl Trail {
         }
     }
 
-    /// How far what was written in a branch came through to the present data. Nothing did if they do
-    /// not come from it.
+    /// Returns the highest value in a branch that survives in the current data, or 0 if the branch
+    /// is not an ancestor.
     pub(super) fn limit(&self, branch: usize) -> u32 {
         self.branches[branch].map_or(0, |(_, limit)| limit)
     }
 
-    /// Whether the present data come from a branch.
+    /// Returns true if the current data descends from the branch.
     pub(super) fn passes(&self, branch: usize) -> bool {
         self.branches[branch].is_some()
     }
 
-    /// The first cut that a write in a branch did not come through, and those after it, in their order.
+    /// Returns the branch points in time order, starting with the first one that a write did not
+    /// survive.
     pub(super) fn cuts_from(
         &self,
         branch: usize,
@@ -82,7 +83,7 @@ impl Trail {
         self.cuts[..behind].iter().rev().skip_while(move |cut| cut.inherited >= value).copied()
     }
 
-    /// The cuts since the present data parted from a line, in their order.
+    /// Returns the branch points since the current data diverged from a lineage, in time order.
     pub(super) fn cuts_since(
         &self,
         lines: &DataLines,

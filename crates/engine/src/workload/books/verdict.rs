@@ -1,7 +1,7 @@
-//! What has become of every acknowledged write, as of now.
+//! The audit, which classifies every acknowledged write as kept, lost or unknown.
 //!
-//! Nothing is remembered of it: a write that is gone today may be back tomorrow, with the disk that
-//! has it.
+//! The result is never cached, because a lost write can reappear when a node restarts from a disk
+//! that has it.
 
 use std::collections::BTreeMap;
 
@@ -17,33 +17,33 @@ use sim_store::slot::Slot;
 use sim_store::slot::owners::Owners;
 use sim_store::time::Time;
 
-/// What the data sets hold.
+/// The result of comparing the write history with the nodes' data.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(crate) struct WriteAudit {
-    /// Acknowledged writes that are there.
+    /// The number of acknowledged writes that are present.
     pub(crate) kept: u64,
-    /// Acknowledged writes to slots that are not served.
+    /// The number of acknowledged writes in slots that no node currently serves.
     pub(crate) unknown: u64,
-    /// Writes that are there and were not acknowledged.
+    /// The number of writes that are present but were never acknowledged.
     pub(crate) applied: u64,
-    /// Promotions, and whatever took acknowledged writes.
+    /// Every failover, plus any other event that lost acknowledged writes.
     pub(crate) events: Vec<Event>,
-    /// The acknowledged writes that are lost, by their events, the last to each key first.
+    /// The lost writes, grouped by event and newest first within each key.
     pub(crate) losses: Vec<Loss>,
 }
 
-/// What a write is lost by.
+/// The cause to which a lost write is attributed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Blame {
-    /// One of the [incidents](WriteBooks::incidents).
+    /// An index into [`incidents`](WriteBooks::incidents).
     Incident(usize),
-    /// A master that had been replaced, the replica that did it, and at which epoch.
+    /// A stale master, the node that replaced it, and that node's config epoch.
     Merge(NodeNo, NodeNo, u64),
-    /// It is not known; this node should have it.
+    /// An unknown cause, with the node that should have had the write.
     Unseen(NodeNo),
 }
 
-/// Goes through the pages.
+/// The working state of an audit.
 struct BookAudit<'a> {
     books: &'a WriteBooks,
     world: &'a World,
@@ -51,14 +51,14 @@ struct BookAudit<'a> {
     importers: BTreeMap<Slot, Vec<NodeNo>>,
     trail: Trail,
     verdict: WriteAudit,
-    /// What each of the losses is lost by.
+    /// The cause of each lost write, in the same order as the losses.
     blamed: Vec<Blame>,
-    /// When each was first to blame, and for how many writes.
+    /// For each cause, the time of the earliest write it lost and the number of writes.
     blames: BTreeMap<Blame, (Time, u64)>,
 }
 
 impl WriteBooks {
-    /// What there is now of all that was written.
+    /// Audits the history against the nodes' current data.
     pub(crate) fn verdict(&self, world: &World) -> WriteAudit {
         let mut judge = BookAudit {
             books: self,
@@ -89,7 +89,8 @@ impl<'a> BookAudit<'a> {
         };
         let node = holder.map(|(node, _)| node).or_else(last_holder);
         let line = node.and_then(|node| lines.present(node));
-        // A key that was moved with its slot may not have been written to since.
+        // A migrated key may not have been written since it moved, so fall back to its last
+        // lineage.
         let is_home = |line| page.home.is_none_or(|home| lines[home].root == lines[line].root);
         let Some(line) = line.filter(|&line| is_home(line)).or(page.home).or(line) else { return };
         self.trail.follow(lines, page, key, line);
@@ -111,7 +112,8 @@ impl<'a> BookAudit<'a> {
         }
     }
 
-    /// Whether a slot belongs to another shard for a node. Its keys went there, so the data of this node say nothing of them.
+    /// Returns true if a node maps the slot to another shard, in which case its own data is
+    /// irrelevant to the slot's keys.
     fn has_given_away(&self, node: NodeNo, slot: Slot) -> bool {
         self.world.node(node).and_then(bus_of).is_some_and(|bus| {
             let master = bus.my_master().unwrap_or(bus.myself);
@@ -119,8 +121,8 @@ impl<'a> BookAudit<'a> {
         })
     }
 
-    /// The node that has a key: the owner of its slot, or, if that has given it away already, the master that the
-    /// slot is being moved to.
+    /// Returns the node that holds a key. This is the slot's owner, or the importing node if the
+    /// key has already been migrated.
     fn holder(&self, page: &WritePage) -> Option<(NodeNo, &'a Node)> {
         let world = self.world;
         let owner = self.owners.owner(page.slot)?;
@@ -132,7 +134,7 @@ impl<'a> BookAudit<'a> {
         running.max_by_key(|(_, its)| page.count(its))
     }
 
-    /// How many of some writes are there, if their key has been counted so far. Notes the others.
+    /// Returns the number of writes in a range that survive, and records the rest as losses.
     fn weigh(
         &mut self,
         page: &WritePage,
@@ -142,7 +144,8 @@ impl<'a> BookAudit<'a> {
         acknowledged: Option<(Time, NodeNo)>,
     ) -> u64 {
         let limit = self.trail.limit(last.branch as usize).min(count.unwrap_or(u32::MAX));
-        // A node that counts a key to 0 has not counted it.
+        // A write that returned 0 ran on a key that another client had overwritten, so it never
+        // counts as kept.
         let kept = if last.value == 0 { None } else { Some(limit.min(last.value)) };
         let lost = kept.map_or(0, |kept| first.max(kept.saturating_add(1)));
         let is_kept = kept.is_some_and(|kept| kept == last.value);
@@ -164,7 +167,7 @@ impl<'a> BookAudit<'a> {
             let incident = page.branches[branch].from.as_ref().and_then(|origin| origin.incident);
             return incident.map_or(Blame::Unseen(its.by), Blame::Incident);
         }
-        // The node that acknowledged it may have gone on elsewhere, until it got other data.
+        // The acknowledging node may have diverged until its next full resync.
         let loads = &self.books.loads;
         let load = loads.iter().find(|load| load.node == its.by && load.at >= its.at);
         let merged = || match load {
@@ -191,8 +194,8 @@ impl<'a> BookAudit<'a> {
         taken.unwrap_or_else(merged)
     }
 
-    /// What a write is lost by if its slot is still being moved, and the master that got the key was replaced before its replica
-    /// had it. The source may have heard of the successor since.
+    /// Attributes a loss during slot migration, where the target failed over before replicating the
+    /// key. The source may since have switched to the target's successor.
     fn migrated(&self, page: &WritePage, its: &AckedWrite) -> Option<Blame> {
         let bus = self.world.node(its.by).and_then(bus_of)?;
         let target = bus.table.node(*bus.slots.migrating.get(&page.slot)?);
@@ -202,9 +205,10 @@ impl<'a> BookAudit<'a> {
         Some(Blame::Merge(load.node, load.master, load.epoch))
     }
 
-    /// Whether nothing of a cut could touch a write any more when it was acknowledged. The exception is a node
-    /// that was replaced and did not know it: it has not got other data since. An answer may also have been on its way
-    /// while the node lost the data that the write is in.
+    /// Returns true if a branch point came too early to have lost a write.
+    ///
+    /// An earlier branch point still counts if the acknowledging node was a stale master that had
+    /// not resynced yet, or if the reply was in flight while the node lost its data.
     fn was_over(&self, page: &WritePage, cut: BranchPoint, its: &AckedWrite) -> bool {
         let cause = cut.incident.map(|incident| self.books.incidents[incident].cause);
         let began = self.books.lines[page.branches[its.branch as usize].line].began;
@@ -220,7 +224,7 @@ impl<'a> BookAudit<'a> {
             }
     }
 
-    /// What a write is lost by that did not come through a cut.
+    /// Returns the cause for a write that did not survive a branch point.
     fn replaced(&self, cut: BranchPoint, its: &AckedWrite) -> Option<Blame> {
         let incident = cut.incident?;
         Some(match self.books.incidents[incident].cause {
@@ -236,7 +240,7 @@ impl<'a> BookAudit<'a> {
         bus.map_or(0, |bus| bus.table.peer(bus.myself).config_epoch.0)
     }
 
-    /// Puts the events in their order, and each loss to its event.
+    /// Sorts the events and links each loss to its event.
     fn conclude(mut self) -> WriteAudit {
         for (number, incident) in self.books.incidents.iter().enumerate() {
             if matches!(incident.cause, Cause::Failover { .. }) {
@@ -259,7 +263,7 @@ impl<'a> BookAudit<'a> {
         self.verdict
     }
 
-    /// An event, and when it was first known of.
+    /// Builds the event for a cause, along with the time used to order it.
     fn event(&self, blame: Blame, since: Time, lost: u64) -> (Time, Event) {
         match blame {
             Blame::Incident(number) => {

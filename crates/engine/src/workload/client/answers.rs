@@ -1,4 +1,4 @@
-//! What a client makes of what comes in.
+//! Reply handling for a simulated client.
 
 use crate::workload::books::{AckedValue, counted};
 use crate::workload::client::{
@@ -15,14 +15,15 @@ use sim_store::resp::Reply;
 use sim_store::slot::Slot;
 use sim_store::time::Time;
 
-/// How far a reply says that a key has been counted. It is below zero if another client has set it so.
+/// Converts a reply to a key value. Negative values, which another client must have caused, become
+/// 0.
 fn counted_to(value: i64) -> u32 {
     u32::try_from(value.max(0)).unwrap_or(u32::MAX)
 }
 
 impl VirtualClient {
-    /// Something came in on a connection to some place. It goes on at once, unless it has given that
-    /// connection up.
+    /// Handles an event on one of the client's connections. Events on abandoned connections are
+    /// ignored.
     pub(crate) fn hear(
         &mut self,
         net: &mut impl Transport,
@@ -70,7 +71,8 @@ impl VirtualClient {
         }
     }
 
-    /// The command in a place, if it is the one that was sent with this number, and where to.
+    /// Returns the command at a pipeline position and its destination, unless it has been resent
+    /// since `number`.
     pub(super) fn current(
         &mut self,
         place: usize,
@@ -119,7 +121,7 @@ impl VirtualClient {
         shared.acknowledged(net, key, AckedValue { value, number: write, sent }, from);
     }
 
-    /// WAIT has been answered.
+    /// Handles the reply to `WAIT`.
     fn waited(
         &mut self,
         net: &impl Transport,
@@ -133,7 +135,7 @@ impl VirtualClient {
         let ClientCommand { key, number: write, stage, sent, .. } = *command;
         let CommandStage::Sent { value: Some(value), .. } = stage else { return };
         self.commands[place] = None;
-        // A master that has become a replica since the write answers with an error.
+        // WAIT returns an error if the master has been demoted since the write.
         let count = if let Reply::Int(count) = reply { *count } else { 0 };
         if count >= i64::from(quorum.replicas) {
             let written = AckedValue { value, number: write, sent };
@@ -143,7 +145,7 @@ impl VirtualClient {
         }
     }
 
-    /// The answer to a command is an error.
+    /// Handles an error reply, following redirections where the client's policy allows.
     fn refused(
         &mut self,
         net: &mut impl Transport,

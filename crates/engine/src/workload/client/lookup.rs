@@ -1,4 +1,4 @@
-//! How a client finds out where to write.
+//! Slot map discovery for a simulated client.
 
 use std::sync::Arc;
 
@@ -11,14 +11,14 @@ use sim_store::resp::Reply;
 use sim_store::time::Time;
 
 impl VirtualClient {
-    /// Where any node of the cluster is.
+    /// Returns the endpoint of a random cluster member.
     pub(super) fn somebody(&mut self, net: &impl Transport, shared: &mut Shared) -> PlaceNo {
         let members = shared.places.members();
         let node = members[self.draws.below(members.len() as u32) as usize];
         shared.places.of(net, node)
     }
 
-    /// Asks a node for the map of the slots.
+    /// Sends `CLUSTER SLOTS` to refresh the slot map.
     pub(super) fn ask_for_slots(&mut self, net: &mut impl Transport, shared: &mut Shared) {
         let to = match (shared.settings.library, shared.settings.site) {
             (Library::Usual, _) => self.somebody(net, shared),
@@ -36,7 +36,7 @@ impl VirtualClient {
         net.send(connection.client, Arc::clone(&shared.phrases.slots));
     }
 
-    /// The answer has come.
+    /// Handles the reply to `CLUSTER SLOTS`.
     pub(super) fn learn_slots(
         &mut self,
         net: &impl Transport,
@@ -55,7 +55,8 @@ impl VirtualClient {
         }
     }
 
-    /// A node has not told where the slots are. If no other one could, the client waits in vain to write.
+    /// Handles a failed slot map refresh. If no node is reachable, this counts as an outage of all
+    /// slots.
     pub(super) fn learned_nothing(&mut self, net: &impl Transport, shared: &mut Shared) {
         let Refresh::Asked(_, until) = self.refresh else { return };
         let writes = shared.settings.checks || shared.settings.reads_per_mille < 1_000;

@@ -1,5 +1,5 @@
-//! How redis-rb-cluster finds another node when one does not answer: it says PING to one after
-//! another, by lot and without a pause, and sends the command to the first that answers.
+//! The failure handling of redis-rb-cluster, which pings nodes in random order without delay and
+//! sends the command to the first one that replies.
 
 use std::sync::Arc;
 
@@ -9,13 +9,13 @@ use crate::workload::shared::Shared;
 use crate::workload::transport::Transport;
 
 impl VirtualClient {
-    /// From now on any node may be asked on behalf of the command in a place.
+    /// Resets the list of nodes to probe for a command.
     pub(super) fn look_for_any_node(&mut self, shared: &Shared, place: usize) {
         self.untried.resize(self.commands.len(), Vec::new());
         self.untried[place] = shared.places.members().to_vec();
     }
 
-    /// Asks the next node, or gives up if there is none.
+    /// Probes the next random node, or fails the command if none remain.
     pub(super) fn ask_next(&mut self, net: &mut impl Transport, shared: &mut Shared, place: usize) {
         let untried = self.untried.get_mut(place).filter(|untried| !untried.is_empty());
         let Some(untried) = untried else { return self.fail(net.now(), shared, place) };
@@ -31,7 +31,7 @@ impl VirtualClient {
         net.send(connection.client, Arc::clone(&shared.phrases.ping));
     }
 
-    /// Where a node was asked for, on behalf of the command in a place, if it is that one.
+    /// Returns the endpoint being probed for a command, unless `number` refers to an earlier probe.
     fn asked(&self, place: usize, number: u64) -> Option<PlaceNo> {
         match self.commands[place]?.stage {
             CommandStage::Probing { number: its, to, .. } if its == number => Some(to),
@@ -39,7 +39,7 @@ impl VirtualClient {
         }
     }
 
-    /// A node has answered: the command goes there.
+    /// Sends the command to the node that replied to the probe.
     pub(super) fn found(
         &mut self,
         net: &mut impl Transport,
@@ -52,7 +52,7 @@ impl VirtualClient {
         }
     }
 
-    /// A node has not answered: the next one is asked at once.
+    /// Schedules the next probe immediately after a failed one.
     pub(super) fn not_found(&mut self, net: &impl Transport, place: usize, number: u64) {
         if self.asked(place, number).is_some()
             && let Some(command) = &mut self.commands[place]

@@ -1,15 +1,15 @@
-//! Groups that are partitioned and healed in turn.
+//! A flapping partition, which is repeatedly cut and healed.
 
 use crate::network::{NodeNo, Site};
 use crate::world::Fault;
 use crate::world::schedule::{Endless, Ground, Schedule};
 use sim_store::time::{Span, Time};
 
-/// Cuts groups of nodes off from each other and mends that, each after `every`, until `lasts` is over. Then
-/// it is mended.
+/// Alternately partitions and heals the groups at intervals of `every`. The network is healed when
+/// `lasts` has elapsed.
 ///
 /// # Errors
-/// If `every` is no time at all.
+/// Returns an error if `every` is zero.
 pub fn flap(
     ground: &Ground,
     groups: &[Vec<NodeNo>],
@@ -19,22 +19,22 @@ pub fn flap(
     Flap::new(ground, groups, every, lasts).map(Iterator::collect)
 }
 
-/// The faults of [`flap()`], made one after another.
+/// A lazy iterator over the faults of [`flap()`].
 #[derive(Debug, Clone)]
 pub struct Flap {
     ways: Vec<(Site, Site)>,
     every: Span,
     end: Time,
-    /// When the next turn comes.
+    /// The time of the next cut or heal.
     at: Time,
     is_cut: bool,
 }
 
 impl Flap {
-    /// The same as for [`flap()`].
+    /// Creates the iterator from the same arguments as [`flap()`].
     ///
     /// # Errors
-    /// If `every` is no time at all.
+    /// Returns an error if `every` is zero.
     pub fn new(
         ground: &Ground,
         groups: &[Vec<NodeNo>],
@@ -77,7 +77,7 @@ mod tests {
         assert_eq!(turns.collect::<Vec<_>>(), [(10, true), (14, false), (18, true), (20, false)]);
         for (_, fault) in schedule {
             let (Fault::Cut(ways) | Fault::Mend(ways)) = fault else { panic!("{fault:?}") };
-            assert_eq!(ways.len(), 5, "the sixth was cut before");
+            assert_eq!(ways.len(), 5, "the path that was already cut should be excluded");
         }
     }
 
@@ -97,7 +97,7 @@ mod tests {
         assert_eq!(
             flap(&ground, &beyond, Span(1), Span(1)),
             Ok(Schedule::new()),
-            "nobody is there"
+            "an unknown node should produce no faults"
         );
     }
 }

@@ -1,9 +1,9 @@
-//! Faults and when they come: made before a run, printed, cut down, and handed to a
+//! Fault schedules, which are generated before a run and executed by a
 //! [`Stage`](crate::stage::Stage).
 //!
-//! [`flap()`], [`swizzle()`] and [`RandomPartitions`] make schedules of partitions that come and go. They cut
-//! only what is not cut already, and mend only what they have cut. [`Turns`] are the faults of a pattern, made
-//! one after another.
+//! [`flap()`], [`swizzle()`] and [`RandomPartitions`] generate recurring partitions. They leave
+//! existing cuts alone and only restore the paths that they cut. [`Turns`] yields the faults of a
+//! pattern lazily.
 
 mod flap;
 mod random;
@@ -22,64 +22,61 @@ use crate::network::{NodeNo, Site};
 use crate::world::{Fault, Program, World};
 use sim_store::time::Time;
 
-/// No time lies between two turns of a pattern: it would never get on.
+/// The error returned when a partition pattern has a zero interval and would never advance.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("partitions that change again and again after no time at all never end")]
+#[error("the interval between partitions must be greater than zero")]
 pub struct Endless;
 
-/// A path from one node to another.
+/// A directed path between two nodes.
 pub type Way = (NodeNo, NodeNo);
 
-/// Faults in the order in which they come. Those of one moment keep the order in which they were put in.
+/// A list of faults sorted by time. Faults at the same time keep their insertion order.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Schedule {
     faults: VecDeque<(Time, Fault)>,
 }
 
 impl Schedule {
-    /// Nothing at all.
     #[must_use]
     pub fn new() -> Schedule {
         Schedule::default()
     }
 
-    /// Puts a fault in.
+    /// Inserts a fault after any others at the same time.
     pub fn add(&mut self, at: Time, fault: Fault) {
         let behind = self.faults.partition_point(|(other, _)| *other <= at);
         self.faults.insert(behind, (at, fault));
     }
 
-    /// The faults and their times.
     pub fn iter(&self) -> impl DoubleEndedIterator<Item = &(Time, Fault)> + ExactSizeIterator {
         self.faults.iter()
     }
 
-    /// How many faults there are.
     #[must_use]
     pub fn len(&self) -> usize {
         self.faults.len()
     }
 
-    /// Whether there are none.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.faults.is_empty()
     }
 
-    /// When the first fault comes.
+    /// Returns the time of the first fault.
     #[must_use]
     #[inline]
     pub fn next(&self) -> Option<Time> {
         self.faults.front().map(|(at, _)| *at)
     }
 
-    /// Takes the first fault out if it comes at this time at the latest.
+    /// Removes and returns the first fault if it is due by `now`.
     pub fn take_due(&mut self, now: Time) -> Option<(Time, Fault)> {
         self.next().filter(|at| *at <= now)?;
         self.faults.pop_front()
     }
 
-    /// Keeps only some of the faults; what counts is their number from the front and what they are.
+    /// Retains the faults that satisfy a predicate, which also receives each fault's original
+    /// index.
     pub fn retain(&mut self, mut keeps: impl FnMut(usize, &(Time, Fault)) -> bool) {
         let mut number = 0;
         self.faults.retain(|fault| {
@@ -120,25 +117,23 @@ impl IntoIterator for Schedule {
     }
 }
 
-/// What a pattern of partitions starts from.
+/// The network state at the start of a partition pattern.
 #[derive(Debug, Clone)]
 pub struct Ground {
-    /// When it begins.
     pub begin: Time,
-    /// How many nodes there are.
     pub nodes: u32,
-    /// What is cut already. It stays so.
+    /// The paths that are already cut, which the pattern leaves unchanged.
     pub cut: BTreeSet<Way>,
 }
 
 impl Ground {
-    /// A world as it is now.
+    /// Captures the current state of a world.
     #[must_use]
     pub fn of<P: Program>(world: &World<P>) -> Ground {
         Ground::on(world.graph(), world.node_count(), world.now())
     }
 
-    /// A network of so many nodes, at the time `begin`.
+    /// Captures the state of a network at time `begin`.
     #[must_use]
     pub fn on(paths: &Paths, nodes: usize, begin: Time) -> Ground {
         let cut = paths.impaired().filter(|(_, _, path)| path.cut);
@@ -150,7 +145,7 @@ impl Ground {
         (0..self.nodes).map(NodeNo)
     }
 
-    /// The number of each node's group. Nodes that are in none are one more group.
+    /// Returns the group index of each node. Unlisted nodes share one extra group.
     #[must_use]
     pub fn group_of(&self, groups: &[Vec<NodeNo>]) -> Vec<usize> {
         let mut group_of = vec![groups.len(); self.nodes as usize];
@@ -164,7 +159,7 @@ impl Ground {
         group_of
     }
 
-    /// All ways between nodes of different groups that are open.
+    /// Returns the open paths between nodes in different groups.
     #[must_use]
     pub fn between(&self, groups: &[Vec<NodeNo>]) -> Vec<Way> {
         let group_of = self.group_of(groups);
@@ -173,7 +168,7 @@ impl Ground {
         ways.filter(apart).filter(|way| !self.cut.contains(way)).collect()
     }
 
-    /// All open ways from and to some nodes.
+    /// Returns the open paths to and from the given nodes.
     #[must_use]
     pub fn around(&self, nodes: &[NodeNo]) -> BTreeSet<Way> {
         let around = |&node: &NodeNo| {

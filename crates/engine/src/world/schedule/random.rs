@@ -1,8 +1,8 @@
-//! Nodes that block others at random.
+//! Random overlapping partitions.
 //!
-//! Each node has a stream of its own. Now and then it takes some others to its side, and all of them block all other
-//! nodes, each for a time of its own, so that a partition begins at once and falls apart slowly. Two nodes cannot
-//! reach each other as long as either blocks the other.
+//! Each node has its own random stream. At random intervals it picks a group of nodes, which then
+//! block every node outside the group. Each block has its own duration, so a partition starts all
+//! at once and heals gradually. A pair of nodes is disconnected while either one blocks the other.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,22 +12,22 @@ use crate::world::schedule::{Endless, Ground, Schedule, Way};
 use sim_store::rng::SmallStream;
 use sim_store::time::{Span, Time};
 
-/// Again and again some node parts the network, at random.
+/// The parameters of a random partition pattern.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct RandomPartitions {
-    /// How much time lies between two partitions on the average, whichever nodes make them.
+    /// The mean interval between partitions across the whole cluster.
     pub every: Span,
-    /// How long two nodes are kept apart: at least, and at most.
+    /// The minimum and maximum duration of a block.
     pub lasts: (Span, Span),
-    /// When it is over and everything that was blocked is mended.
+    /// The time at which the pattern ends and all of its cuts are restored.
     pub until: Time,
 }
 
 impl RandomPartitions {
-    /// All of them. Each node draws from a stream of its own.
+    /// Generates the complete schedule, using a separate random stream for each node.
     ///
     /// # Errors
-    /// If they come after no time at all.
+    /// Returns an error if `every` is zero.
     pub fn schedule(
         self,
         ground: &Ground,
@@ -36,10 +36,10 @@ impl RandomPartitions {
         self.storm(ground, draws).map(Iterator::collect)
     }
 
-    /// The same faults, made one after another.
+    /// Returns a lazy iterator over the same faults as [`Self::schedule`].
     ///
     /// # Errors
-    /// If they come after no time at all.
+    /// Returns an error if `every` is zero.
     pub fn storm(
         self,
         ground: &Ground,
@@ -59,21 +59,22 @@ impl RandomPartitions {
         Ok(RandomCuts { state, cut, now, ready, is_over: false })
     }
 
-    /// How long a node waits, so that all of them together part the network so often.
+    /// Samples one node's delay until its next partition, scaled so that the cluster-wide mean is
+    /// `every`.
     fn pause(self, nodes: u32, draws: &mut SmallStream) -> Span {
         let mean = self.every.0.saturating_mul(u64::from(nodes));
         draws.span(Span::ZERO, Span(mean.saturating_mul(2)))
     }
 }
 
-/// The faults of [`RandomPartitions`], made one after another.
+/// A lazy iterator over the faults of [`RandomPartitions`].
 #[derive(Debug, Clone)]
 pub struct RandomCuts {
     state: PartitionState,
-    /// What was cut before. It stays so.
+    /// The paths that were already cut, which the pattern leaves unchanged.
     cut: BTreeSet<Way>,
     now: Time,
-    /// The faults of this moment that are still to be handed out.
+    /// The faults at the current instant that have not been yielded yet.
     ready: Schedule,
     is_over: bool,
 }
@@ -110,26 +111,26 @@ impl Iterator for RandomCuts {
 struct PartitionState {
     weather: RandomPartitions,
     count: u32,
-    /// When each node parts the network next, and what it draws from.
+    /// The time of each node's next partition, and its random stream.
     nodes: Vec<(Time, SmallStream)>,
-    /// Until when which node blocks which.
+    /// The expiry time of each `(blocker, blocked)` pair.
     blocked: BTreeMap<Way, Time>,
 }
 
 impl PartitionState {
-    /// When something changes next.
+    /// Returns the time of the next partition or block expiry.
     fn next(&self) -> Time {
         let blocks = self.nodes.iter().map(|(at, _)| *at);
         let times = blocks.chain(self.blocked.values().copied());
         times.min().unwrap_or(self.weather.until).min(self.weather.until)
     }
 
-    /// Whether either of two nodes blocks the other.
+    /// Returns true if either node blocks the other.
     fn are_apart(&self, a: NodeNo, b: NodeNo) -> bool {
         self.blocked.contains_key(&(a, b)) || self.blocked.contains_key(&(b, a))
     }
 
-    /// Lets those nodes part the network whose time has come. Gives the paths that are cut newly.
+    /// Starts the partitions that are due and returns the newly cut paths.
     fn block(&mut self, now: Time) -> Vec<Way> {
         let mut fresh = Vec::new();
         for number in 0..self.nodes.len() {
@@ -145,14 +146,16 @@ impl PartitionState {
         fresh
     }
 
-    /// A node takes some of those that it does not block to its side, never all of them. Those of them that it can
-    /// reach, and itself, block all nodes that are not on that side, each for a time of its own, from now on if they
-    /// do already.
+    /// Starts a partition around the node `by`.
+    ///
+    /// Its side is a random proper subset of the nodes it does not block. It and the reachable
+    /// members of that side then block every other node for a random duration, replacing any
+    /// existing block.
     fn part(&mut self, now: Time, by: NodeNo, draws: &mut SmallStream, fresh: &mut Vec<Way>) {
         let others = (0..self.count).map(NodeNo).filter(|&other| other != by);
         let mut side: Vec<NodeNo> =
             others.filter(|&other| !self.blocked.contains_key(&(by, other))).collect();
-        // A node that blocks many already parts the network less often.
+        // A node that already blocks many peers is less likely to start another partition.
         if side.is_empty() || draws.below(self.count) > side.len() as u32 {
             return;
         }
@@ -179,7 +182,7 @@ impl PartitionState {
         }
     }
 
-    /// The paths that no node blocks any more.
+    /// Removes expired blocks and returns the paths that have reopened.
     fn mended(&mut self, now: Time) -> Vec<Way> {
         let over = self.blocked.iter().filter(|(_, until)| **until <= now);
         let mut over: Vec<Way> =

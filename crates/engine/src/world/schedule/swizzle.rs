@@ -1,12 +1,13 @@
-//! Nodes that are cut off one by one, and come back one by one in another order.
+//! The swizzle pattern, which isolates nodes one at a time and reconnects them in a different
+//! order.
 
 use crate::network::NodeNo;
 use crate::world::schedule::{Ground, Schedule, Way};
 use sim_store::rng::SmallStream;
 use sim_store::time::Span;
 
-/// Cuts nodes off one by one, in random order, and mends them in another one, with a pause of `every`
-/// between two of them. Between two of the nodes it is cut with the first, and mended with the last.
+/// Isolates the nodes in one random order and reconnects them in another, at intervals of `every`.
+/// A path between two of them stays cut while either is isolated.
 #[must_use]
 pub fn swizzle(
     ground: &Ground,
@@ -70,7 +71,7 @@ mod tests {
         }
         cut.sort_unstable();
         mended.sort_unstable();
-        assert_eq!(cut.len(), 18, "all but those between the other two");
+        assert_eq!(cut.len(), 18, "only the paths between the other two nodes should stay open");
         assert_eq!(cut, mended);
     }
 }

@@ -1,4 +1,4 @@
-//! Patterns of partitions whose faults are made one after another.
+//! Lazy evaluation of fault patterns.
 
 use crate::world::Fault;
 use crate::world::schedule::Schedule;
@@ -6,8 +6,8 @@ use crate::world::schedule::flap::Flap;
 use crate::world::schedule::random::RandomCuts;
 use sim_store::time::Time;
 
-/// The faults of a pattern in the order in which they come. Only the next one is there already: a pattern may
-/// have more of them than fit into memory.
+/// The faults of a pattern in time order. Only the next fault is materialised, because a long
+/// pattern may not fit in memory.
 #[derive(Debug, Clone)]
 pub struct Turns {
     next: Option<(Time, Fault)>,
@@ -28,7 +28,7 @@ impl Turns {
         turns
     }
 
-    /// When the next fault comes; never, if that was the last one.
+    /// Returns the time of the next fault, or `None` if the pattern has finished.
     #[must_use]
     pub fn due(&self) -> Option<Time> {
         self.next.as_ref().map(|(at, _)| *at)

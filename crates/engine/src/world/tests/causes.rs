@@ -1,4 +1,4 @@
-//! Every record leads back to what began it, whatever was held on the way.
+//! Tests that causal chains stay intact when messages are buffered.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -12,7 +12,7 @@ use sim_store::id::Ids;
 use sim_store::text::log::Level;
 use sim_store::time::{EventId, Span};
 
-/// What was recorded: during which event, because of which, and what.
+/// The event, cause and description of each record.
 type Notes = Rc<RefCell<Vec<(EventId, EventId, String)>>>;
 
 struct Scribe(Notes);
@@ -49,17 +49,17 @@ fn watched(nodes: u16) -> (Stage, Notes) {
     (stage, notes)
 }
 
-/// What began each event of the chain that ends with the last record of this text, the last first.
-/// It goes back to the first event that was watched, or to one that came from outside.
+/// Returns the causal chain of the last record with the given text, newest first. It ends at an
+/// external action or at the first observed event.
 fn chain(notes: &Notes, last: &str) -> Vec<String> {
     let notes = notes.borrow();
-    let begun = notes.first().expect("something happened").0;
+    let begun = notes.first().expect("there should be at least one record").0;
     let mut found = notes.iter().rev().find(|(_, _, what)| what == last);
     let mut chain = Vec::new();
     while let Some((_, cause, what)) = found {
         chain.push(what.clone());
         found = notes.iter().find(|(event, _, _)| event == cause);
-        assert!(found.is_some() || *cause < begun, "a gap behind {chain:?}");
+        assert!(found.is_some() || *cause < begun, "missing cause in {chain:?}");
     }
     chain
 }
@@ -120,7 +120,7 @@ fn what_a_client_does_because_of_a_reply_has_that_as_its_cause() {
     assert!(stage.world.client_take(client).is_some());
     let heard = stage.world.reason();
     stage.run(Span::secs(1));
-    assert_eq!(stage.world.reason(), EventId::OUTSIDE, "time has passed");
+    assert_eq!(stage.world.reason(), EventId::OUTSIDE, "the reason should reset when time advances");
     stage.world.react_to(heard);
     let next = stage.world.client_connect(LOCALHOST, 7001);
     stage.world.client_send(next, words("ping 2"));

@@ -4,6 +4,8 @@ use crate::world::tests::puppet::{LOCALHOST, Seen, Stage, setup, words};
 use sim_store::resp::Reply;
 use sim_store::time::{Span, Time};
 
+//! Tests for client connections.
+
 #[test]
 fn a_client_is_refused_where_nobody_listens() {
     let mut stage = Stage::new(1);

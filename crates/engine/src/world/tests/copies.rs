@@ -1,4 +1,4 @@
-//! A copy of a world goes on as its original does.
+//! Tests that a cloned world behaves identically to the original.
 
 use std::net::{IpAddr, Ipv4Addr};
 
@@ -11,7 +11,7 @@ use sim_store::time::{Millis, Span};
 
 const LOCALHOST: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
 
-/// Three masters with a replica each; every other one writes an append-only file.
+/// Builds three masters with one replica each, with AOF enabled on every second node.
 fn cluster(seed: u64) -> World {
     let config = Config { port: 7000, node_timeout: Millis(2_000), ..Config::default() };
     let mut setup = Setup::cluster(Seed(seed), 3, 1, &config);
@@ -19,11 +19,12 @@ fn cluster(seed: u64) -> World {
     World::new(setup)
 }
 
-/// Everything that is done to a world comes from the seed, so that two that are equal stay so.
+/// Applies a random fault and a write, derived only from the seed and round so that equal worlds
+/// stay equal.
 fn disturb(world: &mut World, seed: u64, round: u64) {
     let mut draws = Seed(seed).stream(Purpose::Script, round, 0);
     let node = NodeNo(draws.below(6));
-    // What is not possible now does nothing.
+    // Faults that are not applicable are ignored.
     let _ = match draws.below(7) {
         0 => world.kill(node),
         1 => world.start(node),
@@ -42,10 +43,10 @@ fn disturb(world: &mut World, seed: u64, round: u64) {
     let client = world.client_connect(LOCALHOST, 7000 + draws.below(6) as u16);
     world.client_send(client, args(["SET", &draws.below(100).to_string(), "value"]));
     let span = draws.span(Span::ZERO, Span::secs(4));
-    world.run_until(world.now() + span).expect("there is no budget");
+    world.run_until(world.now() + span).expect("no event budget is set");
 }
 
-/// What there is to see of a world.
+/// Returns the fingerprint and every node's nodes.conf.
 fn outside(world: &World) -> (u64, Vec<Option<String>>) {
     let nodes = (0..6).map(NodeNo);
     (world.fingerprint(), nodes.map(|node| world.nodes_conf(node)).collect())

@@ -10,7 +10,9 @@ use sim_store::rng::Seed;
 use sim_store::text::log::Level;
 use sim_store::time::Span;
 
-/// An event and its cause, and what it was if it is of interest.
+//! Tests for determinism and the event budget.
+
+/// An event, its cause, and a label if it is a send or a delivery.
 type Note = (EventId, EventId, Option<&'static str>);
 
 struct Notes(Rc<RefCell<Vec<Note>>>);
@@ -48,7 +50,7 @@ fn play(seed: u64, watched: bool) -> (u64, Vec<Note>) {
     stage.run(Span::secs(1));
     let fingerprint = stage.world.fingerprint();
     drop(stage);
-    (fingerprint, Rc::try_unwrap(notes).expect("the world is gone").into_inner())
+    (fingerprint, Rc::try_unwrap(notes).expect("the world has been dropped").into_inner())
 }
 
 #[test]
@@ -63,11 +65,11 @@ fn the_same_seed_gives_the_same_run_watched_or_not() {
 #[test]
 fn a_delivery_names_the_event_that_sent_it_as_its_cause() {
     let (_, notes) = play(1, true);
-    let sent = notes.iter().find(|note| note.2 == Some("sent")).expect("a packet was on its way");
+    let sent = notes.iter().find(|note| note.2 == Some("sent")).expect("a packet should have been sent");
     let delivered =
-        notes.iter().find(|note| note.2 == Some("delivered")).expect("a packet was on its way");
+        notes.iter().find(|note| note.2 == Some("delivered")).expect("a packet should have been delivered");
     assert_eq!(delivered.1, sent.0);
-    assert!(sent.1.0 > 0, "which was caused by a client's command");
+    assert!(sent.1.0 > 0, "the send should be caused by a client command");
 }
 
 #[test]
@@ -76,6 +78,6 @@ fn a_run_ends_when_its_budget_is_spent() {
     let mut stage = Stage::with(setup);
     let end = stage.world.now() + Span::secs(1_000);
     let spent = stage.world.run_until(end).unwrap_err();
-    assert_eq!(spent.to_string(), "the run has used up its budget of 1000 events");
+    assert_eq!(spent.to_string(), "the run exceeded its budget of 1000 events");
     assert!(stage.world.now() < end);
 }

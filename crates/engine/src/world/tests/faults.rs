@@ -6,6 +6,8 @@ use crate::world::{Fault, FaultError};
 use sim_node::wire::packet::MessageType;
 use sim_store::time::Span;
 
+//! Tests for power failures, message interception, crash points and slow disks.
+
 const PING: MessageFilter = (NodeNo(0), NodeNo(1), MessageMatch::Bus(MessageType::Ping));
 
 #[test]
@@ -18,7 +20,7 @@ fn nobody_sees_that_a_machine_without_power_is_gone() {
     assert_eq!(stage.seen(0), [Seen::Up]);
     stage.pull(0, "connect 17001");
     stage.run(Span::millis(500));
-    assert_eq!(stage.seen(0), [Seen::Up], "no answer, not even a refusal");
+    assert_eq!(stage.seen(0), [Seen::Up], "a powered-off machine should not even refuse the connect");
 }
 
 #[test]
@@ -29,7 +31,7 @@ fn a_machine_that_is_back_knows_nothing_of_old_connections() {
     stage.run(Span::secs(1));
     stage.order(|world| world.start(NodeNo(1)));
     stage.run(Span::secs(1));
-    assert_eq!(stage.seen(0), [Seen::Up], "nobody has said anything on the connection");
+    assert_eq!(stage.seen(0), [Seen::Up], "an idle connection should not notice the reboot");
     stage.pull(0, "send 1");
     assert_eq!(stage.seen(0), [Seen::Up, Seen::Reset]);
     assert_eq!(stage.seen(1), []);
@@ -45,7 +47,7 @@ fn what_was_sent_to_a_machine_without_power_finds_out_that_it_is_back() {
     stage.order(|world| world.start(NodeNo(1)));
     assert_eq!(stage.seen(0), [Seen::Up]);
     stage.run(Span::secs(2));
-    assert_eq!(stage.seen(0), [Seen::Up, Seen::Reset], "the kernel has sent it again");
+    assert_eq!(stage.seen(0), [Seen::Up, Seen::Reset], "the retransmission should trigger a reset");
     assert_eq!(stage.seen(1), []);
 }
 
@@ -60,13 +62,13 @@ fn what_is_behind_a_held_message_waits_and_the_other_direction_goes_on() {
     stage.run(Span::secs(3));
     assert_eq!(stage.seen(0), [Seen::Up, Seen::Packet(3)]);
     assert_eq!(stage.seen(1), [Seen::Accepted]);
-    assert_eq!(stage.world.release(NodeNo(1), NodeNo(0)), 0, "that is the other direction");
+    assert_eq!(stage.world.release(NodeNo(1), NodeNo(0)), 0, "nothing should be held in the other direction");
     assert_eq!(stage.world.release(NodeNo(0), NodeNo(1)), 1);
     stage.pull(0, "send 4");
     assert_eq!(
         stage.seen(1),
         [Seen::Accepted, Seen::Packet(1), Seen::Packet(2), Seen::Packet(4)],
-        "in their order"
+        "released packets should arrive in order"
     );
 }
 

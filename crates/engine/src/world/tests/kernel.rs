@@ -1,4 +1,4 @@
-//! Networks in which kernels do less than real ones.
+//! Tests for the options that disable parts of the TCP model.
 
 use crate::network::{NetworkConfig, NodeNo};
 use crate::world::tests::puppet::{Seen, Stage, setup};

@@ -2,6 +2,8 @@ use crate::network::NodeNo;
 use crate::world::tests::puppet::{Seen, Stage};
 use sim_store::time::Span;
 
+//! Tests for TCP connections between nodes.
+
 #[test]
 fn a_connect_takes_a_round_trip_and_then_both_sides_know() {
     let mut stage = Stage::new(2);
@@ -18,7 +20,7 @@ fn a_connect_is_refused_when_nobody_listens() {
     stage.pull(0, "connect 17001");
     assert_eq!(stage.seen(0), [Seen::Refused]);
     stage.pull(0, "connect 7000");
-    assert_eq!(stage.seen(0), [Seen::Refused, Seen::Refused], "that is the port for clients");
+    assert_eq!(stage.seen(0), [Seen::Refused, Seen::Refused], "the client port should refuse bus links");
 }
 
 #[test]
@@ -30,12 +32,12 @@ fn who_listens_when_the_syn_arrives_is_reached() {
         stage.world.set_delay(NodeNo(1), NodeNo(0), Span::millis(30));
         let dialled = stage.world.now();
         stage.pull(0, "connect 17001");
-        stage.world.run_until(dialled + Span::millis(starts_after)).expect("there is no budget");
+        stage.world.run_until(dialled + Span::millis(starts_after)).expect("no event budget is set");
         stage.order(|world| world.start(NodeNo(1)));
         stage.run(Span::millis(100));
         assert_eq!(stage.seen(0), [seen]);
         let after = stage.seen_after(0, seen, dialled).as_millis();
-        assert!((60..64).contains(&after), "a round trip: {after}");
+        assert!((60..64).contains(&after), "expected one round trip, got {after}");
         let accepted = stage.seen(1);
         assert_eq!(accepted, [Seen::Accepted][..usize::from(seen == Seen::Up)]);
     }
@@ -123,7 +125,7 @@ fn a_cut_path_holds_what_is_sent_and_delivers_it_after_the_heal_3_9() {
     assert_eq!(stage.seen(1), [Seen::Accepted, Seen::Packet(1), Seen::Packet(2), Seen::Packet(3)]);
     for label in 1..=3 {
         let after = stage.seen_after(1, Seen::Packet(label), sent).as_millis();
-        assert!((1_640..1_700).contains(&after), "sent again after 0.2, 0.4, 0.8, 1.6 s: {after}");
+        assert!((1_640..1_700).contains(&after), "expected the retransmission at about 1.6 s, got {after}");
     }
 }
 
@@ -208,7 +210,7 @@ fn a_kernel_gives_up_orphans_after_107_seconds() {
     assert_eq!(stage.world.stats().lost, 1);
     stage.world.heal();
     stage.run(Span::secs(300));
-    assert_eq!(stage.seen(1), [Seen::Accepted], "it never learns");
+    assert_eq!(stage.seen(1), [Seen::Accepted], "the peer should never see the close");
 }
 
 #[test]
@@ -222,7 +224,7 @@ fn over_a_path_that_is_cut_one_way_the_other_way_dries_up_at_the_first_time_out(
         stage.run(Span::millis(45));
     }
     let arrived = |stage: &Stage| stage.seen(1).len() - 1;
-    assert_eq!(arrived(&stage), 9, "0, 50, … 400 ms after the cut");
+    assert_eq!(arrived(&stage), 9, "packets sent in the first 400 ms should arrive");
     stage.world.heal();
     stage.run(Span::secs(1));
     assert_eq!(arrived(&stage), 12);
@@ -248,7 +250,7 @@ fn delay_and_loss_make_a_direction_slow_and_nothing_else() {
     let sent = stage.world.now();
     stage.pull(0, "send 3");
     stage.run(Span::secs(300));
-    assert!(!stage.seen(1).contains(&Seen::Packet(3)), "nothing ever gets through");
+    assert!(!stage.seen(1).contains(&Seen::Packet(3)), "total loss should block the packet");
     stage.world.set_loss(NodeNo(0), NodeNo(1), 0);
     stage.run(Span::secs(300));
     assert!(stage.seen_after(1, Seen::Packet(3), sent) >= Span::secs(300));

@@ -1,4 +1,4 @@
-//! Processes that load: blocked, but not for everything.
+//! Tests for input handling while a process is loading.
 
 use crate::network::NodeNo;
 use crate::world::{ClientEvent, ProcessStatus};
@@ -17,14 +17,14 @@ fn a_loading_process_reads_at_the_end_of_its_step_what_has_come_and_runs_no_cron
     stage.tell(1, "send 5");
     stage.run(Span::millis(340));
     assert_eq!(stage.world.status(NodeNo(0)), ProcessStatus::Blocked);
-    assert!(!stage.seen(0).contains(&Seen::Packet(5)), "it has not read it yet");
+    assert!(!stage.seen(0).contains(&Seen::Packet(5)), "the packet should not be read during the load step");
     assert_eq!(stage.puppet(0).ticks.len(), ticks);
     stage.run(Span::millis(20));
     let seen = stage.seen(0);
-    assert_eq!(seen[seen.len() - 2..], [Seen::Packet(5), Seen::LoadStep], "what came is first");
+    assert_eq!(seen[seen.len() - 2..], [Seen::Packet(5), Seen::LoadStep], "queued input should precede the next load step");
     assert!(stage.seen_after(0, Seen::LoadStep, since) >= Span::millis(350));
     assert_eq!(stage.reply(0), Some(ClientEvent::Reply(Reply::ok())));
-    assert_eq!(stage.puppet(0).ticks.len(), ticks + 1, "the cron is overdue");
+    assert_eq!(stage.puppet(0).ticks.len(), ticks + 1, "the overdue cron should run once");
 }
 
 #[test]
@@ -42,7 +42,7 @@ fn a_process_that_reads_from_one_connection_takes_in_nothing_else() {
     let seen = stage.seen(0);
     assert_eq!(seen[seen.len() - 2..], [Seen::Packet(6), Seen::Packet(5)]);
     stage.run(Span::secs(2));
-    assert!(!stage.seen(0).contains(&Seen::ReadTimeout), "it reads no more");
+    assert!(!stage.seen(0).contains(&Seen::ReadTimeout), "the completed read should not time out");
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! The engine on its own, with programs that do exactly what a test tells them.
+//! Tests of the engine, most of which use a scripted program in place of Redis.
 
 mod causes;
 mod clients;

@@ -1,7 +1,9 @@
 use crate::world::tests::puppet::{Seen, Stage, setup};
 use sim_store::time::Span;
 
-/// A link from puppet 0 to puppet 1 on which the last message had an answer.
+//! Tests for Nagle's algorithm and delayed ACKs on bus links.
+
+/// Returns a link from node 0 to node 1 whose last message got a prompt reply, so ACKs are delayed.
 fn link() -> Stage {
     let mut setup = setup(2);
     setup.network.nagle = true;

@@ -5,6 +5,8 @@ use sim_node::effect::CallError;
 use sim_store::resp::Reply;
 use sim_store::time::Span;
 
+//! Tests for process lifecycle, pausing and blocking calls.
+
 #[test]
 fn a_killed_process_loses_its_connections_at_once() {
     let mut stage = Stage::new(3);
@@ -42,9 +44,9 @@ fn a_crashing_process_is_silent_with_open_sockets_until_its_report_is_written() 
     assert_eq!(stage.world.status(NodeNo(1)), ProcessStatus::Crashing);
     stage.pull(0, "send 1");
     stage.run(Span::millis(140));
-    assert_eq!(stage.seen(0), [Seen::Up], "its sockets are still open");
+    assert_eq!(stage.seen(0), [Seen::Up], "the sockets should stay open during the crash report");
     stage.run(Span::millis(30));
-    assert_eq!(stage.seen(0), [Seen::Up, Seen::Reset], "it has not read the packet");
+    assert_eq!(stage.seen(0), [Seen::Up, Seen::Reset], "unread data should cause a reset");
     assert_eq!(stage.world.status(NodeNo(1)), ProcessStatus::Down);
 }
 
@@ -74,15 +76,15 @@ fn a_paused_process_finds_everything_later_and_in_order() {
     stage.tell(0, "connect 17001");
     stage.tell(0, "send 2");
     stage.run(Span::secs(5));
-    assert_eq!(stage.seen(0), [Seen::Up, Seen::Up], "the kernel accepts");
+    assert_eq!(stage.seen(0), [Seen::Up, Seen::Up], "the kernel should accept while the process is paused");
     assert_eq!(stage.seen(1), [Seen::Accepted]);
     stage.order(|world| world.resume(NodeNo(1)));
     assert_eq!(
         stage.seen(1),
         [Seen::Accepted, Seen::Packet(1), Seen::Closed, Seen::Accepted, Seen::Packet(2)]
     );
-    assert_eq!(stage.puppet(1).ticks.len(), ticks + 1, "one tick is overdue, not fifty");
-    assert_eq!(stage.puppet(1).seen_before_tick, 1, "and comes before all that waits");
+    assert_eq!(stage.puppet(1).ticks.len(), ticks + 1, "missed ticks should collapse into one");
+    assert_eq!(stage.puppet(1).seen_before_tick, 1, "the overdue tick should run before queued input");
     stage.run(Span::millis(99));
     assert_eq!(stage.puppet(1).ticks.len(), ticks + 1);
 }
@@ -133,7 +135,7 @@ fn a_call_blocks_the_caller_until_it_is_answered() {
     stage.run(Span::millis(10));
     assert_eq!(stage.seen(0), [Seen::Answered(2)]);
     assert_eq!(stage.reply(0), Some(ClientEvent::Reply(Reply::ok())));
-    assert_eq!(stage.seen(1), [Seen::ClientGone], "the caller hangs up");
+    assert_eq!(stage.seen(1), [Seen::ClientGone], "the caller should close the connection");
 }
 
 #[test]

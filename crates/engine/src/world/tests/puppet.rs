@@ -1,4 +1,4 @@
-//! A program on strings: it does what clients tell it, and notes what happens to it.
+//! A test harness with a scripted program that executes client commands and records its inputs.
 
 use std::net::{IpAddr, Ipv4Addr};
 
@@ -19,7 +19,7 @@ use sim_store::resp::{Args, Reply, args};
 use sim_store::rng::Seed;
 use sim_store::time::{Span, Time, Wall};
 
-/// What happened to a puppet.
+/// An input recorded by the scripted program.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Seen {
     Up,
@@ -37,7 +37,7 @@ pub(super) enum Seen {
     ClientGone,
     Terminate,
     Answered(usize),
-    /// Why, and how many replies had come.
+    /// The error and the number of replies received before it.
     CallFailed(CallError, usize),
 }
 
@@ -48,7 +48,7 @@ pub(super) struct Puppet {
     pub(super) config_text: Option<String>,
     pub(super) seen: Vec<(Wall, Seen)>,
     pub(super) ticks: Vec<Wall>,
-    /// How much it had seen when it ticked last.
+    /// The length of `seen` at the last tick.
     pub(super) seen_before_tick: usize,
     opened: Option<LinkId>,
     accepted: Option<LinkId>,
@@ -58,7 +58,7 @@ pub(super) struct Puppet {
 pub(super) const LOCALHOST: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
 
 fn number(word: &[u8]) -> u64 {
-    std::str::from_utf8(word).ok().and_then(|text| text.parse().ok()).expect("a number")
+    std::str::from_utf8(word).ok().and_then(|text| text.parse().ok()).expect("argument should be a number")
 }
 
 fn send(out: &mut Outbox, link: LinkId, label: u64) {
@@ -71,7 +71,7 @@ impl Puppet {
     fn obey(&mut self, client: LinkId, words: &[Vec<u8>], out: &mut Outbox) {
         let value = |at: usize| number(&words[at]);
         let port = |at: usize| value(at) as u16;
-        let mine = |link: Option<LinkId>| link.expect("there is a link");
+        let mine = |link: Option<LinkId>| link.expect("the command needs an open link");
         match words[0].as_slice() {
             b"connect" => {
                 let link = out.new_link();
@@ -120,7 +120,7 @@ impl Puppet {
                 return;
             }
             b"ping" => {}
-            other => panic!("a puppet does not know {}", String::from_utf8_lossy(other)),
+            other => panic!("unknown test command {}", String::from_utf8_lossy(other)),
         }
         out.effects.push(Effect::Reply(client, Reply::ok()));
     }
@@ -178,7 +178,7 @@ impl Program for Puppet {
             Input::ClientGone(_) => Seen::ClientGone,
             Input::Terminate => Seen::Terminate,
             Input::CallDone(result) => {
-                let caller = self.caller.take().expect("somebody asked for the call");
+                let caller = self.caller.take().expect("a call should be in progress");
                 ctx.out.effects.push(Effect::Reply(caller, Reply::ok()));
                 match result.error {
                     None => Seen::Answered(result.replies.len()),
@@ -198,7 +198,7 @@ impl Program for Puppet {
     }
 }
 
-/// A stage with puppets on ports 7000 and up, each with a client that pulls its strings.
+/// A world of scripted programs on ports from 7000, each with a control client.
 pub(super) struct Stage {
     pub(super) world: World<Puppet>,
     clients: Vec<ClientNo>,
@@ -226,7 +226,7 @@ impl Stage {
         Stage::of(setup, count)
     }
 
-    /// So many puppets and, behind them, a node that is a real server.
+    /// Creates a harness with the given number of scripted nodes, followed by one remote node.
     pub(super) fn with_real_server(puppets: u16) -> Stage {
         Stage::of(setup(puppets + 1), puppets.into())
     }
@@ -249,15 +249,15 @@ impl Stage {
     }
 
     pub(super) fn run(&mut self, span: Span) {
-        self.world.run_until(self.world.now() + span).expect("a test needs few events");
+        self.world.run_until(self.world.now() + span).expect("the event budget should be sufficient");
     }
 
-    /// Sends a command and does not wait for the answer.
+    /// Sends a command without waiting for the reply.
     pub(super) fn tell(&mut self, node: u32, words: &str) {
         self.world.client_send(self.clients[node as usize], args(words.split(' ')));
     }
 
-    /// Lets a puppet do something and gives it the time to do it.
+    /// Sends a command and asserts that it succeeds within 5 ms.
     pub(super) fn pull(&mut self, node: u32, words: &str) {
         self.tell(node, words);
         self.run(Span::millis(5));
@@ -269,33 +269,33 @@ impl Stage {
     }
 
     pub(super) fn puppet(&self, node: u32) -> &Puppet {
-        self.world.node(NodeNo(node)).expect("the puppet runs")
+        self.world.node(NodeNo(node)).expect("the node should be running")
     }
 
-    /// What happened to a puppet, without the times.
+    /// Returns the inputs that a node has recorded, without timestamps.
     pub(super) fn seen(&self, node: u32) -> Vec<Seen> {
         self.puppet(node).seen.iter().map(|(_, seen)| *seen).collect()
     }
 
-    /// How long after `since` a puppet saw something first.
+    /// Returns the time from `since` until a node first recorded the given input.
     #[track_caller]
     pub(super) fn seen_after(&self, node: u32, what: Seen, since: Time) -> Span {
         let start = self.world.wall().0 - self.world.now().0;
         let first = self.puppet(node).seen.iter().find(|(_, seen)| *seen == what);
-        let (at, _) = first.expect("it was seen");
+        let (at, _) = first.expect("the input should have been recorded");
         Time(at.0 - start).since(since)
     }
 
-    /// Does to the world what is possible at that moment.
+    /// Applies a fault, panicking if it is rejected.
     #[track_caller]
     pub(super) fn order<T>(
         &mut self,
         order: impl FnOnce(&mut World<Puppet>) -> Result<T, FaultError>,
     ) -> T {
-        order(&mut self.world).expect("a test orders what is possible")
+        order(&mut self.world).expect("the fault should be applicable")
     }
 
-    /// Opens a link from one puppet to the other.
+    /// Opens a bus link between two nodes.
     pub(super) fn link(&mut self, from: u32, to: u32) {
         self.pull(from, &format!("connect {}", 17_000 + to));
         assert_eq!(self.seen(from).last(), Some(&Seen::Up));
@@ -308,7 +308,7 @@ fn a_puppet_ticks_every_100_ms_and_a_bit() {
     let mut stage = Stage::new(1);
     stage.run(Span::secs(10));
     let puppet = stage.puppet(0);
-    assert_eq!(puppet.ticks[0].0 - puppet.started.0, 3_000, "1 ms after it listens");
+    assert_eq!(puppet.ticks[0].0 - puppet.started.0, 3_000, "the first tick should be 1 ms after listening");
     for pair in puppet.ticks.windows(2) {
         assert!((100_300..=100_800).contains(&(pair[1].0 - pair[0].0)));
     }

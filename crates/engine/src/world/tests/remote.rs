@@ -1,4 +1,4 @@
-//! A real server among virtual nodes, as far as the world sees it: what reaches it, and what it does.
+//! Tests for the events and actions of a remote node.
 
 use std::sync::Arc;
 
@@ -14,7 +14,7 @@ use sim_store::time::Span;
 
 const REAL: NodeNo = NodeNo(1);
 
-/// A packet of the bus with this currentEpoch.
+/// Encodes a PING with the given current epoch.
 fn packet(epoch: u64) -> Vec<u8> {
     let mut ids = Ids::new();
     let sender = ids.intern("9f876cbd724438705f7a5ee8bfda9c4d7999aaba".parse().unwrap());
@@ -28,7 +28,7 @@ fn epoch_of(event: &RemoteEvent) -> u64 {
     bus::decode(bytes, &mut Ids::new()).unwrap().current_epoch.0
 }
 
-/// A puppet dials the real server.
+/// Connects node 0 to the remote node and returns the pending link.
 fn dialled(stage: &mut Stage) -> RemoteLink {
     stage.pull(0, "connect 17001");
     let (link, event) = stage.world.remote_news().unwrap();
@@ -45,7 +45,7 @@ fn acts(stage: &mut Stage, link: RemoteLink, act: RemoteAct) {
 fn a_server_that_was_dialled_accepts_hears_speaks_and_closes() {
     let mut stage = Stage::with_real_server(1);
     let link = dialled(&mut stage);
-    assert_eq!(stage.seen(0), [], "it has not answered yet");
+    assert_eq!(stage.seen(0), [], "the connect should wait for the server");
     acts(&mut stage, link, RemoteAct::Accept);
     acts(&mut stage, link, RemoteAct::Say(packet(8)));
     stage.pull(0, "send 7");
@@ -54,7 +54,7 @@ fn a_server_that_was_dialled_accepts_hears_speaks_and_closes() {
     acts(&mut stage, link, RemoteAct::Close);
     assert_eq!(stage.seen(0), [Seen::Up, Seen::Packet(8), Seen::Closed]);
     acts(&mut stage, link, RemoteAct::Say(packet(9)));
-    assert_eq!(stage.seen(0).len(), 3, "nothing comes on a connection that is over");
+    assert_eq!(stage.seen(0).len(), 3, "a closed connection should deliver nothing");
 }
 
 #[test]
@@ -71,7 +71,7 @@ fn a_server_connects_and_is_told_when_that_is_over() {
     let link = stage.world.next_remote_link();
     let [from, to] = [7_001, 17_000].map(|port| (LOCALHOST, port).into());
     stage.world.remote_act(link, RemoteAct::Connect(from, to));
-    // It does not wait until the connection is there.
+    // The server can send before the connection is established.
     acts(&mut stage, link, RemoteAct::Say(packet(5)));
     assert_eq!(stage.seen(0), [Seen::Accepted, Seen::Packet(5)]);
     stage.pull(0, "back 6");
@@ -80,7 +80,7 @@ fn a_server_connects_and_is_told_when_that_is_over() {
     stage.order(|world| world.kill(NodeNo(0)));
     stage.run(Span::millis(5));
     assert_eq!(stage.world.remote_news(), Some((link, RemoteEvent::Closed)));
-    // Where no process listens, the server is told so, too.
+    // A refused connect is also reported as a close.
     let link = stage.world.next_remote_link();
     acts(&mut stage, link, RemoteAct::Connect(from, to));
     assert_eq!(stage.world.remote_news(), Some((link, RemoteEvent::Closed)));

@@ -2,6 +2,8 @@ use crate::network::NodeNo;
 use crate::world::tests::puppet::{Seen, Stage};
 use sim_store::time::Span;
 
+//! Tests for replication links and child processes.
+
 #[test]
 fn a_replication_link_leads_to_the_port_for_clients() {
     let mut stage = Stage::new(2);
@@ -13,7 +15,7 @@ fn a_replication_link_leads_to_the_port_for_clients() {
     stage.tell(0, "unfollow");
     stage.run(Span::millis(10));
     assert_eq!(stage.seen(1), [Seen::Followed, Seen::Told(5), Seen::Told(6), Seen::Closed]);
-    assert_eq!(stage.seen(0), [Seen::Follows], "who closes a link hears no more of it");
+    assert_eq!(stage.seen(0), [Seen::Follows], "the closing side should get no further events");
 }
 
 #[test]

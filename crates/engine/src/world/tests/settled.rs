@@ -8,6 +8,8 @@ use sim_node::wire::packet::MessageType;
 use sim_store::rng::Seed;
 use sim_store::time::Span;
 
+//! Tests for clusters that start converged.
+
 fn cluster(formation: Formation) -> World {
     let nodes = (0..formation.members().count() as u16)
         .map(|node| NodeSetup::new(LOCALHOST, Config { port: 7_000 + node, ..Config::default() }));
@@ -18,7 +20,7 @@ fn run(world: &mut World, span: Span) {
     world.run_until(world.now() + span).unwrap();
 }
 
-/// What a node knows of all others and of its master, apart from times.
+/// Summarises a node's peer table and replication state, excluding timestamps.
 fn knowledge(node: &Node) -> Vec<String> {
     let bus = node.cluster().unwrap();
     let peer = |at: usize| {
@@ -66,7 +68,7 @@ fn a_settled_cluster_knows_what_one_knows_that_was_started_long_ago() {
     }
 }
 
-/// Pings that all nodes send in some seconds.
+/// Runs the world and returns the number of pings sent in that time.
 fn pings(world: &mut World, seconds: u64) -> u64 {
     let sent = |world: &World| world.stats().sent[MessageType::Ping as usize];
     let before = sent(world);

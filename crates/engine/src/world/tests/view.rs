@@ -1,4 +1,4 @@
-//! What a view makes of the records is what the nodes' own tables say, at every moment.
+//! Tests that a `View` built from records always matches the nodes' actual state.
 
 use std::cell::RefCell;
 use std::net::{IpAddr, Ipv4Addr};
@@ -26,15 +26,15 @@ fn cluster(seed: u64) -> World {
     let formed = Some(Formation::even(3, 1));
     let mut world =
         World::new(Setup { formed, ..Setup::new(Seed(seed), (0..NODES).map(node).collect()) });
-    // One has never been in the cluster.
+    // The last node is not a member of the cluster.
     world.start(NodeNo(NODES - 1)).unwrap();
     world
 }
 
-/// Does something to the cluster, or asks a node to.
+/// Applies a random fault or sends a random `CLUSTER` command.
 fn disturb(world: &mut World, draws: &mut SmallStream) {
     let (node, other) = (NodeNo(draws.below(NODES)), NodeNo(draws.below(NODES)));
-    // What is impossible at the moment is refused, which is as good.
+    // Faults that are not applicable are ignored.
     let _ = match draws.below(24) {
         0 | 1 => world.kill(node),
         2..=5 => world.start(node),
@@ -76,9 +76,8 @@ fn order(world: &mut World, draws: &mut SmallStream, node: NodeNo, other: NodeNo
     world.client_send(client, args(command.split(' ')));
 }
 
-/// Compares what a view says of a node with the node itself. Says whether there was anything to
-/// compare: a process that waits for its disk has not told everything yet, and one that crashes never
-/// will.
+/// Asserts that the view of a node matches its state. Returns false without comparing if the node
+/// is down, crashing, or has notices deferred behind a disk write.
 fn agrees(world: &World, view: &View, no: NodeNo) -> bool {
     let its = view.node(no);
     let Some(running) = &world.machines[no.index()].running else {
@@ -112,7 +111,7 @@ fn agrees(world: &World, view: &View, no: NodeNo) -> bool {
         reporters.sort_unstable();
         assert_eq!(its.reporters(name).collect::<Vec<_>>(), reporters, "{no:?} of {name:?}");
     }
-    assert_eq!(its.known().len(), known, "nobody is left over");
+    assert_eq!(its.known().len(), known, "the view should have no extra peers");
     let mut slots = Owners::default();
     for (first, last, owner) in bus.slots.runs() {
         slots.assign(first, last, Some(table.node(owner)));
@@ -137,7 +136,7 @@ fn a_view_knows_what_the_nodes_believe_after_every_event() {
         for _ in 0..60 {
             let until = world.now() + draws.span(Span::ZERO, Span::secs(3));
             while world.step_until(until).unwrap() {
-                // One after the other: what is wrong with one stays wrong for some time.
+                // Check one node per event. A mismatch persists long enough to be caught.
                 events += 1;
                 compared += u32::from(agrees(&world, &view.borrow(), NodeNo(events % NODES)));
             }
@@ -162,5 +161,5 @@ fn who_begins_to_watch_amid_a_run_soon_knows_as_much() {
         let agreeing = (1..NODES).filter(|&no| agrees(world, &late.borrow(), NodeNo(no)));
         assert_eq!(agreeing.count(), NODES as usize - 1);
     }
-    assert!(agrees(&world, &first.borrow(), NodeNo(1)), "hearing it twice changes nothing");
+    assert!(agrees(&world, &first.borrow(), NodeNo(1)), "replayed notices should not change an existing view");
 }
