@@ -51,6 +51,7 @@ enum LoadSource {
         arrived: usize,
         /// True if the connection was lost, so that no more parts will arrive.
         cut: bool,
+        /// True if the process is blocked waiting for the next part.
         reading: bool,
     },
 }

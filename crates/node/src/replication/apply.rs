@@ -1,4 +1,4 @@
-//! What replication does to the rest of a replica: its keys, its clients, its disk.
+//! Connects replication to the rest of the node: input dispatch, clients and persistence.
 
 use crate::Node;
 use crate::clients::client::{Client, Pause};
@@ -11,7 +11,7 @@ use sim_store::text::log::Level;
 use sim_store::time::Millis;
 
 impl Node {
-    /// Something happened on a replication link, or to a child.
+    /// Dispatches an input that concerns a replication link or a child process.
     pub(crate) fn handle_replication(&mut self, ctx: &mut Ctx<'_>, input: Input<'_>) {
         match input {
             Input::ReplUp(end) => self.upstream_up(ctx, end.id),
@@ -31,7 +31,8 @@ impl Node {
         }
     }
 
-    /// What comes from replicas, and from a master whose stream is followed, is read as from any client.
+    /// Logs a lost link in the same way as any client disconnection, if Redis would treat the link
+    /// as a client.
     fn tell_of_loss(&self, ctx: &mut Ctx<'_>, link: LinkId, loss: LinkLoss) {
         let replication = &self.replication;
         let is_client = match link.is_opener() {
@@ -52,7 +53,7 @@ impl Node {
         }
     }
 
-    /// Goes on with what a pause held back on a replication link, as far as that is over.
+    /// Resumes processing a replication link that was blocked by a client pause.
     pub(crate) fn resume_replication_link(&mut self, ctx: &mut Ctx<'_>, link: LinkId) {
         match self.replication.upstream.link() == Some(link) {
             true => self.follow_on(ctx, link),
@@ -60,36 +61,37 @@ impl Node {
         }
     }
 
-    /// What my master or a replica has sent is a command as any other: it is counted, and the cached
-    /// clock is set when it is carried out (§0.3.2).
+    /// Counts a command from the master or a replica and refreshes the cached clock, as for any
+    /// other command (§0.3.2).
     pub(super) fn count_command(&mut self, ctx: &Ctx<'_>, spec: &Spec, failed: bool) {
         self.process.cached_time = ctx.now.millis();
         self.server.stats.count_call(spec, failed);
     }
 
-    /// The cached clock in whole seconds (§0.3.2).
+    /// Returns the cached Unix time in seconds (§0.3.2).
     pub(crate) fn unix_now(&self) -> i64 {
         self.process.cached_time.0 / 1_000
     }
 
-    /// Whether clients are held back.
+    /// Returns true if a client pause is in effect.
     pub(crate) fn clients_paused(&mut self) -> bool {
         self.clients.is_paused(self.process.cached_time)
     }
 
-    /// Holds back writes until a time.
+    /// Pauses writes until the given time.
     pub(crate) fn pause_writes(&mut self, until: Millis) {
         self.clients.pause(until, Pause::Writes);
     }
 
-    /// The file that I loaded tells where in which history I was: I may be able to go on from there
-    /// (§13.3.11).
+    /// Restores the replication position from an RDB file, so that a partial resync is possible
+    /// after a restart (§13.3.11).
     pub(crate) fn resume_replication(&mut self, ctx: &mut Ctx<'_>, position: Position) {
         self.replication.history.adopt(position);
         self.cache_myself(ctx);
     }
 
-    /// Clients that wait for something but the end of a pause must look elsewhere (§11.13).
+    /// Disconnects blocked clients with an `UNBLOCKED` error, except those that are only waiting
+    /// for a pause to end (§11.13).
     pub(crate) fn dismiss_waiting_clients(&mut self, ctx: &mut Ctx<'_>) {
         for client in self.clients.waiting.clone() {
             let waits = |client: &Client| client.block.as_ref().is_some_and(|it| !it.is_pause());

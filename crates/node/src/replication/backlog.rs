@@ -1,43 +1,43 @@
-//! The recent past of the replication stream, kept for replicas that come back (A.3, A.8).
+//! The replication backlog, which makes partial resyncs possible (A.3, A.8).
 //!
-//! Redis keeps bytes in a ring; here whole commands are kept, because no replica ever asks for half of one: its
-//! position is always the end of a command.
+//! Redis uses a ring buffer of bytes. This backlog stores whole commands instead, which is
+//! equivalent because a replica's offset always falls on a command boundary.
 
 use std::collections::VecDeque;
 
 use crate::wire::replication::StreamCommand;
 use sim_store::keys::footprint::{Footprint, MemoryTally};
 
-/// The last bytes of the stream.
+/// The most recent part of the replication stream.
 #[derive(Debug, Clone)]
 pub struct Backlog {
     size: u64,
-    /// How many bytes are held, at most `size`.
+    /// The number of bytes stored, which is at most `size`.
     held: u64,
-    /// Commands with the offset of their last byte.
+    /// The stored commands, each with the offset of its last byte.
     commands: VecDeque<(u64, StreamCommand)>,
 }
 
 impl Backlog {
-    /// An empty backlog that holds up to `size` bytes.
+    /// Creates an empty backlog with a capacity of `size` bytes.
     #[must_use]
     pub fn new(size: u64) -> Backlog {
         Backlog { size, held: 0, commands: VecDeque::new() }
     }
 
-    /// How many bytes can be held.
+    /// Returns the capacity in bytes.
     #[must_use]
     pub fn size(&self) -> u64 {
         self.size
     }
 
-    /// How many bytes are held (`repl_backlog_histlen`).
+    /// Returns the number of bytes stored (`repl_backlog_histlen`).
     #[must_use]
     pub fn held(&self) -> u64 {
         self.held
     }
 
-    /// Adds a command of so many bytes, the last of which has the offset `end`.
+    /// Appends a command that is `bytes` long and ends at offset `end`.
     pub fn push(&mut self, end: u64, bytes: u64, command: StreamCommand) {
         self.held = (self.held + bytes).min(self.size);
         self.commands.push_back((end, command));
@@ -47,7 +47,7 @@ impl Backlog {
         }
     }
 
-    /// The commands after the offset `known`.
+    /// Iterates over the commands that follow the offset `known`.
     pub fn after(&self, known: u64) -> impl Iterator<Item = &StreamCommand> {
         let first = self.commands.partition_point(|(end, _)| *end <= known);
         self.commands.range(first..).map(|(_, command)| command)

@@ -1,5 +1,5 @@
-//! Connections that may become replicas. Until they do, what comes on them is a command as any other, and a
-//! pause of the clients holds it back as any other (§8.5.3).
+//! Connections from prospective replicas. Until PSYNC, their messages are ordinary commands and are
+//! subject to client pauses (§8.5.3).
 
 use std::collections::VecDeque;
 use std::net::IpAddr;
@@ -12,25 +12,23 @@ use crate::effect::{Ctx, LinkEnd, LinkId};
 use crate::replication::Replication;
 use crate::wire::replication::ReplMessage;
 
-/// A connection whose other end has not asked for synchronization yet.
+/// A connection from a prospective replica that has not sent PSYNC yet.
 #[derive(Debug, Clone)]
 pub struct Caller {
-    /// Its address.
     pub ip: IpAddr,
-    /// What it wants to be called instead, if it has said so.
+    /// The address from `REPLCONF ip-address`, if any.
     pub announced: Option<Arc<str>>,
-    /// The port that it listens on, once it has said so.
+    /// The port from `REPLCONF listening-port`, or 0 until it arrives.
     pub port: u16,
-    /// It has said a right password.
+    /// True after a successful `AUTH`.
     pub has_logged_in: bool,
-    /// What CLIENT LIST tells of the connection.
+    /// The connection's `CLIENT LIST` entry.
     pub registration: Registration,
-    /// What a pause holds back, and what has come behind that.
+    /// Messages queued behind a client pause.
     pub held_back: VecDeque<ReplMessage>,
 }
 
 impl Caller {
-    /// One that has said nothing yet.
     pub(super) fn new(ip: IpAddr, registration: Registration) -> Caller {
         Caller {
             ip,
@@ -44,14 +42,14 @@ impl Caller {
 }
 
 impl Replication {
-    /// A node that may become a replica has connected.
+    /// Registers a new connection from a prospective replica.
     pub(crate) fn add_caller(&mut self, end: LinkEnd, registration: Registration) {
         self.callers.insert(end.id, Caller::new(end.remote_ip, registration));
     }
 }
 
 impl Node {
-    /// A message from a replica or caller.
+    /// Handles a message from a connected or prospective replica.
     pub(crate) fn replica_message(
         &mut self,
         ctx: &mut Ctx<'_>,
@@ -69,14 +67,14 @@ impl Node {
         }
     }
 
-    /// Answers a caller, as far as no pause holds back what it says.
+    /// Processes a prospective replica's queued messages until one is blocked by a pause.
     pub(super) fn answer_caller(&mut self, ctx: &mut Ctx<'_>, link: LinkId) {
         while let Some(caller) = self.replication.callers.get_mut(&link)
             && let Some(message) = caller.held_back.pop_front()
         {
             if let Some(name) = message.command() {
                 caller.registration.last_command = name;
-                // A process that loads refuses, which comes before a pause.
+                // The `LOADING` check takes precedence over a pause.
                 if !self.is_loading() && self.holds_back(link, command::known(name).traits) {
                     self.keep_back(link, message);
                     return;

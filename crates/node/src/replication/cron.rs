@@ -1,4 +1,4 @@
-//! What replication does once a second, in its order (A.4).
+//! `replicationCron`, which runs once a second (A.4).
 
 use crate::Node;
 use crate::effect::{Ctx, LinkId};
@@ -8,7 +8,7 @@ use crate::replication::upstream::Upstream;
 use crate::wire::replication::{ReplMessage, StreamCommand};
 
 impl Node {
-    /// The replication cron (A.4).
+    /// Runs the periodic replication tasks in the same order as Redis (A.4).
     pub(crate) fn replication_cron(&mut self, ctx: &mut Ctx<'_>) {
         self.time_out_upstream(ctx);
         if self.replication.upstream == Upstream::Waiting {
@@ -26,7 +26,7 @@ impl Node {
         self.replication.cron_loops += 1;
     }
 
-    /// Gives up on a master that says nothing for `repl-timeout`.
+    /// Drops the link to a master that has been silent for longer than `repl-timeout`.
     fn time_out_upstream(&mut self, ctx: &mut Ctx<'_>) {
         let Some(last_io) = self.replication.upstream.last_io() else { return };
         if ctx.now.secs() - last_io <= self.config.repl_timeout {
@@ -54,8 +54,8 @@ impl Node {
         }
     }
 
-    /// Feeds a PING from time to time; not while a manual failover waits for equal offsets (§8.5.3).
-    /// A replica only passes on its master's.
+    /// Adds a periodic PING to the replication stream, except while a manual failover waits for the
+    /// offsets to match (§8.5.3). A replica only forwards its master's PINGs.
     fn ping_replicas(&mut self, ctx: &mut Ctx<'_>) {
         if self.replication.cron_loops % self.config.repl_ping_replica_period != 0
             || self.replication.replicas.is_empty()
@@ -71,7 +71,7 @@ impl Node {
     fn keep_waiting_replicas_alive(&self, ctx: &mut Ctx<'_>) {
         let streams = self.server.storage.running(ChildTask::Stream).is_some();
         let waits = |replica: &&Replica| match replica.stage {
-            // It gets something to read anyway.
+            // During a diskless sync, the replica is already receiving data.
             ReplicaStage::Saving(_) => !streams,
             stage => stage == ReplicaStage::WaitSave,
         };
@@ -96,8 +96,8 @@ impl Node {
         }
     }
 
-    /// A master without replicas stops remembering after a while, and then begins a new history,
-    /// because from now on it does not count what it writes.
+    /// Frees the backlog after `repl-backlog-ttl` without replicas. The replication ID changes too,
+    /// because the offset stops advancing without a backlog.
     fn forget_idle_backlog(&mut self, ctx: &mut Ctx<'_>) {
         let ttl = self.config.repl_backlog_ttl;
         let idle = self.unix_now() - self.replication.alone_since;

@@ -1,5 +1,6 @@
-//! A master's side of the links to its replicas: answer the handshake, decide what each one needs,
-//! feed the stream, hear acknowledgements (A.8, A.9). A replica has replicas in the same way.
+//! The master's side of replication: answering the handshake, choosing a full or partial resync,
+//! feeding the stream and tracking acknowledgements (A.8, A.9). A replica serves its own replicas
+//! in the same way.
 
 use std::fmt;
 use std::net::IpAddr;
@@ -18,67 +19,66 @@ use sim_store::keys::dump::Dump;
 use sim_store::resp::Args;
 use sim_store::slot::Slot;
 
-/// What is said to nodes that ask for a data set while I have no master to get one from.
+/// The error for a sync request to a replica that is not connected to its own master.
 pub(crate) const NO_MASTER_LINK: &str =
     "NOMASTERLINK Can't SYNC while not connected with my master";
 
-/// What is said to a replica that wants the data of another node (`replicas-know-their-master`).
+/// The error for a replica that expects a different node ID at this address
+/// (`replicas-know-their-master`).
 pub(super) const ANOTHER_NODE: &str = "ERR I am another node";
 
-/// A replica of mine.
+/// A replica connected to this node.
 #[derive(Debug, Clone)]
 pub struct Replica {
-    /// My end of the connection.
+    /// The local end of the connection.
     pub link: LinkId,
-    /// Its address.
     pub ip: IpAddr,
-    /// What it wants to be called instead (`replica-announce-ip`).
+    /// The address that the replica announced with `replica-announce-ip`, if any.
     pub announced: Option<Arc<str>>,
-    /// The port that it listens on; 0 if it has not said so.
+    /// The replica's listening port, or 0 if it did not send one.
     pub port: u16,
-    /// What CLIENT LIST tells of the connection.
+    /// The connection's `CLIENT LIST` entry.
     pub registration: Registration,
-    /// It is a client that said SYNC, which gets the data set and nothing else.
+    /// True for a client that sent `SYNC`, which receives only the RDB.
     pub is_client: bool,
-    /// How far it has come.
     pub stage: ReplicaStage,
-    /// The greatest offset that it acknowledged.
+    /// The highest offset that the replica has acknowledged.
     pub acknowledged: u64,
-    /// When it last did, in Unix seconds.
+    /// The Unix time of the last acknowledgement, in seconds.
     pub ack_time: i64,
-    /// What is kept back until it has the data set.
+    /// Stream commands buffered until the replica has received the RDB.
     pub held_back: Vec<StreamCommand>,
-    /// The data set that is being sent to it.
+    /// The RDB transfer in progress, if any.
     pub(super) sending: Option<DataSetTransfer>,
-    /// When it asked for synchronization, in Unix seconds.
+    /// The Unix time of the sync request, in seconds.
     pub(super) asked: i64,
 }
 
-/// A data set on its way to a replica.
+/// An RDB file that is being sent to a replica.
 #[derive(Debug, Clone)]
 pub(super) struct DataSetTransfer {
     pub(super) dump: Arc<Dump>,
-    /// The part that is being written.
+    /// The index of the part being sent.
     pub(super) part: usize,
 }
 
-/// The stages of a replica as its master sees it.
+/// A replica's sync state on its master (`replstate` in Redis).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ReplicaStage {
-    /// It waits for a child to be started.
+    /// Waiting for a background save to start.
     WaitSave,
-    /// It waits for the end of a child whose data set is that of this position.
+    /// Waiting for the background save of the snapshot at this position to finish.
     Saving(Position),
-    /// A part of the data set is being sent to it, in the transfer of this number.
+    /// Receiving a part of the RDB, in the transfer with this number.
     SendBulk(u32),
-    /// A child has sent it the data set; it gets the stream as soon as it says that it has all.
+    /// A diskless transfer is complete, and the stream starts after the replica's first ACK.
     Streamed,
-    /// It gets the stream.
+    /// Receiving the replication stream.
     Online,
 }
 
 impl ReplicaStage {
-    /// The name in INFO (A.2).
+    /// Returns the state's name in `INFO` (A.2).
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -90,14 +90,14 @@ impl ReplicaStage {
 }
 
 impl ReplicaStage {
-    /// Whether it has the data set.
+    /// Returns true once the whole RDB has been sent.
     pub(super) const fn is_online(self) -> bool {
         matches!(self, ReplicaStage::Streamed | ReplicaStage::Online)
     }
 }
 
 impl Replica {
-    /// One that has just asked for synchronization.
+    /// Creates a replica that has just requested a sync.
     pub(super) fn new(link: LinkId, caller: Caller, unix_now: i64) -> Replica {
         Replica {
             link,
@@ -115,14 +115,14 @@ impl Replica {
         }
     }
 
-    /// What people are told that it is called.
+    /// Returns the announced address, or else the connection's IP.
     pub(super) fn address(&self) -> String {
         self.announced.as_ref().map_or_else(|| self.ip.to_string(), |said| said.to_string())
     }
 }
 
 impl fmt::Display for Replica {
-    /// As log lines name it.
+    /// Formats the replica as `address:port`, as in Redis's log lines.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.port {
             0 => write!(f, "{}:<unknown-replica-port>", self.address()),
@@ -144,14 +144,14 @@ impl Replication {
         self.replicas.iter_mut().find(|replica| replica.link == link)
     }
 
-    /// The replicas that have the data set.
+    /// Iterates over the replicas that have received the whole RDB.
     pub fn online(&self) -> impl Iterator<Item = &Replica> {
         self.replicas.iter().filter(|replica| replica.stage.is_online())
     }
 }
 
 impl Node {
-    /// A replica, or a node that might have become one, is gone (A.10).
+    /// Removes a connected or prospective replica whose link has closed (A.10).
     pub(crate) fn replica_gone(&mut self, ctx: &mut Ctx<'_>, link: LinkId) {
         self.replication.callers.remove(&link);
         if let Some(at) = self.replication.replicas.iter().position(|other| other.link == link) {
@@ -169,21 +169,21 @@ impl Node {
         self.count_good_replicas();
     }
 
-    /// Closes the links of all replicas: they shall ask for synchronization anew.
+    /// Disconnects all replicas, which forces them to resync.
     pub(crate) fn drop_replicas(&mut self, ctx: &mut Ctx<'_>) {
         while let Some(replica) = self.replication.replicas.first() {
             self.drop_replica(ctx, replica.link);
         }
     }
 
-    /// Closes the link of one replica.
+    /// Disconnects one replica.
     pub(crate) fn drop_replica(&mut self, ctx: &mut Ctx<'_>, link: LinkId) {
         ctx.out.effects.push(Effect::ReplClose(link));
         self.clients.leave(link);
         self.replica_gone(ctx, link);
     }
 
-    /// Does what a replica or caller says.
+    /// Executes a command from a connected or prospective replica.
     pub(super) fn answer_replica(&mut self, ctx: &mut Ctx<'_>, link: LinkId, message: ReplMessage) {
         let asks = matches!(message, ReplMessage::Ping | ReplMessage::Psync(_));
         let loading = asks && self.is_loading();
@@ -257,7 +257,7 @@ impl Node {
         self.streamed_all(ctx, link);
     }
 
-    /// A caller asks for synchronization (A.8).
+    /// Handles PSYNC by starting a partial or full resync (A.8).
     fn sync_asked(&mut self, ctx: &mut Ctx<'_>, link: LinkId, known: Option<Position>) {
         if self.replication.lacks_master() {
             return self.refuse_caller(ctx, link, NO_MASTER_LINK);
@@ -279,7 +279,7 @@ impl Node {
         }
     }
 
-    /// Sends a replica only what it misses.
+    /// Performs a partial resync by sending the missing part of the backlog.
     fn continue_replica(&mut self, ctx: &mut Ctx<'_>, mut replica: Replica, missing: u64) {
         let history = &self.replication.history;
         let (link, known) = (replica.link, history.offset - missing);
@@ -347,13 +347,13 @@ impl Node {
         }
     }
 
-    /// A write of this master goes into the stream, if there is a stream (A.3).
+    /// Propagates a write that is not tied to a slot (A.3).
     pub(crate) fn propagate(&mut self, ctx: &mut Ctx<'_>, args: impl Into<Arc<Args>>) {
         self.propagate_in(ctx, None, args);
     }
 
-    /// A write to keys of a slot goes into the stream, if there is one (A.3), and into the append-only file. Replicas
-    /// do not add to the stream; they pass on what they get.
+    /// Propagates a write to the replication stream, the append-only file and any running slot
+    /// migration (A.3). A replica adds nothing to the stream, because it forwards its master's.
     pub(crate) fn propagate_in(
         &mut self,
         ctx: &mut Ctx<'_>,
@@ -371,7 +371,7 @@ impl Node {
         }
     }
 
-    /// Lets something go to the replicas that leaves nothing in a file (PUBLISH).
+    /// Propagates a command such as `PUBLISH` to the replicas but not to the append-only file.
     pub(crate) fn tell_replicas(&mut self, ctx: &mut Ctx<'_>, args: impl Into<Arc<Args>>) {
         if self.replication.has_stream() {
             self.announce_transaction(ctx);
@@ -386,7 +386,8 @@ impl Node {
         }
     }
 
-    /// Whether anything keeps the words of a write: a stream, an append-only file, or a node that gets slots of mine.
+    /// Returns true if writes have to be propagated to a replication stream, an append-only file or
+    /// a slot migration.
     pub(crate) fn records_writes(&self) -> bool {
         self.replication.has_stream() || self.config.appendonly || self.slot_migration.listens()
     }
@@ -401,7 +402,7 @@ impl Node {
         self.feed(ctx, command);
     }
 
-    /// Adds a command to the stream and sends it to all replicas that get the stream.
+    /// Appends a command to the stream, and sends or buffers it for each replica.
     pub(crate) fn feed(&mut self, ctx: &mut Ctx<'_>, command: StreamCommand) {
         self.replication.history.feed(&command);
         for replica in &mut self.replication.replicas {
@@ -418,13 +419,13 @@ impl Node {
         }
     }
 
-    /// How many replicas have acknowledged this offset (WAIT).
+    /// Returns the number of replicas that have acknowledged `offset`, for `WAIT`.
     pub(crate) fn acknowledged_by(&self, offset: u64) -> i64 {
         self.replication.online().filter(|one| one.acknowledged >= offset).count() as i64
     }
 
-    /// Asks all replicas to acknowledge, because a client has begun to wait for that, unless a pause keeps the stream
-    /// as it is (§0.2).
+    /// Sends `REPLCONF GETACK` for clients blocked in `WAIT`. It is postponed during a pause, which
+    /// must not advance the offset (§0.2).
     pub(crate) fn ask_for_acks(&mut self, ctx: &mut Ctx<'_>) {
         if self.clients_paused() {
             return;
@@ -435,15 +436,14 @@ impl Node {
         }
     }
 
-    /// Counts the replicas that acknowledged recently enough (`min-replicas-max-lag`).
+    /// Recounts the replicas whose last acknowledgement is within `min-replicas-max-lag`.
     pub(crate) fn count_good_replicas(&mut self) {
         let (unix_now, max_lag) = (self.unix_now(), self.config.min_replicas_max_lag);
         let good = self.replication.online().filter(|one| unix_now - one.ack_time <= max_lag);
         self.replication.good_replicas = good.count() as u32;
     }
 
-    /// Whether too few replicas are up to date for writes to be accepted
-    /// (`min-replicas-to-write`).
+    /// Returns true if writes must be rejected because of `min-replicas-to-write`.
     pub(crate) fn lacks_good_replicas(&self) -> bool {
         self.replication.master.is_none()
             && self.config.min_replicas_max_lag > 0

@@ -1,9 +1,9 @@
-//! The stream of commands that comes from a master, as its replica carries it out (A.3).
+//! Applies the master's replication stream on a replica (A.3).
 //!
-//! What a master sends is a command as any other, and a pause of the clients holds it back as any other
-//! (§8.5.3). All that comes later waits behind it. The one that is held back counts in the offset already
-//! and has been passed on, although it was not carried out; and a link that ends in this state leaves
-//! nothing to go on from (§8.5.3b).
+//! A client pause blocks the master's commands like those of any other client (§8.5.3), and the
+//! rest of the stream queues up behind them. As in Redis, the first blocked command already counts
+//! towards the offset and has been forwarded, even though it has not run. If the link is lost in
+//! that state, no partial resync is possible (§8.5.3b).
 
 use std::collections::VecDeque;
 
@@ -14,21 +14,22 @@ use crate::replication::upstream::Upstream;
 use crate::wire::replication::{ReplMessage, StreamCommand};
 use sim_store::keys::footprint::{Footprint, MemoryTally};
 
-/// What has come from my master and is not carried out yet.
+/// Commands received from the master that have not been executed yet.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct StreamBuffer {
-    /// A transaction of which the end is missing: what is cut short has not happened.
+    /// The commands of a transaction whose `EXEC` has not arrived. They are dropped if the link is
+    /// lost.
     transaction: Vec<ReceivedCommand>,
-    /// What a pause holds back, and what has come behind that.
+    /// Commands queued behind a client pause.
     held_back: VecDeque<ReceivedCommand>,
 }
 
-/// A command of the stream.
+/// A command from the replication stream.
 #[derive(Debug, Clone)]
 struct ReceivedCommand {
     command: StreamCommand,
     spec: Option<&'static Spec>,
-    /// Whether the offset includes it.
+    /// True if the command already counts towards the replication offset.
     counted: bool,
 }
 
@@ -53,17 +54,17 @@ impl ReceivedCommand {
 }
 
 impl StreamBuffer {
-    /// Whether a pause holds the stream back.
+    /// Returns true if a client pause is blocking the stream.
     pub(crate) fn is_held_back(&self) -> bool {
         !self.held_back.is_empty()
     }
 
-    /// How many commands of a transaction have come, if its end is missing.
+    /// Returns the number of commands queued in an open transaction, or `None` outside one.
     pub(crate) fn queued(&self) -> Option<usize> {
         self.transaction.len().checked_sub(1)
     }
 
-    /// What a command does: EXEC does what was queued.
+    /// Returns a command's traits. For `EXEC`, these include the traits of all queued commands.
     fn traits(&self, arrived: &ReceivedCommand) -> Traits {
         let queued = if arrived.is("exec") { self.transaction.as_slice() } else { &[] };
         queued.iter().fold(arrived.traits(), |traits, queued| traits | queued.traits())
@@ -71,7 +72,7 @@ impl StreamBuffer {
 }
 
 impl Node {
-    /// A command of my master's stream.
+    /// Handles a command from the master's stream.
     pub(super) fn follow_stream(
         &mut self,
         ctx: &mut Ctx<'_>,
@@ -87,7 +88,7 @@ impl Node {
         }
     }
 
-    /// Goes on with what a pause held back, as far as that is over.
+    /// Applies queued commands until one is blocked by a pause.
     pub(super) fn follow_on(&mut self, ctx: &mut Ctx<'_>, link: LinkId) {
         while let Some(arrived) = self.replication.incoming.held_back.pop_front() {
             if !self.apply_or_hold_back(ctx, link, arrived) {
@@ -96,8 +97,8 @@ impl Node {
         }
     }
 
-    /// Carries a command out, or keeps it until its transaction is complete. Says whether a pause lets it
-    /// through.
+    /// Executes a command, or queues it if a transaction is open. Returns false if a pause blocks
+    /// it.
     fn apply_or_hold_back(
         &mut self,
         ctx: &mut Ctx<'_>,
@@ -159,7 +160,7 @@ impl Node {
         }
     }
 
-    /// Adds a command to what I know of my master's history, and passes it on to my own replicas.
+    /// Advances the replication offset past a command and forwards it to sub-replicas.
     fn count_in(&mut self, ctx: &mut Ctx<'_>, command: StreamCommand) {
         if let Upstream::Connected { known, .. } = &mut self.replication.upstream {
             known.offset += command.wire_bytes();
@@ -167,7 +168,7 @@ impl Node {
         self.feed(ctx, command);
     }
 
-    /// Tells the master how far I am.
+    /// Sends `REPLCONF ACK` with the current offset to the master.
     pub(crate) fn acknowledge(&self, ctx: &mut Ctx<'_>, link: LinkId) {
         let Upstream::Connected { known, .. } = self.replication.upstream else { return };
         ctx.out.effects.push(Effect::ReplSend(link, ReplMessage::Ack(known.offset)));

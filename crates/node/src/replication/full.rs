@@ -1,5 +1,5 @@
-//! A master's part in a full synchronization: a child writes the data set, the replicas that wait for it get it, and
-//! then the stream (A.9).
+//! The master's side of a full resync: a child saves an RDB, which is sent to the waiting replicas
+//! and followed by the stream (A.9).
 
 use std::sync::Arc;
 
@@ -11,8 +11,7 @@ use crate::wire::replication::{Position, ReplMessage};
 use sim_store::keys::dump::{self, Dump, NOTICEABLE};
 
 impl Node {
-    /// Gives a replica everything: with the child that runs already, if that serves, or with a new
-    /// one (A.9).
+    /// Starts a full resync, sharing the running background save if possible (A.9).
     pub(super) fn restart_replica(&mut self, ctx: &mut Ctx<'_>, replica: Replica) {
         self.replication.replicas.push(replica);
         self.begin_backlog(ctx);
@@ -37,8 +36,8 @@ impl Node {
         }
     }
 
-    /// Tells the newest replica that the data set will come over a second connection. That is not modelled: the replica
-    /// asks for it at once, and the data set comes over the first one, before the stream.
+    /// Offers the newest replica a separate RDB channel. The second connection is not modelled,
+    /// apart from its log lines: the RDB arrives on the main link, ahead of the stream.
     fn offer_rdb_channel(&mut self, ctx: &mut Ctx<'_>) {
         let Some(replica) = self.replication.replicas.last() else { return };
         if !self.config.version.release().has_rdb_channel()
@@ -60,7 +59,7 @@ impl Node {
         }
     }
 
-    /// Begins a history with the first replica, and to remember it.
+    /// Creates the backlog and a new replication ID when the first replica connects.
     pub(crate) fn begin_backlog(&mut self, ctx: &mut Ctx<'_>) {
         let replication = &mut self.replication;
         if replication.replicas.len() > 1 || replication.history.backlog.is_some() {
@@ -78,9 +77,10 @@ impl Node {
         );
     }
 
-    /// Lets the newest replica wait for a child that already saves for another one, if it does.
+    /// Attaches the newest replica to a running save that was started for another replica, if there
+    /// is one.
     fn attach_to_save(&mut self, ctx: &mut Ctx<'_>) {
-        // A client that said SYNC waits only with others of its kind.
+        // A `SYNC` client can only share a save with other `SYNC` clients.
         let is_client = self.replication.replicas.last().is_some_and(|newest| newest.is_client);
         let earlier = self.replication.replicas.iter().find_map(|other| match other.stage {
             ReplicaStage::Saving(position) if other.is_client || !is_client => {
@@ -106,8 +106,8 @@ impl Node {
         }
     }
 
-    /// Starts a child if replicas wait for one and none is at work. Before one streams, more replicas
-    /// may come for a while.
+    /// Starts a save if replicas are waiting and no child is running. A diskless sync first waits
+    /// `repl-diskless-sync-delay` for more replicas.
     pub(crate) fn start_pending_save(&mut self, ctx: &mut Ctx<'_>) {
         let waits = |replica: &&Replica| replica.stage == ReplicaStage::WaitSave;
         let asked = self.replication.replicas.iter().filter(waits).map(|replica| replica.asked);
@@ -118,15 +118,15 @@ impl Node {
         }
     }
 
-    /// Whether a child may write straight to the replicas that wait for one: a client that said SYNC does not know
-    /// how to read that.
+    /// Returns true if a diskless sync is enabled and all waiting replicas support it, which a
+    /// `SYNC` client does not.
     fn may_stream(&self) -> bool {
         let waits = |replica: &&Replica| replica.stage == ReplicaStage::WaitSave;
         self.config.repl_diskless_sync
             && !self.replication.replicas.iter().filter(waits).any(|replica| replica.is_client)
     }
 
-    /// Starts a child for all replicas that wait for one.
+    /// Starts a background save for all waiting replicas.
     fn save_for_replicas(&mut self, ctx: &mut Ctx<'_>) {
         let streams = self.may_stream();
         let has_channel = streams && self.config.version.release().has_rdb_channel();
@@ -166,7 +166,7 @@ impl Node {
         replica.tell(ctx, ReplMessage::FullResync(position));
     }
 
-    /// The child was killed: the replicas that wait for what it was to write shall ask anew.
+    /// Disconnects the replicas that were waiting for a killed child, so that they retry.
     pub(crate) fn drop_replicas_without_dump(&mut self, ctx: &mut Ctx<'_>) {
         let waiting = |replica: &&Replica| matches!(replica.stage, ReplicaStage::Saving(_));
         let replicas = self.replication.replicas.iter().filter(waiting);
@@ -176,7 +176,7 @@ impl Node {
         }
     }
 
-    /// The child has written the data set: the replicas that wait for it get it, and then the stream.
+    /// Starts sending a finished RDB to the replicas that are waiting for it.
     pub(crate) fn send_dump(&mut self, ctx: &mut Ctx<'_>, dump: &Arc<Dump>) {
         for at in 0..self.replication.replicas.len() {
             let replica = &mut self.replication.replicas[at];
@@ -188,7 +188,7 @@ impl Node {
         }
     }
 
-    /// Writes a part of the data set to a replica, which takes some time.
+    /// Starts sending the next part of the RDB to a replica.
     fn send_part(&mut self, ctx: &mut Ctx<'_>, at: usize) {
         let replica = &mut self.replication.replicas[at];
         let Some(DataSetTransfer { dump, part }) = &replica.sending else { return };
@@ -201,7 +201,7 @@ impl Node {
         ctx.out.effects.push(Effect::Transfer { number, takes });
     }
 
-    /// A part of a data set is on its way.
+    /// Handles the completion of one part of an RDB transfer.
     pub(super) fn transfer_done(&mut self, ctx: &mut Ctx<'_>, number: u32) {
         let mut replicas = self.replication.replicas.iter();
         if let Some(at) =
@@ -225,7 +225,7 @@ impl Node {
         }
     }
 
-    /// A replica that was sent everything gets the stream from now on.
+    /// Flushes the buffered stream to a replica that has received the RDB, and marks it as online.
     pub(super) fn put_online(&mut self, ctx: &mut Ctx<'_>, at: usize) {
         let unix_now = self.unix_now();
         let replica = &mut self.replication.replicas[at];

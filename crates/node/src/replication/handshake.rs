@@ -1,5 +1,5 @@
-//! How a replica and its master agree on where to start (A.7, A.8), from the replica's side: PING,
-//! two REPLCONFs, PSYNC, each answered by one line.
+//! The replica's side of the replication handshake: PING, optional AUTH, REPLCONF and PSYNC
+//! (`syncWithMaster`, A.7, A.8).
 
 use std::sync::Arc;
 
@@ -17,7 +17,8 @@ use sim_store::text::log::Level;
 const NOTICES_MISSING_REPLIES: Since = Since::redis(7, 0);
 const OMITS_HANDSHAKE_WARNING: Since = Since::valkey(9, 0);
 
-/// Whether the answer to PING comes from a master, be it one that wants a password.
+/// Returns true if the reply to PING lets the handshake continue. A `NOAUTH` error does, because
+/// AUTH comes next.
 fn is_from_a_master(answer: &ReplMessage) -> bool {
     match answer {
         ReplMessage::Fine(_) => true,
@@ -27,7 +28,7 @@ fn is_from_a_master(answer: &ReplMessage) -> bool {
 }
 
 impl Config {
-    /// The port, and the address if there is one to announce, that a replica tells its master.
+    /// Returns the port and the optional address that a replica announces to its master.
     pub(super) fn announced_as_replica(&self) -> (u16, Option<Arc<str>>) {
         let port = match self.replica_announce_port {
             0 => self.port,
@@ -39,8 +40,8 @@ impl Config {
 }
 
 impl Node {
-    /// The connection was lost in the middle of the handshake. Redis takes the error for the answer
-    /// that it waits for, and goes on until an error matters.
+    /// Handles a connection lost during the handshake. Redis 6.2 treats the read error as the
+    /// expected reply and continues until an error is fatal.
     pub(super) fn handshake_cut(
         &mut self,
         ctx: &mut Ctx<'_>,
@@ -77,7 +78,8 @@ impl Node {
         }
     }
 
-    /// The same since Redis 7.0, which knows that there is no answer and tries again a second later.
+    /// Handles a connection lost during the handshake in Redis 7.0 and later, which detect the
+    /// missing reply and retry a second later.
     fn answer_missing(&mut self, ctx: &mut Ctx<'_>, awaits: HandshakeStep, loss: LinkLoss) {
         let why = if loss == LinkLoss::Closed { "Success" } else { loss_text(loss) };
         warning!(self, ctx, "Failed to read response from the server: {why}");
@@ -103,7 +105,7 @@ impl Node {
         self.replconf_cut(ctx, "capa", loss_text(loss));
         self.log_request(ctx);
         if loss != LinkLoss::Reset {
-            // The kernel takes what is written to an end that the other side has closed, once.
+            // The kernel accepts one more write to a connection that the peer has closed.
             return self.psync_cut(ctx, loss, 0);
         }
         for text in [
@@ -115,8 +117,8 @@ impl Node {
         }
     }
 
-    /// The error is the answer to PSYNC. Of what is still written to a closed connection, the kernel
-    /// takes so many requests before it refuses; to one that was reset, none.
+    /// Handles a read error in place of the PSYNC reply. `writes_left` is the number of writes that
+    /// the kernel still accepts on a closed connection. A reset connection accepts none.
     fn psync_cut(&mut self, ctx: &mut Ctx<'_>, loss: LinkLoss, writes_left: u32) {
         let why = loss_text(loss);
         warning!(self, ctx, "Unexpected reply to PSYNC from master: -Reading from master: {why}");
@@ -199,7 +201,7 @@ impl Node {
         }
     }
 
-    /// Says what a master wants to know of a replica. Returns whether a password is among that.
+    /// Sends the AUTH and REPLCONF commands. Returns true if AUTH was among them.
     fn introduce_myself(&self, ctx: &mut Ctx<'_>, link: LinkId) -> bool {
         let (port, address) = self.config.announced_as_replica();
         let mut send = |message| ctx.out.effects.push(Effect::ReplSend(link, message));
@@ -293,7 +295,7 @@ impl Node {
         }
     }
 
-    /// The master gives me only what I miss (A.8).
+    /// Handles `+CONTINUE`, which starts a partial resync (A.8).
     fn continue_stream(&mut self, ctx: &mut Ctx<'_>, link: LinkId, id: ReplicationId) {
         let Some(mut known) = self.replication.cached_master.take() else { return };
         notice!(self, ctx, "Successful partial resynchronization with master.");

@@ -1,50 +1,51 @@
-//! A replication history: its name, how far it has come, and what is still known of it (A.3, A.8).
+//! The replication history: replication IDs, offset and backlog (A.3, A.8).
 //!
-//! A history has a second name after a failover: the promoted replica goes on from where its old master's history
-//! ended, under a new name, and can serve all replicas that know the old one up to that point.
+//! A promoted replica switches to a new replication ID and keeps the old one as its secondary ID.
+//! Replicas of the old master can then resync partially, as long as their offset does not go past
+//! the failover.
 
 use crate::replication::backlog::Backlog;
 use crate::wire::replication::{Position, StreamCommand};
 use sim_store::keys::position::ReplicationId;
 use sim_store::rng::Stream;
 
-/// The history that a server writes or follows.
+/// The replication stream that a server produces or replicates.
 #[derive(Debug, Clone)]
 pub struct History {
-    /// Its name (`master_replid`).
+    /// The current replication ID (`master_replid`).
     pub id: ReplicationId,
-    /// Its former name, and the first offset that is not part of what had it (`master_replid2`,
-    /// `second_repl_offset`).
+    /// The previous replication ID and the first offset that it does not cover (`master_replid2`
+    /// and `second_repl_offset`).
     pub former: Option<(ReplicationId, u64)>,
-    /// Its length in bytes (`master_repl_offset`).
+    /// The length of the stream in bytes (`master_repl_offset`).
     pub offset: u64,
-    /// Its last part, if any replica ever asked for it (15.27).
+    /// The backlog, which is created only once replication starts (15.27).
     pub backlog: Option<Backlog>,
-    /// Whether the next write must be preceded by SELECT.
+    /// True if the next write must be preceded by `SELECT`.
     pub select_pending: bool,
 }
 
-/// Why a replica must start anew (A.8).
+/// The reason why a replica needs a full resync (A.8).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Refusal {
-    /// It asked for that.
+    /// The replica requested a full resync.
     Asked,
-    /// It comes from another history.
+    /// The replica's replication ID matches neither the current nor the secondary ID.
     Mismatch,
-    /// It knows more of the former history than belongs to mine.
+    /// The replica has the secondary ID, but its offset is past the point at which that ID ended.
     BeyondFormer {
-        /// How far I could go.
+        /// The value of `second_repl_offset`.
         limit: u64,
     },
-    /// I do not remember so far back, or it is ahead of me.
+    /// The replica's offset is outside the backlog.
     NoBacklog {
-        /// Whether it is ahead.
+        /// True if the replica's offset is higher than the master's.
         ahead: bool,
     },
 }
 
 impl History {
-    /// A history that begins now. Nothing of it is kept yet.
+    /// Creates an empty history with a random ID and no backlog.
     #[must_use]
     pub fn new(draws: &mut Stream) -> History {
         History {
@@ -56,32 +57,34 @@ impl History {
         }
     }
 
-    /// Forgets the past: a new name and no former one.
+    /// Switches to a new replication ID and clears the secondary one.
     pub fn restart(&mut self, draws: &mut Stream) {
         self.id = ReplicationId::random(draws);
         self.former = None;
     }
 
-    /// Goes on under a new name (A.6); the old one stays valid up to here.
+    /// Switches to a new replication ID and keeps the old one as the secondary ID
+    /// (`shiftReplicationId`, A.6).
     pub fn rename(&mut self, new: ReplicationId) {
         self.former = Some((self.id, self.offset + 1));
         self.id = new;
     }
 
-    /// Takes over the history of another node as of `position`; the own past is void (A.9).
+    /// Adopts another node's replication ID and offset, and clears the secondary ID (A.9).
     pub fn adopt(&mut self, position: Position) {
         self.id = position.id;
         self.offset = position.offset;
         self.former = None;
     }
 
-    /// The place where it is now.
+    /// Returns the current replication ID and offset.
     #[must_use]
     pub fn position(&self) -> Position {
         Position { id: self.id, offset: self.offset }
     }
 
-    /// Adds a command to the stream. Without a backlog offsets are not counted (A.3, 15.27).
+    /// Appends a command to the stream. Without a backlog, the offset does not advance (A.3,
+    /// 15.27).
     pub fn feed(&mut self, command: &StreamCommand) {
         if let Some(backlog) = &mut self.backlog {
             let bytes = command.wire_bytes();
@@ -90,33 +93,34 @@ impl History {
         }
     }
 
-    /// Starts to remember, if it does not yet.
+    /// Creates the backlog if there is none.
     pub fn remember(&mut self, size: u64) {
         self.backlog.get_or_insert_with(|| Backlog::new(size));
     }
 
-    /// Remembers this much from now on; what was remembered is forgotten.
+    /// Resizes the backlog, discarding its contents.
     pub fn resize(&mut self, size: u64) {
         if let Some(backlog) = &mut self.backlog {
             *backlog = Backlog::new(size);
         }
     }
 
-    /// The offset of the first byte that is remembered.
+    /// Returns the offset of the first byte in the backlog.
     #[must_use]
     pub fn first_byte(&self) -> u64 {
         self.offset + 1 - self.backlog.as_ref().map_or(0, Backlog::held)
     }
 
-    /// The part of the stream after this offset.
+    /// Iterates over the backlog commands that follow the offset `known`.
     pub fn after(&self, known: u64) -> impl Iterator<Item = &StreamCommand> {
         self.backlog.iter().flat_map(move |backlog| backlog.after(known))
     }
 
-    /// Whether a replica that knows this much can go on with only what is missing (A.8).
+    /// Checks whether a replica at position `known` can resync partially, and returns the number of
+    /// bytes that it is missing (A.8).
     ///
     /// # Errors
-    /// The reason why not.
+    /// Returns the reason why a full resync is needed.
     pub fn can_continue(&self, known: Option<Position>) -> Result<u64, Refusal> {
         let Some(known) = known else { return Err(Refusal::Asked) };
         let wanted = known.offset + 1;
@@ -136,7 +140,7 @@ impl History {
         Ok(self.offset - known.offset)
     }
 
-    /// The former name as it is printed.
+    /// Formats the secondary ID, which is all zeros if there is none.
     #[must_use]
     pub fn former_text(&self) -> String {
         self.former.map_or_else(|| ReplicationId::NONE.to_owned(), |(id, _)| id.to_string())
@@ -152,7 +156,7 @@ mod tests {
         Seed(1).stream(Purpose::Replication, 0, 0)
     }
 
-    /// A history of ten PINGs of which the last three are remembered.
+    /// Returns a history of ten PINGs whose backlog holds the last three.
     fn history() -> History {
         let mut history = History::new(&mut draws());
         history.remember(3 * 14);
@@ -201,7 +205,7 @@ mod tests {
         assert_eq!(
             history.can_continue(known(154)),
             Err(Refusal::BeyondFormer { limit: 141 }),
-            "the old master was fed one more PING while it was alone"
+            "the old master is one PING past the failover"
         );
         history.rename(ReplicationId::random(&mut Seed(3).stream(Purpose::Replication, 0, 0)));
         assert_eq!(history.can_continue(known(140)), Err(Refusal::Mismatch));

@@ -1,4 +1,4 @@
-//! What INFO and ROLE say about replication (A.1, A.2).
+//! The replication section of `INFO`, and the reply to `ROLE` (A.1, A.2).
 
 use std::fmt::Write as _;
 
@@ -12,7 +12,7 @@ const REPLICA_LINE_SUFFIX: ByRelease<&str> =
     ByRelease("", &[(Since::redis(8, 10), ",io-thread=0"), (Since::VALKEY, ",type=replica")]);
 
 impl Node {
-    /// The lines of INFO's section `Replication`, without its title (A.2).
+    /// Returns the `Replication` section of `INFO`, without its heading (A.2).
     pub(crate) fn replication_info(&self) -> String {
         let mut text = String::new();
         let mut line = |name: &str, value: &dyn std::fmt::Display| {
@@ -39,7 +39,7 @@ impl Node {
         line("master_last_io_seconds_ago", &silence);
         let transfers = matches!(upstream, Upstream::Transfer { .. });
         line("master_sync_in_progress", &u8::from(transfers));
-        // 1 where nothing is known of any master, other than on the bus.
+        // Without a current or cached master, `INFO` shows offset 1, whereas the bus uses 0.
         let knows = connected || replication.cached_master.is_some();
         let offset = if knows { replication.processed_offset() } else { 1 };
         line("slave_repl_offset", &offset);
@@ -49,7 +49,7 @@ impl Node {
             line("master_sync_read_bytes", &read);
             line("master_sync_left_bytes", &(total - read as i64));
             let share = match size {
-                // Nothing of an unknown size, which is shown as -1.
+                // Redis divides 0 bytes by the unknown size of -1, which gives negative zero.
                 None => "-0.00".to_owned(),
                 Some(size) => percentage(read, size),
             };
@@ -104,7 +104,7 @@ impl Node {
         line("repl_backlog_histlen", &held.unwrap_or(0));
     }
 
-    /// The reply to ROLE.
+    /// Builds the reply to `ROLE`.
     pub(crate) fn role_reply(&self) -> Reply {
         let replication = &self.replication;
         let Some(master) = replication.master else {

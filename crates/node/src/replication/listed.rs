@@ -1,4 +1,4 @@
-//! What CLIENT LIST shows of the connections to replicas and to the master.
+//! The `CLIENT LIST` entries for replication links.
 
 use crate::Node;
 use crate::clients::command::client_list::{ClientLine, PeerKind, ephemeral_port, own_address};
@@ -8,7 +8,7 @@ use crate::replication::downstream::Replica;
 use crate::replication::upstream::Upstream;
 
 impl Node {
-    /// The connections of replication, one line each.
+    /// Returns one entry for each replication link.
     pub(crate) fn replication_lines(&self) -> impl Iterator<Item = ClientLine<'_>> {
         let replication = &self.replication;
         let callers =
@@ -47,7 +47,7 @@ impl Node {
         }
     }
 
-    /// The master becomes a client when its stream is followed.
+    /// Returns the master's entry. The master counts as a client only once the sync is complete.
     fn line_of_master(&self) -> Option<ClientLine<'_>> {
         let Upstream::Connected { link, last_io, .. } = self.replication.upstream else {
             return None;

@@ -1,16 +1,18 @@
-//! Replication: how a replica gets its master's data and stays up to date (Appendix A).
+//! Master-replica replication, corresponding to `replication.c` (Appendix A).
 //!
-//! It is a conversation over ordinary connections to the master's client port, apart from the cluster bus. The bus
-//! decides *which* master to follow (`follow`, `unfollow`); what comes back is how much of the
-//! master's history is known (the offset by which replicas are ranked, §8.3), and how old that knowledge is (§8.2.2).
+//! Replication runs over ordinary connections to the master's client port, separately from the
+//! cluster bus. The bus decides which master to replicate (`follow`, `unfollow`). In return it
+//! reads the replication offset, which ranks replicas (§8.3), and the age of the data (§8.2.2).
+//! This module knows nothing about slots, epochs or votes.
 //!
-//! One file for each side of the conversation. [`upstream`] talks to the own master, with `handshake`
-//! for how it begins, `transfer` for the data set that comes, and `follow` for the stream after it.
-//! [`downstream`] talks to the own replicas, with `full` and `stream` for those that need everything and
-//! `snapshot` for clients that want nothing else. [`cron`] does what is done once a second. A replica
-//! passes on to its own replicas, byte for byte, what it gets; so all of them have one [`history`].
+//! - Replica side: [`upstream`] manages the link to the master, with `handshake` for the PSYNC
+//!   handshake, `transfer` for receiving the RDB and `follow` for applying the stream.
+//! - Master side: [`downstream`] serves replicas, with `full` and `stream` for disk-based and
+//!   diskless full resyncs, and `snapshot` for clients that only want an RDB.
+//! - [`cron`] runs the once-a-second tasks.
 //!
-//! What must not be known here: slots, epochs, votes.
+//! A replica forwards its master's stream unchanged, so a whole chain of replicas shares one
+//! [`history`].
 
 mod apply;
 pub mod backlog;
@@ -49,53 +51,53 @@ use sim_store::id::Endpoint;
 use sim_store::keys::footprint::{Footprint, MemoryTally};
 use sim_store::rng::Stream;
 
-/// The replication side of a process.
+/// A node's replication state.
 #[derive(Debug, Clone)]
 pub struct Replication {
-    /// The address of the master that is configured, if any. It decides the role letter of log
-    /// lines and the role in INFO (§13.1, A.2), not the role on the bus.
+    /// The address of the configured master, if any. This determines the role in log lines and
+    /// `INFO` (§13.1, A.2), but not the role on the bus.
     pub master: Option<Endpoint>,
-    /// How far the link to the master has come.
+    /// The state of the link to the master.
     pub upstream: Upstream,
-    /// What CLIENT LIST tells of my master. It outlives the link, with what is known by that.
+    /// The master's `CLIENT LIST` entry, which outlives the link along with the cached master.
     pub master_client: Registration,
-    /// Whether I have data of my shard, if only old ones.
+    /// True if the dataset came from this node's shard, however long ago.
     has_synced: bool,
-    /// Whether my offset is of the time before I got my present master, with `old-offsets-do-not-count`.
+    /// True if the offset predates the current master (`old-offsets-do-not-count`).
     has_old_offset: bool,
-    /// What I knew when the link to the master ended, to go on from there.
+    /// The position at which the link to the master was lost, kept for a partial resync.
     pub cached_master: Option<Position>,
-    /// The history that I write or follow.
+    /// The replication IDs, offset and backlog.
     pub history: History,
-    /// Connections that may become replicas.
+    /// Connections from prospective replicas that have not sent PSYNC yet.
     pub callers: BTreeMap<LinkId, Caller>,
-    /// My replicas, in the order in which they asked for synchronization.
+    /// The connected replicas, in the order in which they requested a sync.
     pub replicas: Vec<Replica>,
-    /// How many parts of data sets were sent that took a while.
+    /// A counter for numbering [`Effect::Transfer`](crate::effect::Effect::Transfer)s.
     transfers: u32,
-    /// What a child is writing to replicas.
+    /// The diskless sync in progress, if any.
     streaming: Option<Streaming>,
-    /// When the link to the master was lost, in Unix seconds; 0 = never, which makes my data look
-    /// decades old (§8.2.2, 15.14).
+    /// The Unix time, in seconds, at which the link to the master was lost. It is 0 if the link was
+    /// never up, which makes the data look decades old (§8.2.2, 15.14).
     pub down_since: i64,
-    /// Since when I have no replicas, in Unix seconds.
+    /// The Unix time, in seconds, at which the last replica disconnected.
     pub alone_since: i64,
-    /// How often the replication cron has run.
+    /// The number of times `replicationCron` has run.
     pub cron_loops: i64,
-    /// How many replicas acknowledged recently enough for `min-replicas-to-write`.
+    /// The number of replicas that count towards `min-replicas-to-write`.
     pub good_replicas: u32,
-    /// Whether what is propagated belongs to a transaction.
+    /// Whether the writes being propagated are part of a transaction.
     pub(crate) transacting: Transacting,
-    /// What has come from my master and is not carried out yet.
+    /// Commands received from the master that have not been executed yet.
     incoming: StreamBuffer,
-    /// Whether replicas shall be asked to acknowledge before the process sleeps.
+    /// True if `REPLCONF GETACK` should be sent in `beforeSleep`.
     pub acks_wanted: bool,
-    /// Draws for names of histories.
+    /// The random stream for replication IDs.
     pub draws: Stream,
 }
 
 impl Replication {
-    /// No master, and no replicas.
+    /// Creates the state of a master without replicas.
     #[must_use]
     pub fn new(mut draws: Stream) -> Replication {
         Replication {
@@ -121,7 +123,7 @@ impl Replication {
         }
     }
 
-    /// How much of its master's stream a replica has processed (A.3).
+    /// Returns the offset up to which this replica has applied its master's stream (A.3).
     #[must_use]
     pub fn processed_offset(&self) -> u64 {
         match (&self.upstream, self.cached_master) {
@@ -132,7 +134,7 @@ impl Replication {
         }
     }
 
-    /// Returns the facts that the bus depends on.
+    /// Returns the replication state that the bus depends on.
     #[inline(always)]
     pub(crate) fn status(&self) -> ReplicationStatus {
         let processed_offset = self.processed_offset();
@@ -158,7 +160,7 @@ impl Replication {
         self.has_old_offset = is_stale;
     }
 
-    /// For how long nothing was heard from the master, in seconds of the cached clock (§8.2.2).
+    /// Returns the number of seconds since the last contact with the master (§8.2.2).
     #[must_use]
     pub fn silence(&self, unix_now: i64) -> i64 {
         unix_now - self.last_contact()
@@ -171,8 +173,8 @@ impl Replication {
         }
     }
 
-    /// What an RDB file says about replication, if there is anything to say: a master without
-    /// backlog counts nothing, a replica must have been connected.
+    /// Returns the replication position to store in an RDB file. A master without a backlog has
+    /// none, and neither does a replica that has never been connected.
     #[must_use]
     pub fn position_to_save(&self) -> Option<Position> {
         let known = match self.master {
@@ -188,7 +190,7 @@ impl Replication {
         self.transfers
     }
 
-    /// A replica of mine.
+    /// Returns the replica connected on `link`.
     #[must_use]
     pub fn replica(&self, link: LinkId) -> Option<&Replica> {
         self.replicas.iter().find(|replica| replica.link == link)

@@ -1,5 +1,5 @@
-//! Replicas that have followed their master for some time when the run begins: both sides know what they
-//! know after a full synchronization (A.9).
+//! Sets up replicas that are already in sync when a run starts. Both sides get the state that they
+//! would have after a full resync (A.9).
 
 use std::sync::Arc;
 
@@ -14,8 +14,8 @@ use sim_store::keys::dump::Dump;
 use sim_store::rules::Rule;
 
 impl Node {
-    /// I have had a replica with this configuration for some time, at the other end of this link.
-    /// Returns what I have sent it, if I have any keys yet.
+    /// Adds an already synced replica with the configuration `its` on the given link. Returns the
+    /// RDB that it would have received, or `None` if this node is still loading.
     pub fn settle_replica(
         &mut self,
         ctx: &mut Ctx<'_>,
@@ -34,7 +34,8 @@ impl Node {
         self.replication.replicas.push(replica);
         self.begin_backlog(ctx);
         if self.config.version.has(Rule::DelaysAreShort) && self.replication.history.offset == 0 {
-            // My replicas have got PINGs since then. That matters where a replica with an offset of 0 counts as empty.
+            // An established replica would have received PINGs by now. This matters in versions
+            // that treat offset 0 as an empty replica.
             self.replication.history.feed(&StreamCommand::Ping);
         }
         let dump = Arc::new(self.dump(ctx));
@@ -48,7 +49,7 @@ impl Node {
         Some(dump)
     }
 
-    /// I have followed my master on this link for some time, and this is what it sent me first.
+    /// Makes this node an already synced replica on `link`, with `dump` as its dataset.
     pub fn settle_upstream(&mut self, ctx: &mut Ctx<'_>, link: LinkId, dump: &Arc<Dump>) {
         let (Some(master), Some(position)) = (self.bus.my_master(), dump.keys.position) else {
             return;

@@ -1,5 +1,5 @@
-//! SYNC said by a client, as `redis-cli --cluster backup` does: it counts as a replica until it closes its
-//! connection, gets the data set as an RDB file, and is not asked how far it has come.
+//! `SYNC` from an ordinary client, as sent by `redis-cli --cluster backup`. The client receives an
+//! RDB file and counts as a replica until it disconnects, but never has to acknowledge an offset.
 
 use std::net::{IpAddr, Ipv4Addr};
 
@@ -11,10 +11,10 @@ use crate::wire::replication::ReplMessage;
 use sim_store::resp::Reply;
 
 impl Node {
-    /// A client asks for the data set (A.9). If it is a replica already, nothing happens.
+    /// Handles `SYNC` from a client (A.9). A repeated `SYNC` is ignored.
     ///
     /// # Errors
-    /// If I have to get the data set myself.
+    /// Returns an error if this node is a replica that is not connected to its master.
     pub(crate) fn snapshot_asked(
         &mut self,
         ctx: &mut Ctx<'_>,
@@ -35,7 +35,7 @@ impl Node {
         Ok(())
     }
 
-    /// What a client is told that says PSYNC: it can only ask for the data set.
+    /// Returns the error for `PSYNC` from a client, which is not modelled.
     pub(crate) fn psync_refusal(&self) -> &'static str {
         match self.replication.lacks_master() {
             true => NO_MASTER_LINK,
@@ -45,7 +45,7 @@ impl Node {
 }
 
 impl Replica {
-    /// Sends it something. A client hears of the data set only, and when that is complete.
+    /// Sends a message to the replica. A `SYNC` client receives only the complete RDB.
     pub(super) fn tell(&self, ctx: &mut Ctx<'_>, message: ReplMessage) {
         let effects = &mut ctx.out.effects;
         match message {

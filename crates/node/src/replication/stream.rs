@@ -1,8 +1,8 @@
-//! A master's part in a full synchronization without a file (`repl-diskless-sync`): a child writes the
-//! data set, and the master passes it on to the replicas as it comes (A.9).
+//! The master's side of a diskless full resync (`repl-diskless-sync`), in which the RDB is
+//! forwarded to the replicas while a child writes it (A.9).
 //!
-//! How long the data set will be is not known when it begins, so its end is marked. Nothing may follow
-//! the mark before the replica has found it, which it says by its first acknowledgement.
+//! The length is not known in advance, so the RDB ends with an EOF mark. The master sends nothing
+//! after the mark until the replica's first ACK shows that it has found it.
 
 use std::sync::Arc;
 
@@ -15,24 +15,24 @@ use crate::wire::replication::ReplMessage;
 use sim_store::keys::dump::{self, Dump, Mark};
 use sim_store::time::Span;
 
-/// What a child has written of a data set.
+/// The progress of a diskless sync.
 #[derive(Debug, Clone)]
 pub(crate) struct Streaming {
-    /// The transfer that is under way.
+    /// The number of the current transfer.
     number: u32,
-    /// The part that is being written; none before the first block.
+    /// The part being written, or `None` during the first block.
     part: Option<usize>,
 }
 
 impl Node {
-    /// A child begins to write; it takes some time to start.
+    /// Starts a diskless transfer once the child's startup time `starts_in` has passed.
     pub(crate) fn begin_stream(&mut self, ctx: &mut Ctx<'_>, starts_in: Span) {
         let Some(dump) = self.streamed() else { return };
         let takes = starts_in + self.writing_takes(dump.first_block());
         self.write_next(ctx, None, takes);
     }
 
-    /// The data set that a child is writing to replicas.
+    /// Returns the RDB that a running child is streaming to replicas.
     fn streamed(&self) -> Option<Arc<Dump>> {
         let child = self.server.storage.child.as_ref();
         child.filter(|child| child.task == ChildTask::Stream && child.runs())?.dump.clone()
@@ -49,7 +49,7 @@ impl Node {
         ctx.out.effects.push(Effect::Transfer { number, takes });
     }
 
-    /// The child has written the next part: pass it on.
+    /// Forwards the part that the child has just written, and starts the next one.
     pub(super) fn stream_on(&mut self, ctx: &mut Ctx<'_>, number: u32) {
         let part = match self.replication.streaming {
             Some(Streaming { number: mine, part }) if mine == number => part,
@@ -80,7 +80,8 @@ impl Node {
         self.replication.streaming = None;
         self.release_stream(ctx);
         if self.config.version.release().has_rdb_channel() {
-            // The child writes to the replicas itself.
+            // With an RDB channel there is no pipe, because the child writes to the sockets
+            // directly.
             return;
         }
         let up = links.len();
@@ -96,7 +97,7 @@ impl Node {
         self.replication.replicas.iter().filter(waits)
     }
 
-    /// The child has ended: its replicas will say when they have found the end of the data set.
+    /// Makes the replicas of a finished diskless sync wait for their first ACK.
     pub(crate) fn await_acks_of_streamed(&mut self, ctx: &mut Ctx<'_>) {
         let unix_now = self.unix_now();
         let links: Vec<LinkId> = self.streamed_to().map(|replica| replica.link).collect();
@@ -115,8 +116,8 @@ impl Node {
         }
     }
 
-    /// A replica acknowledges: if it was sent a data set by a child, it has all of it. The child may have ended,
-    /// which was not noticed yet.
+    /// Puts a replica online at its first ACK after a diskless sync. The child may have exited
+    /// without being reaped yet.
     pub(super) fn streamed_all(&mut self, ctx: &mut Ctx<'_>, link: LinkId) {
         let has_channel = self.config.version.release().has_rdb_channel();
         let stage = self.replication.replica(link).map(|replica| replica.stage);

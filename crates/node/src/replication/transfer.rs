@@ -1,4 +1,4 @@
-//! A replica's part in a full synchronization: the master's data set arrives, and is loaded (A.9).
+//! The replica's side of a full resync: receiving and loading the RDB (A.9).
 
 use std::sync::Arc;
 
@@ -25,7 +25,7 @@ const LOAD_LINES: ByRelease<&[&str]> = ByRelease(
 );
 
 impl Node {
-    /// A message from the master while its data set is awaited or on its way.
+    /// Handles a message from the master during the RDB transfer.
     pub(super) fn transfer_message(
         &mut self,
         ctx: &mut Ctx<'_>,
@@ -71,12 +71,13 @@ impl Node {
         notice!(self, ctx, "{writer}MASTER <-> REPLICA sync: {what} {to}");
     }
 
-    /// Whether a thread of its own writes the data set to disk.
+    /// Returns true if a background thread writes the received RDB to disk.
     fn has_writing_thread(&self) -> bool {
         WRITES_RDB_IN_A_THREAD.is_in(self.config.version.release()) && !self.loads_from_connection()
     }
 
-    /// The data set is about to take the place of what I have.
+    /// Logs that the RDB is about to be loaded, and discards the state that depends on the old
+    /// dataset.
     fn tell_of_change(&mut self, ctx: &mut Ctx<'_>) {
         let release = self.config.version.release();
         if self.has_writing_thread() {
@@ -101,7 +102,7 @@ impl Node {
         }
     }
 
-    /// Whether the data set is loaded while it arrives, without a file in between.
+    /// Returns true if the RDB is loaded directly from the socket.
     fn loads_from_connection(&self) -> bool {
         match self.config.repl_diskless_load {
             DisklessLoad::Disabled => false,
@@ -110,7 +111,8 @@ impl Node {
         }
     }
 
-    /// The data set takes the place of my keys: from a file, or so many parts of it have arrived.
+    /// Starts loading the master's RDB. `arrived` is the number of parts received in a diskless
+    /// load, or `None` to load from a file.
     fn load_from_master(
         &mut self,
         ctx: &mut Ctx<'_>,
@@ -126,7 +128,7 @@ impl Node {
         self.load_for_master(ctx, place, dump, arrived);
     }
 
-    /// I have the data set of this position, and follow the stream from there.
+    /// Marks the link as connected and starts applying the stream from position `known`.
     pub(super) fn follow_from(&mut self, link: LinkId, known: Position) {
         let last_io = self.unix_now();
         let size = self.config.repl_backlog_size;
@@ -141,11 +143,11 @@ impl Node {
         replication.history.remember(size);
     }
 
-    /// My keys are those of my master's data set now.
+    /// Completes a full resync once the RDB has been loaded.
     pub(crate) fn synchronized(&mut self, ctx: &mut Ctx<'_>, link: LinkId, goal: Position) {
         ctx.out.notice(Notice::Loaded);
         if self.replication.upstream.link() != Some(link) {
-            // I have been told to follow another master meanwhile.
+            // The node was reconfigured during the load.
             return;
         }
         let marked = self.replication.upstream.is_marked_transfer();
@@ -153,7 +155,8 @@ impl Node {
         self.follow_from(link, goal);
         notice!(self, ctx, "MASTER <-> REPLICA sync: Finished with success");
         if has_channel {
-            // The stream waits at the master, so there is nothing yet.
+            // The simulator buffers the stream on the master, so the replica's buffer is always
+            // empty.
             for text in [
                 "Starting to stream replication buffer into the db (0 bytes).",
                 "Successfully streamed replication buffer into the db (0 bytes in total)",
@@ -162,7 +165,7 @@ impl Node {
             }
         }
         if marked {
-            // The master sends nothing after the mark before it hears that the end was found.
+            // The master sends nothing after the EOF mark until it receives an ACK.
             self.acknowledge(ctx, link);
         }
         if self.config.appendonly {

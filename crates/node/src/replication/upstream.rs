@@ -1,5 +1,5 @@
-//! A replica's side of the link to its master: connect, shake hands, get what is missing, follow
-//! (A.1, A.5-A.10).
+//! The replica's link to its master: connecting, reconnecting and switching masters (A.1,
+//! A.5-A.10).
 
 use crate::Node;
 use crate::effect::{Ctx, Effect, LinkEnd, LinkId, LinkLoss};
@@ -7,76 +7,70 @@ use crate::wire::replication::{Position, ReplMessage};
 use sim_store::id::Endpoint;
 use sim_store::keys::position::ReplicationId;
 
-/// How far the link to the master has come (A.1).
+/// The state of the link to the master, equivalent to `repl_state` in Redis (A.1).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Upstream {
-    /// I have no master.
+    /// No master is configured.
     Idle,
-    /// Not connected; the next replication cron will try.
+    /// Disconnected. The next replication cron will try to connect.
     Waiting,
-    /// The connection is being opened.
+    /// The TCP connection is being established.
     Connecting {
-        /// My end of it.
         link: LinkId,
-        /// When it last made progress, in Unix seconds.
+        /// The Unix time of the last activity, in seconds.
         last_io: i64,
     },
-    /// Connected, but not yet agreed on where to start.
+    /// The replication handshake is in progress.
     Handshake {
-        /// My end of the connection.
         link: LinkId,
-        /// When it last made progress, in Unix seconds.
+        /// The Unix time of the last activity, in seconds.
         last_io: i64,
-        /// Whose answer is awaited.
+        /// The command whose reply is pending.
         awaits: HandshakeStep,
     },
-    /// The master's whole data set is on its way.
+    /// The RDB of a full resync is being transferred.
     Transfer {
-        /// My end of the connection.
         link: LinkId,
-        /// When it last made progress, in Unix seconds.
+        /// The Unix time of the last activity, in seconds.
         last_io: i64,
-        /// What I shall know afterwards.
+        /// The replication position that the RDB corresponds to.
         goal: Position,
-        /// The size of the data set, once it is known; 0 if its end will be marked.
+        /// The size of the RDB once it is known, or 0 if it ends with an EOF mark.
         size: Option<u64>,
-        /// How many bytes of it were written to a file.
+        /// The number of bytes received so far.
         read: u64,
-        /// Whether it comes over a second connection, as far as the log tells.
+        /// True if the transfer uses an RDB channel, which only affects the log.
         has_channel: bool,
     },
-    /// I follow the stream of commands.
+    /// The replica is in sync and applies the replication stream.
     Connected {
-        /// My end of the connection.
         link: LinkId,
-        /// When anything last came, in Unix seconds.
+        /// The Unix time of the last data received, in seconds.
         last_io: i64,
-        /// What I have processed.
+        /// The position up to which the stream has been applied.
         known: Position,
     },
 }
 
-/// The steps of the handshake, by the question that is not answered yet (A.7).
+/// A handshake step, named after the command whose reply is pending (A.7).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum HandshakeStep {
-    /// PING
     Ping,
-    /// AUTH, which is said only if there is a password.
+    /// `AUTH`, sent only if `masterauth` is set.
     Login,
-    /// REPLCONF listening-port
+    /// `REPLCONF listening-port`.
     ListeningPort,
-    /// REPLCONF ip-address, which is said only if there is one to announce.
+    /// `REPLCONF ip-address`, sent only if `replica-announce-ip` is set.
     Address,
-    /// REPLCONF capa
+    /// `REPLCONF capa`.
     Capabilities,
-    /// PSYNC
     Psync,
-    /// PSYNC, after the master has said that the data set will come over a second connection.
+    /// `PSYNC`, after the master has offered an RDB channel.
     RdbChannel,
 }
 
 impl Upstream {
-    /// My end of the connection, if there is one.
+    /// Returns the link to the master, if there is one.
     #[must_use]
     pub fn link(&self) -> Option<LinkId> {
         match *self {
@@ -88,7 +82,7 @@ impl Upstream {
         }
     }
 
-    /// When the connection last made progress, in Unix seconds.
+    /// Returns the Unix time of the last activity on the link, in seconds.
     #[must_use]
     pub fn last_io(&self) -> Option<i64> {
         match *self {
@@ -110,13 +104,14 @@ impl Upstream {
         }
     }
 
-    /// Whether a data set is on its way of which only a mark tells where it ends.
+    /// Returns true if the RDB being transferred ends with an EOF mark instead of having a known
+    /// size.
     #[must_use]
     pub fn is_marked_transfer(&self) -> bool {
         matches!(self, Upstream::Transfer { size: Some(0), .. })
     }
 
-    /// Whether the master gives me its data set over a second connection.
+    /// Returns true if the current sync uses an RDB channel.
     pub(super) fn has_channel(&self) -> bool {
         matches!(
             self,
@@ -125,15 +120,15 @@ impl Upstream {
         )
     }
 
-    /// Whether I follow the stream (`master_link_status:up`).
+    /// Returns true if the link is up (`master_link_status:up`).
     #[must_use]
     pub fn is_connected(&self) -> bool {
         matches!(self, Upstream::Connected { .. })
     }
 }
 
-/// Why a link ended, as the C library says it. A close in good order is no error: what is told then
-/// is the last error of the process, which in a busy cluster is that of a socket read to its end.
+/// Returns the `strerror` text that Redis logs for a lost link. A clean close sets no error, so
+/// Redis prints the stale `errno`, which is usually `EAGAIN`.
 pub(super) const fn loss_text(loss: LinkLoss) -> &'static str {
     match loss {
         LinkLoss::Refused => "Connection refused",
@@ -143,18 +138,18 @@ pub(super) const fn loss_text(loss: LinkLoss) -> &'static str {
 }
 
 impl Node {
-    /// Follows this master from now on (A.5).
+    /// Starts replicating `master` (`replicationSetMaster`, A.5).
     pub(crate) fn follow(&mut self, ctx: &mut Ctx<'_>, master: Endpoint) {
         self.follow_with(ctx, master, true);
     }
 
-    /// Follows a master. Without `keeps_history`, no partial resync is attempted.
+    /// Starts replicating `master`. Unless `keeps_history` is set, no partial resync is attempted.
     pub(crate) fn follow_with(&mut self, ctx: &mut Ctx<'_>, master: Endpoint, keeps_history: bool) {
-        // The address is cleared while the old link is dropped, so that nothing reconnects and the
-        // lines about it carry a master's letter (§13.1).
+        // Clear the address while the old link is dropped. This prevents a reconnect, and gives the
+        // log lines the master role character, as in Redis (§13.1).
         let was_master = self.replication.master.take().is_none();
-        // A link that works is closed and what was known by it kept, so that the next one can go on
-        // from there.
+        // Cache the position of an established link, so that the new master can be asked for a
+        // partial resync.
         if self.replication.upstream.is_connected() {
             self.close_upstream(ctx);
             self.cache_master(ctx, keeps_history);
@@ -162,7 +157,7 @@ impl Node {
         self.dismiss_waiting_clients(ctx);
         self.replication.master = Some(master);
         self.drop_replicas(ctx);
-        // One that does not work yet is given up.
+        // Abort any handshake or transfer in progress.
         self.close_upstream(ctx);
         if was_master && keeps_history {
             self.discard_cached_master(ctx);
@@ -172,7 +167,8 @@ impl Node {
         self.connect_upstream(ctx, "Connecting to MASTER", "");
     }
 
-    /// What I know as a master is what I knew as a replica of the same history.
+    /// Caches this master's own position for a partial resync after it becomes a replica
+    /// (`replicationCacheMasterUsingMyself`).
     pub(crate) fn cache_myself(&mut self, ctx: &mut Ctx<'_>) {
         notice!(
             self,
@@ -185,13 +181,13 @@ impl Node {
         self.replication.master_client = self.clients.register(self.unix_now());
     }
 
-    /// Follows no master any more and begins a history of its own (A.6).
+    /// Stops replicating and switches to a new replication ID (`replicationUnsetMaster`, A.6).
     pub(crate) fn unfollow(&mut self, ctx: &mut Ctx<'_>) {
         if self.replication.master.take().is_none() {
             return;
         }
-        // What is known by a link that works is kept for a moment only, as the log shows; one that
-        // does not work yet is given up after that.
+        // Redis caches the master and then immediately discards it, which shows in the log. An
+        // unfinished sync is aborted afterwards.
         if self.replication.upstream.is_connected() {
             self.close_upstream(ctx);
             self.cache_master(ctx, true);
@@ -218,7 +214,7 @@ impl Node {
         replication.down_since = 0;
     }
 
-    /// Tries to reach the master; the two lines say why, and that it has begun.
+    /// Connects to the master. `why` and `suffix` surround its address in the log line.
     pub(crate) fn connect_upstream(&mut self, ctx: &mut Ctx<'_>, why: &str, suffix: &str) {
         let Some(to) = self.replication.master else { return };
         let (ip, port) = (to.ip_text(), to.port);
@@ -229,13 +225,13 @@ impl Node {
         notice!(self, ctx, "MASTER <-> REPLICA sync started");
     }
 
-    /// Gives up what is being tried and tries again at once (A.4).
+    /// Aborts the current sync attempt and reconnects immediately (A.4).
     pub(crate) fn retry_upstream(&mut self, ctx: &mut Ctx<'_>) {
         self.close_upstream(ctx);
         self.connect_upstream(ctx, "Reconnecting to MASTER", " after failure");
     }
 
-    /// Closes the connection to the master, in whatever state it is.
+    /// Closes the link to the master, whatever its state.
     pub(crate) fn close_upstream(&mut self, ctx: &mut Ctx<'_>) {
         if let Some(link) = self.replication.upstream.link() {
             if self.replication.upstream.has_channel() {
@@ -249,13 +245,13 @@ impl Node {
         }
     }
 
-    /// Drops the link to a silent master and tries to reach it anew.
+    /// Closes an established link to the master and reconnects.
     pub(crate) fn drop_master(&mut self, ctx: &mut Ctx<'_>) {
         self.close_upstream(ctx);
         self.master_lost(ctx);
     }
 
-    /// The link to the master is gone: keep what is known and try again at once (A.10).
+    /// Caches the replication position of a lost link and reconnects immediately (A.10).
     fn master_lost(&mut self, ctx: &mut Ctx<'_>) {
         self.cache_master(ctx, true);
         self.connect_upstream(ctx, "Reconnecting to MASTER", "");
@@ -265,7 +261,8 @@ impl Node {
         let Upstream::Connected { known, .. } = self.replication.upstream else { return };
         let incoming = std::mem::take(&mut self.replication.incoming);
         warning!(self, ctx, "Connection with master lost.");
-        // What is known includes a command that was never carried out, if one was held back (§8.5.3b).
+        // If a pause has blocked the stream, the offset covers a command that never ran, so it must
+        // not be cached (§8.5.3b).
         if is_useful && !incoming.is_held_back() {
             notice!(self, ctx, "Caching the disconnected master state.");
             self.replication.cached_master = Some(known);
@@ -280,7 +277,7 @@ impl Node {
         }
     }
 
-    /// The connection to the master is established (A.7).
+    /// Starts the handshake once the connection to the master is established (A.7).
     pub(crate) fn upstream_up(&mut self, ctx: &mut Ctx<'_>, link: LinkId) {
         let Upstream::Connecting { link: mine, last_io } = self.replication.upstream else {
             return;
@@ -294,7 +291,7 @@ impl Node {
         ctx.out.effects.push(Effect::ReplSend(link, ReplMessage::Ping));
     }
 
-    /// The connection to the master could not be opened or was lost.
+    /// Handles a failed or lost connection to the master.
     pub(crate) fn upstream_lost(&mut self, ctx: &mut Ctx<'_>, end: LinkEnd, loss: LinkLoss) {
         if self.replication.upstream.link() != Some(end.id)
             || self.cut_while_loading(ctx, end, loss)
@@ -319,20 +316,20 @@ impl Node {
         }
     }
 
-    /// The connection was lost while the data set was awaited.
+    /// Handles a connection that was lost while waiting for the RDB.
     pub(super) fn transfer_cut(&mut self, ctx: &mut Ctx<'_>, loss: LinkLoss) {
         let why = loss_text(loss);
         warning!(self, ctx, "I/O error reading bulk count from MASTER: {why}");
         self.connect_upstream(ctx, "Reconnecting to MASTER", " after failure");
     }
 
-    /// My data will be replaced: no replica may continue from what I remember (A.9).
+    /// Drops the sub-replicas and the backlog, because the dataset is about to be replaced (A.9).
     pub(super) fn void_history(&mut self, ctx: &mut Ctx<'_>) {
         self.drop_replicas(ctx);
         self.replication.history.backlog = None;
     }
 
-    /// A message from the master.
+    /// Handles a message from the master.
     pub(crate) fn upstream_message(
         &mut self,
         ctx: &mut Ctx<'_>,

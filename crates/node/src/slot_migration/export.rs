@@ -1,5 +1,5 @@
-//! The part of the source, in Redis 8.4 and later: it lets a child send the keys, sends the writes that happen meanwhile,
-//! and holds writes back for the moment in which the slots change their owner.
+//! The source's side of a Redis 8.4 migration. It sends a snapshot from a child, streams the writes
+//! made in the meantime, and pauses writes for the handoff.
 
 use crate::Node;
 use crate::clients::command::LOADING;
@@ -12,7 +12,7 @@ use sim_store::slot::{Slot, SlotSet};
 use sim_store::time::Millis;
 
 impl Node {
-    /// A destination says something on a connection that it has opened.
+    /// Handles a message from the destination.
     pub(super) fn destination_says(
         &mut self,
         ctx: &mut Ctx<'_>,
@@ -47,7 +47,7 @@ impl Node {
         );
     }
 
-    /// A destination wants slots of mine. One that has failed to get them before may ask again.
+    /// Starts an export at the destination's request, or retries one that failed.
     fn begin_export(
         &mut self,
         ctx: &mut Ctx<'_>,
@@ -107,7 +107,7 @@ impl Node {
         Ok(())
     }
 
-    /// The second connection is there: a child shall send the keys on it.
+    /// Accepts the RDB channel and starts sending the snapshot on it.
     fn keys_asked(
         &mut self,
         ctx: &mut Ctx<'_>,
@@ -128,7 +128,7 @@ impl Node {
         Ok(())
     }
 
-    /// Starts the child if the task waits for one and none is at work.
+    /// Forks the snapshot child if the task is waiting for it and no other child is running.
     fn start_sending_keys(&mut self, ctx: &mut Ctx<'_>) {
         let Some(task) = &mut self.slot_migration.task else { return };
         let Some(link) = task.channel.filter(|_| task.state == TaskState::WaitBgsaveStart) else {
@@ -147,7 +147,8 @@ impl Node {
         notice!(self, ctx, "Background RDB transfer started by pid {pid} to {TARGET}");
     }
 
-    /// The child has ended. The destination may have noticed that sooner.
+    /// Handles the exit of the snapshot child. The destination may already have received the whole
+    /// snapshot.
     pub(super) fn keys_are_sent(&mut self, ctx: &mut Ctx<'_>, all: bool) {
         if !all {
             return warning!(self, ctx, "Background transfer error");
@@ -164,7 +165,7 @@ impl Node {
         }
     }
 
-    /// A write of mine: it goes to the destination if it is about slots that are being moved.
+    /// Forwards a write to the destination if its slot is being exported.
     pub(crate) fn feed_migration(&mut self, ctx: &mut Ctx<'_>, write: &Write) {
         let Some(slot) = write.slot().or_else(|| slot_of(write)) else { return };
         self.feed_jobs(ctx, slot, write);
@@ -176,7 +177,8 @@ impl Node {
         self.tell_slots(ctx, link, SlotMessage::Write(write.clone()));
     }
 
-    /// The destination says how far it is. If it is near enough, writes are held back.
+    /// Records the destination's applied offset, and pauses writes for the handoff once the lag is
+    /// small enough.
     pub(super) fn destination_applied(&mut self, ctx: &mut Ctx<'_>, link: LinkId, offset: u64) {
         let now = self.unix_now();
         let most = self.config.slot_handoff_max_lag();
@@ -204,10 +206,10 @@ impl Node {
         notice!(self, ctx, "Migrate task {id} preparing to handoff for slots: {slots}");
     }
 
-    /// Writes are held back, and all others are sent: the destination may take the slots.
+    /// Sends `STREAM-EOF` once writes are paused, which lets the destination take over the slots.
     pub(super) fn end_stream(&mut self, ctx: &mut Ctx<'_>) {
         let Some(task) = &mut self.slot_migration.task else { return };
-        // The destination closes the connections, which is of no interest any more.
+        // The destination will close both connections, which is no longer an error.
         let Some(link) = task.main.take() else { return };
         task.channel = None;
         task.channel_state = TaskState::Completed;
@@ -220,7 +222,8 @@ impl Node {
         self.signal_slots(ctx, link, SlotSignal::StreamEnds);
     }
 
-    /// The destination has closed a connection. It closes that for keys when it has all of them.
+    /// Handles a connection closed by the destination. This is expected on the RDB channel once the
+    /// snapshot is complete.
     pub(super) fn destination_lost(&mut self, ctx: &mut Ctx<'_>, link: LinkId) {
         let Some(task) = &mut self.slot_migration.task else { return };
         if task.channel == Some(link) {
@@ -234,7 +237,8 @@ impl Node {
         self.fail_migration(ctx, "Main and RDB channel clients are disconnected.");
     }
 
-    /// Starts a child that had to wait, and gives up a destination that is silent or does not take the slots in time.
+    /// Starts a delayed snapshot, and fails the task if the destination is silent or the handoff
+    /// times out.
     pub(super) fn export_cron(&mut self, ctx: &mut Ctx<'_>) {
         self.start_sending_keys(ctx);
         let (now, unix_now) = (self.process.cached_time, self.unix_now());
@@ -258,7 +262,7 @@ impl Node {
     }
 }
 
-/// The slot of the first key of a write, if it has any.
+/// Returns the slot of a write's first key, if it has one.
 fn slot_of(write: &Write) -> Option<Slot> {
     let spec = crate::clients::command::spec_of(write.args())?;
     let first = spec.key_positions(write.args()).next()?;

@@ -1,4 +1,4 @@
-//! A task that fails or is given up.
+//! Failure and cancellation of Redis migration tasks.
 
 use std::collections::BTreeSet;
 
@@ -8,11 +8,11 @@ use crate::slot_migration::task::{TaskSide, TaskState, ranges};
 use sim_store::id::NodeIx;
 use sim_store::slot::{Slot, SlotSet};
 
-/// So many tasks that are over are remembered.
+/// The number of finished tasks to keep for `CLUSTER MIGRATION STATUS`.
 const REMEMBERED: usize = 32;
 
 impl Node {
-    /// The task has failed for this reason. The destination tries again.
+    /// Fails the current task with the given reason. The destination will retry it.
     pub(super) fn fail_migration(&mut self, ctx: &mut Ctx<'_>, why: &str) {
         let Some(task) = &mut self.slot_migration.task else { return };
         let (state, channel) = (task.state.name(), task.channel_state.name());
@@ -28,7 +28,7 @@ impl Node {
         if has_failed_before {
             return;
         }
-        // What is tried again and again need not be told each time.
+        // Only notify observers of the first failure, not of every retry.
         if let Some(task) = self.slot_migration.task.as_ref().filter(|task| task.retries == 0) {
             ctx.out.notice(task.notice(false));
         }
@@ -50,7 +50,7 @@ impl Node {
         }
     }
 
-    /// Gives the task up for good, if there is one.
+    /// Cancels the current task, if any, so that it is not retried.
     pub(crate) fn cancel_migration(&mut self, ctx: &mut Ctx<'_>, why: &str) {
         if self.slot_migration.task.is_none() {
             return;
@@ -62,7 +62,7 @@ impl Node {
         self.file_task();
     }
 
-    /// `CLUSTER MIGRATION CANCEL [ID id | ALL]`. Returns how many tasks were given up.
+    /// Handles `CLUSTER MIGRATION CANCEL [ID id | ALL]` and returns the number of tasks cancelled.
     pub(crate) fn cancel_migrations(&mut self, ctx: &mut Ctx<'_>, id: Option<&str>) -> i64 {
         let task = self
             .slot_migration
@@ -76,7 +76,7 @@ impl Node {
         1
     }
 
-    /// Why SETSLOT cannot be said about a slot, if that is so.
+    /// Returns the error for `CLUSTER SETSLOT` if the slot is being migrated or trimmed.
     pub(crate) fn migration_obstacle(&self, slot: Slot) -> Option<String> {
         if self.slot_migration.task.as_ref().is_some_and(|task| task.slots.contains(slot)) {
             return Some(format!(
@@ -101,7 +101,7 @@ impl Node {
         })
     }
 
-    /// An operator says which owner these slots have, or that they have none: no task goes on with them.
+    /// Cancels the current task if it includes any of `slots`, whose owner an operator is changing.
     pub(crate) fn cancel_migration_of(&mut self, ctx: &mut Ctx<'_>, slots: &BTreeSet<Slot>) {
         let task = self.slot_migration.task.as_ref();
         if task.is_some_and(|task| slots.iter().any(|slot| task.slots.contains(*slot))) {
@@ -109,7 +109,7 @@ impl Node {
         }
     }
 
-    /// This node is about to be forgotten: no task goes on with it.
+    /// Cancels the current task if it involves a node that is being forgotten.
     pub(crate) fn cancel_migration_with(&mut self, ctx: &mut Ctx<'_>, node: NodeIx) {
         let task = self.slot_migration.task.as_ref();
         if task.is_some_and(|task| [task.source, task.destination].contains(&node)) {
@@ -117,13 +117,13 @@ impl Node {
         }
     }
 
-    /// All keys are deleted, those of slots that are being moved included.
+    /// Aborts all migrations because the dataset is being flushed.
     pub(crate) fn flush_ends_migrations(&mut self, ctx: &mut Ctx<'_>) {
         self.cancel_migration(ctx, "flush");
         self.fail_jobs(ctx, None, "Data was flushed");
     }
 
-    /// The task is over: it goes to those that STATUS shows only.
+    /// Moves the current task to the list of finished tasks.
     pub(super) fn file_task(&mut self) {
         let Some(mut task) = self.slot_migration.task.take() else { return };
         task.ended = Some(self.process.cached_time);

@@ -1,6 +1,6 @@
-//! The part of the destination, in Redis 8.4 and later: it connects to the owner of the slots twice, once for the keys and
-//! once for the writes that happen meanwhile, and takes the slots when it has all of them. What fails is tried again each
-//! second.
+//! The destination's side of a Redis 8.4 migration. It opens two connections to the source, one for
+//! the snapshot and one for concurrent writes, and takes over the slots once it has caught up. A
+//! failed import is retried every second.
 
 use std::sync::Arc;
 
@@ -13,14 +13,14 @@ use crate::wire::migration::{MigrationId, SlotMessage, SlotSignal};
 use sim_store::rules::Rule;
 use sim_store::slot::SlotSet;
 
-/// How many runs of the cron are between two attempts.
+/// The number of cron runs between retries.
 const RETRY_RUNS: u64 = 10;
 
 impl Node {
-    /// `CLUSTER MIGRATION IMPORT`: gets these slots from their owner, from now on. Returns the name of the task.
+    /// Handles `CLUSTER MIGRATION IMPORT` by creating an import task, and returns its ID.
     ///
     /// # Errors
-    /// Why that cannot be.
+    /// Returns the error text if the slots cannot be imported.
     pub(crate) fn import_slots(
         &mut self,
         ctx: &mut Ctx<'_>,
@@ -43,7 +43,7 @@ impl Node {
         Ok(id)
     }
 
-    /// Remembers a new task.
+    /// Logs a new task and makes it the current one.
     pub(super) fn begin_task(&mut self, ctx: &mut Ctx<'_>, task: SlotTask) {
         let (source, destination) = (ctx.ids.id(task.source), ctx.ids.id(task.destination));
         let text = format!(
@@ -57,11 +57,11 @@ impl Node {
         self.slot_migration.task = Some(Box::new(task));
     }
 
-    /// The owner of slots that are to be moved. An import that is already planned must not overlap with them, unless it
-    /// is the one that asks.
+    /// Validates a migration of `slots` and returns their owner. The slots must not overlap the
+    /// current import, unless `is_planned` marks this as a check of that import itself.
     ///
     /// # Errors
-    /// Why they cannot be moved.
+    /// Returns the error text if the slots cannot be migrated.
     pub(super) fn migration_source(
         &self,
         slots: &SlotSet,
@@ -95,7 +95,7 @@ impl Node {
         source.ok_or_else(|| "no slots".to_owned())
     }
 
-    /// Connects to the owner of the slots, if nothing forbids to begin.
+    /// Connects to the source, unless a pause or a pending trim delays the import.
     pub(super) fn start_import(&mut self, ctx: &mut Ctx<'_>) {
         let Some(task) = &self.slot_migration.task else { return };
         let (id, slots) = (task.id, task.slots.clone());
@@ -158,7 +158,7 @@ impl Node {
         ctx.out.effects.push(Effect::ReplConnect { link, to });
     }
 
-    /// A connection to the source is established.
+    /// Starts the handshake on a newly established connection to the source.
     pub(super) fn reached_source(&mut self, ctx: &mut Ctx<'_>, link: LinkId) {
         let Some(task) = &mut self.slot_migration.task else { return };
         match task.channel == Some(link) {
@@ -168,7 +168,7 @@ impl Node {
         self.tell_slots(ctx, link, SlotMessage::Auth);
     }
 
-    /// The source says something on one of the two connections.
+    /// Handles a message from the source on either connection.
     pub(super) fn source_says(&mut self, ctx: &mut Ctx<'_>, link: LinkId, message: SlotMessage) {
         let now = self.unix_now();
         let Some(task) = self
@@ -211,14 +211,14 @@ impl Node {
         }
     }
 
-    /// Whether the node that sends the slots still owns them.
+    /// Returns true if the task's source still owns all of its slots.
     fn source_owns_slots(&self) -> bool {
         let Some(task) = &self.slot_migration.task else { return false };
         let owner = self.migration_source(&task.slots, true);
         owner.is_ok_and(|owner| self.bus.table.node(owner) == task.source)
     }
 
-    /// The source has agreed to a step on the first connection.
+    /// Advances the main channel's handshake after a successful reply.
     fn go_on_with_task(&mut self, ctx: &mut Ctx<'_>, link: LinkId) {
         let Some(task) = &mut self.slot_migration.task else { return };
         let (command, next, answer) = match task.state {
@@ -244,7 +244,7 @@ impl Node {
         self.tell_slots(ctx, link, answer);
     }
 
-    /// Opens the second connection.
+    /// Opens the RDB channel.
     fn dial_for_keys(&mut self, ctx: &mut Ctx<'_>) {
         notice!(self, ctx, "Source node replied to SYNCSLOTS SYNC, syncslots can continue...");
         let Some(task) = &mut self.slot_migration.task else { return };
@@ -264,7 +264,7 @@ impl Node {
         ctx.out.effects.push(Effect::ReplConnect { link, to });
     }
 
-    /// The source has agreed to a step on the second connection.
+    /// Advances the RDB channel's handshake after a successful reply.
     fn go_on_with_keys(&mut self, ctx: &mut Ctx<'_>, link: LinkId) {
         let Some(task) = &mut self.slot_migration.task else { return };
         let id = task.id;
@@ -304,7 +304,7 @@ impl Node {
         self.fail_migration(ctx, &why);
     }
 
-    /// All keys are here: the second connection has done its work.
+    /// Closes the RDB channel once the whole snapshot has arrived.
     fn has_all_keys(&mut self, ctx: &mut Ctx<'_>, link: LinkId) {
         let Some(task) = &mut self.slot_migration.task else { return };
         task.channel = None;
@@ -314,7 +314,7 @@ impl Node {
         notice!(self, ctx, "RDB channel snapshot transfer completed for the import task.");
     }
 
-    /// Carries out the writes that have come while keys did.
+    /// Applies the writes that were buffered during the snapshot transfer.
     pub(super) fn apply_buffer(&mut self, ctx: &mut Ctx<'_>) {
         let Some(task) = &mut self.slot_migration.task else { return };
         let Some(link) = task.main else { return };
@@ -339,7 +339,7 @@ impl Node {
         self.tell_slots(ctx, link, SlotMessage::Applied(bytes));
     }
 
-    /// A connection to the source could not be opened, or is lost.
+    /// Fails the task after a connection to the source was refused or lost.
     pub(super) fn source_lost(&mut self, ctx: &mut Ctx<'_>, link: LinkId, loss: LinkLoss) {
         let Some(task) = &mut self.slot_migration.task else { return };
         let on_channel = task.channel == Some(link);
@@ -362,7 +362,7 @@ impl Node {
         self.fail_migration(ctx, &why);
     }
 
-    /// Tries again what has failed, says how far the writes are carried out, and gives up a silent source.
+    /// Retries a failed import, acknowledges the applied offset, and times out a silent source.
     pub(super) fn import_cron(&mut self, ctx: &mut Ctx<'_>) {
         let (now, timeout) = (self.unix_now(), self.config.repl_timeout);
         let Some(task) = &mut self.slot_migration.task else { return };

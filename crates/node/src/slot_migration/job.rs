@@ -1,4 +1,5 @@
-//! A job: what a node remembers of a migration in Valkey 9, and how CLUSTER GETSLOTMIGRATIONS and log lines show it.
+//! The state of a Valkey 9 migration job, and its representation in `CLUSTER GETSLOTMIGRATIONS` and
+//! the log.
 
 use crate::Node;
 use crate::effect::{Ctx, LinkId, Notice};
@@ -12,87 +13,87 @@ use sim_store::slot::SlotSet;
 use sim_store::text::log::Level;
 use sim_store::time::Millis;
 
-/// Which part in a migration a node has.
+/// A node's role in a migration job.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum JobSide {
-    /// It gives slots away.
+    /// The node is the source of the slots.
     Export,
-    /// It gets them.
+    /// The node is the target.
     Import,
 }
 
 named_states! {
-    /// How far a job has come.
+    /// The state of a migration job.
     JobState:
-    /// The source opens a connection.
+    /// The source is connecting to the target.
     Connecting = "connecting",
-    /// The connection is there.
+    /// The source is sending `ESTABLISH`.
     Establishing = "sending-establish-command",
-    /// The source waits for the consent of the target.
+    /// The source is waiting for the reply to `ESTABLISH`.
     Established = "reading-establish-response",
-    /// The source waits until a child can be started.
+    /// The source is waiting to fork the snapshot child.
     WaitingToSnapshot = "waiting-to-snapshot",
-    /// A child sends the keys.
+    /// A child of the source is sending the snapshot.
     Snapshotting = "snapshotting",
-    /// Writes are sent.
+    /// The source is streaming writes.
     Replicating = "replicating",
-    /// The source holds writes back.
+    /// The source has paused writes.
     FailoverPaused = "failover-paused",
-    /// The target has agreed, and waits for the first sign of the source.
+    /// The target has accepted the job and is waiting for the source's first ACK.
     WaitingForAck = "waiting-for-ack",
-    /// The target gets keys.
+    /// The target is receiving the snapshot.
     ReceivingSnapshot = "receiving-snapshot",
-    /// The target has all keys, and has asked for a pause.
+    /// The target has the snapshot and has requested a pause.
     WaitingForPaused = "waiting-for-paused",
-    /// The target has all writes, and has asked for the slots.
+    /// The target has all writes and has requested the slots.
     FailoverRequested = "failover-requested",
-    /// The target may take the slots.
+    /// The source has allowed the target to take over the slots.
     FailoverGranted = "failover-granted",
-    /// The target deletes what it got.
+    /// The target is deleting the keys of a failed import.
     CleaningUp = "cleaning-up",
-    /// A replica knows that its master gets slots.
+    /// The node is a replica whose master is importing the slots.
     OnPrimary = "occurring-on-primary",
-    /// The slots have a new owner.
+    /// The target owns the slots.
     Success = "success",
-    /// It has failed. It is not tried again.
+    /// The job failed and will not be retried.
     Failed = "failed",
-    /// An operator has given it up.
+    /// An operator cancelled the job.
     Cancelled = "cancelled",
 }
 
 impl JobState {
-    /// Whether only the memory of it is left.
+    /// Returns true for a terminal state.
     pub(super) const fn is_over(self) -> bool {
         matches!(self, JobState::Success | JobState::Failed | JobState::Cancelled)
     }
 
-    /// Whether the slots may still get to the target.
+    /// Returns true if the job can still succeed.
     pub(super) const fn is_under_way(self) -> bool {
         !self.is_over() && !matches!(self, JobState::CleaningUp)
     }
 }
 
-/// What a node remembers of a migration.
+/// A Valkey slot migration job.
 #[derive(Debug, Clone)]
 pub(crate) struct SlotJob {
     pub(super) id: MigrationId,
     pub(super) side: JobSide,
     pub(super) slots: SlotSet,
     pub(super) state: JobState,
-    /// Source and target. A replica that only knows of the job of its master does not know them.
+    /// The source and target nodes, or `None` on a replica that only tracks its master's job.
     pub(super) ends: Option<(NodeIx, NodeIx)>,
-    /// In Unix seconds, as are the next three.
+    /// The creation time. All times in a job except `pause_end` are Unix times in seconds.
     pub(super) created: i64,
     pub(super) updated: i64,
     pub(super) acked: i64,
-    /// When the other side was last heard.
+    /// The time of the last message from the other side.
     pub(super) heard: i64,
     pub(super) link: Option<LinkId>,
-    /// Why it is as it is.
+    /// The failure reason, or empty if there is none.
     pub(super) message: String,
-    /// Until when the source holds writes back for it.
+    /// The time at which the source's write pause for this job ends.
     pub(super) pause_end: Option<Millis>,
-    /// Writes that wait until all keys are sent.
+    /// Writes buffered until the snapshot has been sent.
     pub(super) held_back: Vec<Write>,
 }
 
@@ -122,7 +123,7 @@ impl SlotJob {
         }
     }
 
-    /// How log lines name it.
+    /// Returns the description that identifies the job in log lines.
     pub(super) fn describe(&self, ctx: &Ctx<'_>) -> String {
         let (operation, other, node) = match self.side {
             JobSide::Export => ("export", "target", self.ends.map(|(_, target)| target)),
@@ -133,7 +134,7 @@ impl SlotJob {
         format!("{{name: {id}, operation: {operation}, {other}_node_id: {node}, slots: {slots}}}")
     }
 
-    /// What observers hear when it begins, or when it has failed. A replica tells nothing.
+    /// Returns the notice for the job's start or failure, or `None` on a replica.
     pub(super) fn notice(&self, begins: bool) -> Option<Notice> {
         let slots = self.slots.len();
         self.ends.map(|(from, to)| Notice::SlotMigration { from, to, slots, begins })
@@ -167,12 +168,12 @@ impl SlotJob {
 }
 
 impl Node {
-    /// `CLUSTER GETSLOTMIGRATIONS`: the newest first.
+    /// Builds the reply to `CLUSTER GETSLOTMIGRATIONS`, with the newest job first.
     pub(crate) fn slot_jobs(&self, ctx: &Ctx<'_>) -> Reply {
         Reply::Array(self.slot_migration.jobs.iter().map(|job| job.reply(ctx)).collect())
     }
 
-    /// Logs something about a job, with its description between two texts.
+    /// Logs the description of the job at index `at`, between the texts `before` and `after`.
     pub(super) fn log_job(
         &self,
         ctx: &mut Ctx<'_>,
@@ -185,7 +186,7 @@ impl Node {
         self.log(ctx, level, format_args!("{text}"));
     }
 
-    /// The job is in another state now.
+    /// Moves a job to a new state and logs the transition.
     pub(super) fn move_job(&mut self, ctx: &mut Ctx<'_>, at: usize, state: JobState) {
         let now = self.unix_now();
         let Some(job) = self.slot_migration.jobs.get_mut(at) else { return };

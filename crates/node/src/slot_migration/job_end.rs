@@ -1,4 +1,4 @@
-//! How jobs end in Valkey 9, and what is done for them regularly.
+//! Completion, cleanup and periodic work for Valkey 9 migration jobs.
 
 use crate::Node;
 use crate::effect::{Ctx, Effect};
@@ -10,11 +10,12 @@ use sim_store::resp::args;
 use sim_store::slot::Slot;
 use sim_store::text::log::Level;
 
-/// How many runs of the cron are between two signs of life.
+/// The number of cron runs between keepalive ACKs.
 const ALIVE_RUNS: u64 = 10;
 
 impl Node {
-    /// Ends a job. A target that is a master deletes first what it got in vain.
+    /// Finishes a job. A failed import on a master first goes through `CleaningUp` to delete the
+    /// imported keys.
     pub(super) fn finish_job(
         &mut self,
         ctx: &mut Ctx<'_>,
@@ -58,7 +59,7 @@ impl Node {
         }
     }
 
-    /// The target is gone: a child that sends keys to it has nothing to do any more.
+    /// Kills the snapshot child, if any, after the target has disconnected.
     pub(super) fn drop_target(&mut self, ctx: &mut Ctx<'_>) {
         let child = self.server.storage.child.as_ref();
         let Some(pid) = child.filter(|child| child.task == ChildTask::Slots).map(|it| it.pid())
@@ -74,7 +75,7 @@ impl Node {
         notice!(self, ctx, "{text}");
     }
 
-    /// The child that sent keys has ended.
+    /// Handles the exit of the snapshot child. `all` is true if it sent the whole snapshot.
     pub(super) fn job_child_ended(&mut self, ctx: &mut Ctx<'_>, all: bool) {
         let begins = "Background SLOT MIGRATION transfer terminated";
         match all {
@@ -90,7 +91,7 @@ impl Node {
         }
     }
 
-    /// Looks at the owners of slots, and deletes what came in vain.
+    /// Checks running jobs against slot ownership changes, and cleans up failed imports.
     pub(super) fn jobs_step(&mut self, ctx: &mut Ctx<'_>) {
         let owners = (self.bus.slots.changes(), self.bus.is_master());
         let have_changed = std::mem::replace(&mut self.slot_migration.owners, owners) != owners;
@@ -110,7 +111,7 @@ impl Node {
         }
     }
 
-    /// A job fails as soon as its slots belong to another node than the source.
+    /// Fails a job whose slots are no longer all owned by the source.
     fn check_owner(&mut self, ctx: &mut Ctx<'_>, at: usize) {
         let job = &self.slot_migration.jobs[at];
         let Some((source, _)) = job.ends else { return };
@@ -133,7 +134,7 @@ impl Node {
         self.finish_job(ctx, at, JobState::Failed, why);
     }
 
-    /// I am a replica now: my new master cleans up.
+    /// Leaves an import to the new master after this node has become a replica.
     fn hand_job_to_master(&mut self, ctx: &mut Ctx<'_>, at: usize) {
         self.move_job(ctx, at, JobState::OnPrimary);
         let job = &mut self.slot_migration.jobs[at];
@@ -144,7 +145,7 @@ impl Node {
         }
     }
 
-    /// Slots that were mine belong to another node. Says whether a job has ended by that.
+    /// Completes an export whose slots are now owned by its target. Returns true if there was one.
     pub(super) fn end_job_by_owner(&mut self, ctx: &mut Ctx<'_>) -> bool {
         let jobs = self.slot_migration.jobs.iter();
         let mut exports = jobs
@@ -161,7 +162,8 @@ impl Node {
         true
     }
 
-    /// Deletes the keys of a slot that a job exported. A Redis task trims them later, when no pause forbids it.
+    /// Deletes the keys of a slot that a Valkey job exported. Redis tasks trim such keys later,
+    /// once writes are not paused.
     pub(crate) fn drop_migrated_keys(&mut self, ctx: &mut Ctx<'_>, slot: Slot) {
         if MIGRATES_WITH_JOBS.is_in(self.config.version.release()) {
             self.with_bus(ctx, |bus, ctx| bus.log_dirty_slot(ctx, slot));
@@ -169,7 +171,7 @@ impl Node {
         }
     }
 
-    /// Deletes the keys of a slot, here and at my replicas.
+    /// Deletes the keys of a slot and propagates the deletions.
     fn delete_keys_of(&mut self, ctx: &mut Ctx<'_>, slot: Slot) {
         let keys: Vec<Vec<u8>> = self.keys.keys_in_slot(slot).map(<[u8]>::to_vec).collect();
         self.keys.delete_slot(slot);
@@ -178,7 +180,7 @@ impl Node {
         }
     }
 
-    /// Ends all jobs for a reason that makes them useless.
+    /// Fails all running jobs, or only those on the given side.
     pub(super) fn fail_jobs(&mut self, ctx: &mut Ctx<'_>, of: Option<JobSide>, why: &str) {
         for at in 0..self.slot_migration.jobs.len() {
             let job = &self.slot_migration.jobs[at];
@@ -188,7 +190,8 @@ impl Node {
         }
     }
 
-    /// `CLUSTER CANCELSLOTMIGRATIONS`: gives up all jobs in which I am the source. Says whether there was any.
+    /// Handles `CLUSTER CANCELSLOTMIGRATIONS` by cancelling all exports. Returns true if there were
+    /// any.
     pub(crate) fn cancel_jobs(&mut self, ctx: &mut Ctx<'_>) -> bool {
         let jobs = self.slot_migration.jobs.iter().enumerate();
         let exports = jobs.filter(|(_, job)| job.side == JobSide::Export && !job.state.is_over());
@@ -207,7 +210,7 @@ impl Node {
         !exports.is_empty()
     }
 
-    /// What is done ten times a second.
+    /// Times out silent jobs, advances exports and sends keepalives.
     pub(super) fn jobs_cron(&mut self, ctx: &mut Ctx<'_>) {
         let (now, timeout) = (self.unix_now(), self.config.repl_timeout);
         let says_alive = self.bus.cron_iteration.is_multiple_of(ALIVE_RUNS);

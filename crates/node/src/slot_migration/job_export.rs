@@ -1,5 +1,5 @@
-//! The part of the source, in Valkey 9: it connects to the target, sends keys and then writes on one connection, holds
-//! writes back, and lets the target take the slots. Nothing is tried twice.
+//! The source's side of a Valkey 9 migration. It sends the snapshot and then the writes over one
+//! connection, pauses writes, and lets the target take over the slots. Failed jobs are not retried.
 
 use std::sync::Arc;
 
@@ -15,11 +15,11 @@ use sim_store::slot::{Slot, SlotSet};
 use sim_store::text::log::Level;
 use sim_store::time::Millis;
 
-/// How long the pause lasts at least after the target was allowed to take the slots.
+/// The minimum remaining pause after the target has been granted the slots.
 const TAKEOVER_TIME: Millis = Millis(2_000);
 
 impl Node {
-    /// `CLUSTER MIGRATESLOTS`: gives slots of mine to other nodes, from now on.
+    /// Handles `CLUSTER MIGRATESLOTS` by starting one export job per target.
     pub(crate) fn export_slots(&mut self, ctx: &mut Ctx<'_>, moves: Vec<(SlotSet, PeerIx)>) {
         let (now, me) = (self.unix_now(), self.bus.table.node(self.bus.myself));
         let count = moves.len();
@@ -54,7 +54,7 @@ impl Node {
         ctx.out.effects.push(Effect::ReplConnect { link, to });
     }
 
-    /// The connection to the target is there.
+    /// Sends `ESTABLISH` once the connection to the target is up.
     pub(super) fn reached_target(&mut self, ctx: &mut Ctx<'_>, link: LinkId) {
         let Some(at) = self.slot_migration.job_of(link) else { return };
         self.log_job(ctx, at, Level::Notice, ("Slot migration", " connection established."));
@@ -66,7 +66,7 @@ impl Node {
         self.move_job(ctx, at, JobState::Established);
     }
 
-    /// The target says something.
+    /// Handles a message from the target.
     pub(super) fn target_says(&mut self, ctx: &mut Ctx<'_>, at: usize, message: SlotMessage) {
         let now = self.unix_now();
         let job = &mut self.slot_migration.jobs[at];
@@ -92,7 +92,7 @@ impl Node {
         }
     }
 
-    /// Starts a child that sends the keys, if none is at work.
+    /// Forks the snapshot child unless another child is running.
     fn begin_snapshot(&mut self, ctx: &mut Ctx<'_>, at: usize) {
         let job = &self.slot_migration.jobs[at];
         let (Some(link), None) = (job.link, &self.server.storage.child) else { return };
@@ -104,7 +104,7 @@ impl Node {
         self.move_job(ctx, at, JobState::Snapshotting);
     }
 
-    /// All keys are sent: what was written meanwhile follows.
+    /// Starts streaming writes once the snapshot has been sent, beginning with the buffered ones.
     pub(super) fn begin_streaming(&mut self, ctx: &mut Ctx<'_>, at: usize) {
         self.move_job(ctx, at, JobState::Replicating);
         let after = " snapshot finished, starting streaming.";
@@ -118,7 +118,7 @@ impl Node {
 
     fn pause_for_job(&mut self, ctx: &mut Ctx<'_>, at: usize, link: LinkId) {
         let end = ctx.now.millis() + self.config.slot_export_pause();
-        // What is written to a connection has left the process here.
+        // The simulator has no output buffer, so the remaining size is always 0.
         let before = "Pausing writes (remaining_repl_size is 0) to allow slot migration";
         self.log_job(ctx, at, Level::Notice, (before, " to finalize failover."));
         self.slot_migration.jobs[at].pause_end = Some(end);
@@ -127,7 +127,7 @@ impl Node {
         self.move_job(ctx, at, JobState::FailoverPaused);
     }
 
-    /// The target has all writes, and asks for the slots.
+    /// Grants the target's request for the slots, unless the pause has already expired.
     fn grant_slots(&mut self, ctx: &mut Ctx<'_>, at: usize, link: LinkId) {
         let now = ctx.now.millis();
         let job = &mut self.slot_migration.jobs[at];
@@ -140,7 +140,8 @@ impl Node {
         self.move_job(ctx, at, JobState::FailoverGranted);
     }
 
-    /// A write of mine goes to the targets of its slot, or waits until they have all keys.
+    /// Forwards a write to the jobs that export its slot, or buffers it while their snapshot is
+    /// being sent.
     pub(super) fn feed_jobs(&mut self, ctx: &mut Ctx<'_>, slot: Slot, write: &Write) {
         for at in 0..self.slot_migration.jobs.len() {
             let job = &mut self.slot_migration.jobs[at];
@@ -157,8 +158,8 @@ impl Node {
         }
     }
 
-    /// The connection to the target could not be opened, or is lost. Once the target was allowed to take the slots, only
-    /// their owner counts.
+    /// Handles a refused or lost connection to the target. Once the slots have been granted, the
+    /// outcome depends only on who owns them.
     pub(super) fn target_lost(&mut self, ctx: &mut Ctx<'_>, at: usize, loss: LinkLoss) {
         let job = &mut self.slot_migration.jobs[at];
         job.link = None;
@@ -180,7 +181,7 @@ impl Node {
         self.drop_target(ctx);
     }
 
-    /// Goes on with a job of mine, and ends it if the pause is over.
+    /// Starts a delayed snapshot, or fails an export whose pause has expired.
     pub(super) fn export_job_cron(&mut self, ctx: &mut Ctx<'_>, at: usize) {
         let job = &self.slot_migration.jobs[at];
         let is_late = job.pause_end.is_some_and(|end| end < ctx.now.millis());

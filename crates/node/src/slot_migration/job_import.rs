@@ -1,5 +1,6 @@
-//! The part of the target, in Valkey 9: it takes keys and writes in, asks for a pause and then for the slots, and takes
-//! these when the source allows it. Its replicas are told that a job has begun and how it has ended.
+//! The target's side of a Valkey 9 migration. It applies the snapshot and the writes, requests a
+//! pause, and takes over the slots once the source grants them. The start and the outcome of a job
+//! are propagated to its replicas.
 
 use crate::Node;
 use crate::bus::{Bus, Todo};
@@ -14,7 +15,7 @@ use sim_store::slot::SlotSet;
 use sim_store::text::log::Level;
 
 impl Node {
-    /// A source wants to give me slots.
+    /// Handles `CLUSTER SYNCSLOTS ESTABLISH` by creating an import job or refusing it.
     pub(super) fn establish_import(
         &mut self,
         ctx: &mut Ctx<'_>,
@@ -38,7 +39,8 @@ impl Node {
         self.tell_slots(ctx, link, answer);
     }
 
-    /// Why slots cannot be moved now, on either side.
+    /// Returns the error text if this node cannot take part in a migration, as either source or
+    /// target.
     pub(crate) fn job_obstacle(&self) -> Option<&'static str> {
         let slots = &self.bus.slots;
         match () {
@@ -81,7 +83,7 @@ impl Node {
         begins.into_iter().for_each(|notice| ctx.out.notice(notice));
     }
 
-    /// The source of a job says something.
+    /// Handles a message from the source of an import job.
     pub(super) fn exporter_says(&mut self, ctx: &mut Ctx<'_>, at: usize, message: SlotMessage) {
         let now = self.unix_now();
         let job = &mut self.slot_migration.jobs[at];
@@ -111,7 +113,7 @@ impl Node {
         }
     }
 
-    /// The connection to the source is lost.
+    /// Fails an import whose connection to the source was lost.
     pub(super) fn exporter_lost(&mut self, ctx: &mut Ctx<'_>, at: usize) {
         self.slot_migration.jobs[at].link = None;
         self.log_job(ctx, at, Level::Notice, ("Slot migration", " connection lost"));
@@ -120,7 +122,7 @@ impl Node {
         self.finish_job(ctx, at, JobState::Failed, why);
     }
 
-    /// The slots are mine, and all nodes shall know.
+    /// Takes ownership of the granted slots with a new config epoch and broadcasts the change.
     fn take_granted_slots(&mut self, ctx: &mut Ctx<'_>, at: usize) {
         self.move_job(ctx, at, JobState::FailoverGranted);
         self.with_bus(ctx, Bus::bump_epoch_without_consensus);
@@ -138,8 +140,8 @@ impl Node {
         self.finish_job(ctx, at, JobState::Success, "");
     }
 
-    /// My master has begun a job, or ended one: `ESTABLISH SOURCE id NAME id SLOTSRANGE first last …` or
-    /// `FINISH STATE state NAME id [MESSAGE text]`.
+    /// Tracks the master's import job on a replica. `words` is either `ESTABLISH SOURCE id NAME id
+    /// SLOTSRANGE first last …` or `FINISH STATE state NAME id [MESSAGE text]`.
     pub(crate) fn note_master_job(&mut self, ctx: &mut Ctx<'_>, words: &[String]) {
         let Some(id) = words.get(4).and_then(|id| id.parse().ok()) else { return };
         if words[0].eq_ignore_ascii_case("establish") {

@@ -1,5 +1,5 @@
-//! Keys on their way: a child of the source writes those of the moved slots as commands, and the destination carries these
-//! out, so that its replicas get the keys, too.
+//! The snapshot transfer of an atomic slot migration. A child of the source sends the keys as
+//! commands, which the destination executes and propagates to its replicas.
 
 use std::sync::Arc;
 
@@ -18,20 +18,20 @@ use sim_store::resp::{Args, args};
 use sim_store::slot::{Slot, SlotSet};
 use sim_store::time::Span;
 
-/// So much is written at a time, unless that takes too long.
+/// The maximum size of one batch of keys. `BATCH_TIME` limits its duration.
 const BATCH_BYTES: u64 = 1 << 20;
 const BATCH_TIME: Span = Span::millis(100);
 
-/// What a child writes to a destination.
+/// The progress of a snapshot transfer.
 #[derive(Debug, Clone)]
 pub(super) struct KeySending {
     to: LinkId,
-    /// What is being written, and the transfer by which it is.
+    /// The batch that is being written.
     batch: KeyBatch,
     pub(super) transfer: u32,
 }
 
-/// The keys that are written next, after so many, if each takes this long.
+/// Returns the batch of keys that starts at index `first`, given the time needed per key.
 fn next_batch(dump: Arc<Dump>, first: usize, key_delay: Span) -> KeyBatch {
     let (keys, bytes) = (dump.keys.len(), dump.bytes());
     let of_size = BATCH_BYTES / (bytes / keys.max(1) as u64).max(1);
@@ -43,7 +43,7 @@ fn next_batch(dump: Arc<Dump>, first: usize, key_delay: Span) -> KeyBatch {
 }
 
 impl Node {
-    /// Starts a child that sends all keys of these slots. Returns its process id.
+    /// Forks a child that sends all keys in `slots`, and returns its PID.
     pub(super) fn send_keys(&mut self, ctx: &mut Ctx<'_>, to: LinkId, slots: &SlotSet) -> u32 {
         let dump = Arc::new(Dump::new(self.keys.only(slots)));
         let (pid, starts_in) = self.fork_for_slots(ctx, Arc::clone(&dump));
@@ -51,7 +51,7 @@ impl Node {
         pid
     }
 
-    /// The child writes the next keys, which takes some time.
+    /// Starts writing the next batch of keys.
     fn write_keys(
         &mut self,
         ctx: &mut Ctx<'_>,
@@ -67,7 +67,7 @@ impl Node {
         ctx.out.effects.push(Effect::Transfer { number: transfer, takes });
     }
 
-    /// The child has written some keys.
+    /// Delivers the finished batch, then starts the next one or ends the snapshot.
     pub(super) fn send_more_keys(&mut self, ctx: &mut Ctx<'_>) {
         let Some(KeySending { to, batch, .. }) = self.slot_migration.sending.take() else { return };
         let (dump, sent) = (Arc::clone(&batch.dump), batch.first + batch.count);
@@ -79,7 +79,7 @@ impl Node {
         self.release_slots_child(ctx);
     }
 
-    /// Nothing listens to the child any more.
+    /// Aborts the snapshot transfer and kills its child.
     pub(super) fn stop_sending_keys(&mut self) {
         if self.slot_migration.sending.take().is_some()
             && self.server.storage.running(ChildTask::Slots).is_some()
@@ -88,7 +88,7 @@ impl Node {
         }
     }
 
-    /// The child has ended, because it had sent all keys or because it could not.
+    /// Handles the exit of the snapshot child. `all` is true if it sent every key.
     pub(crate) fn slots_child_ended(&mut self, ctx: &mut Ctx<'_>, all: bool) {
         match MIGRATES_WITH_JOBS.is_in(self.config.version.release()) {
             true => self.job_child_ended(ctx, all),
@@ -96,7 +96,7 @@ impl Node {
         }
     }
 
-    /// Keys have come: they are created here.
+    /// Creates the keys of a received batch.
     pub(super) fn take_in_keys(&mut self, ctx: &mut Ctx<'_>, link: LinkId, batch: &KeyBatch) {
         for (key, entry) in batch.dump.keys.iter().skip(batch.first).take(batch.count) {
             let slot = Some(Slot::of_key(key));
@@ -106,7 +106,7 @@ impl Node {
         }
     }
 
-    /// Carries out a write that comes from the source. My replicas get it, too.
+    /// Executes a write from the source and propagates it to the replicas.
     pub(super) fn apply_migrated(&mut self, ctx: &mut Ctx<'_>, link: LinkId, write: &Write) {
         let Some(spec) = command::spec_of(write.args()) else { return };
         let before = self.server.storage.dirty;
@@ -117,7 +117,7 @@ impl Node {
     }
 }
 
-/// The commands that create a key.
+/// Returns the commands that recreate a key, including its TTL.
 fn creation(key: &[u8], entry: &StoredValue) -> Vec<Args> {
     let deadline = entry.expires.map(|expires| expires.0.to_string());
     if let Value::String(value) = &entry.value {

@@ -1,13 +1,14 @@
-//! Atomic migration of slots: all keys of some slots go from one master, the source, to another one, the destination,
-//! while the source goes on serving them; then the slots change their owner in one step.
+//! Atomic slot migration. The source master copies the keys of some slots to the destination while
+//! it keeps serving them, and ownership then changes in one step.
 //!
-//! Redis 8.4 and later are told to do so at the destination, which tries again and again: `task` is what both sides
-//! remember of it, `import` the part of the destination, `export` that of the source. Valkey 9 is told to do so at the
-//! source, and tries once: `job`, `job_export` and `job_import` are the same for it. What is common to all servers is in
-//! `keys`, which sends keys and takes them in, and in `trim`, which deletes keys that belong to another node.
+//! - In Redis 8.4 and later, the command is sent to the destination, which retries on failure.
+//!   `task` holds the state, and `import` and `export` implement the two sides.
+//! - In Valkey 9, the command is sent to the source, which tries once. The corresponding modules
+//!   are `job`, `job_import` and `job_export`.
+//! - Both use `keys` to transfer keys and `trim` to delete the keys of slots owned elsewhere.
 //!
-//! What must not be known here: when a node may become a master, and how slots are announced. The rest of the node calls
-//! this module when something of interest happens: `slots_lost`, `cancel_migrations`, `feed_migration`.
+//! This module knows nothing about elections or how slots are announced. The rest of the node
+//! notifies it through `slots_lost`, `cancel_migrations` and `feed_migration`.
 
 mod export;
 mod failure;
@@ -39,22 +40,21 @@ use sim_store::slot::{Slot, SlotSet};
 /// Valkey migrates slots with jobs, Redis with tasks.
 const MIGRATES_WITH_JOBS: Since = Since::VALKEY;
 
-/// A state that a side of a migration can get into, by the name that CLUSTER MIGRATION STATUS or CLUSTER
-/// GETSLOTMIGRATIONS has for it.
+/// A migration state, identified by its name in `CLUSTER MIGRATION STATUS` or
+/// `CLUSTER GETSLOTMIGRATIONS`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Milestone(&'static str);
 
 impl Milestone {
-    /// Its name.
     #[must_use]
     pub const fn name(self) -> &'static str {
         self.0
     }
 
-    /// Those that tasks of Redis get into, and then those that only jobs of Valkey do.
+    /// Returns the states of Redis tasks, followed by those that only Valkey jobs have.
     #[must_use]
     pub fn all() -> Vec<Milestone> {
-        // The second connection has two states of its own, and a replica is in no state.
+        // Skip the states that a master's task or job never reports as its main state.
         let has_none = |state: &TaskState| {
             use TaskState::{New, RdbchannelReply, RdbchannelTransfer};
             matches!(state, New | RdbchannelReply | RdbchannelTransfer)
@@ -72,53 +72,54 @@ impl Milestone {
     }
 }
 
-/// A side of a migration is in this state now.
+/// Reports that a migration has entered `state`.
 fn reach(ctx: &mut Ctx<'_>, state: &'static str) {
     ctx.out.effects.push(Effect::Milestone(Milestone(state)));
 }
 
-/// All that a node knows of migrations of slots.
+/// A node's atomic slot migration state.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct SlotMigrations {
-    /// The task that runs, or has failed and may be tried again. There is one at a time.
+    /// The Redis task that is running or waiting to be retried. There is at most one.
     task: Option<Box<SlotTask>>,
-    /// Those that are over, newest first.
+    /// Finished tasks, newest first.
     over: Vec<SlotTask>,
-    /// What a child writes to the destination.
+    /// The snapshot that a child is sending to the destination.
     sending: Option<KeySending>,
-    /// Slots whose keys are to be deleted as soon as no pause forbids it.
+    /// Slots whose keys will be deleted as soon as writes are not paused.
     trims: Vec<SlotSet>,
-    /// What a replica knows of the task of its master.
+    /// On a replica, the last reported state of its master's task.
     of_master: Option<MasterTask>,
-    /// What Valkey remembers of migrations, the newest first.
+    /// Valkey's migration jobs, newest first.
     jobs: Vec<SlotJob>,
-    /// How often slots had changed their owners when jobs were compared with them, and whether I was a master then.
+    /// The slot map's change counter and whether this node was a master, as of the last time that
+    /// the jobs were checked against them.
     owners: (u64, bool),
-    /// Whether it was said that something has to wait for the end of a pause.
+    /// True once the log has mentioned that an operation is delayed by a pause or a trim.
     told_of_wait: bool,
 }
 
 impl SlotMigrations {
-    /// Whether there is nothing to be done.
+    /// Returns true if there is no task, running job or pending trim.
     pub(crate) fn is_idle(&self) -> bool {
         self.task.is_none()
             && self.trims.is_empty()
             && self.jobs.iter().all(|job| job.state.is_over())
     }
 
-    /// Whether writes go to a destination.
+    /// Returns true if writes may have to be forwarded to a destination.
     pub(crate) fn listens(&self) -> bool {
         let exports = |job: &SlotJob| job.side == JobSide::Export && job.state.is_under_way();
         self.task.as_ref().is_some_and(|task| task.side == TaskSide::Source)
             || self.jobs.iter().any(exports)
     }
 
-    /// Whether keys of this slot wait to be deleted.
+    /// Returns true if the keys of this slot are waiting to be deleted.
     pub(crate) fn is_trimming(&self, slot: sim_store::slot::Slot) -> bool {
         self.trims.iter().any(|slots| slots.contains(slot))
     }
 
-    /// How many tasks run, as CLUSTER INFO counts them.
+    /// Returns the number of active tasks, for `CLUSTER INFO`.
     pub(crate) fn active_tasks(&self) -> usize {
         let counts = self
             .task
@@ -172,7 +173,8 @@ impl SlotMigrations {
 }
 
 impl Node {
-    /// Slots that come in, whose keys clients do not see yet; here or at my master.
+    /// Returns the slots that this node or its master is importing. Their keys are hidden from
+    /// clients.
     pub(crate) fn incoming_slots(&self) -> SlotSet {
         let mut incoming = SlotSet::default();
         let known = &self.slot_migration;
@@ -190,7 +192,8 @@ impl Node {
         incoming
     }
 
-    /// Handles what concerns a migration of slots, and gives back what concerns replication.
+    /// Handles an input that belongs to a slot migration. Returns the input if replication needs to
+    /// see it.
     pub(crate) fn slot_migration_input<'i>(
         &mut self,
         ctx: &mut Ctx<'_>,
@@ -225,7 +228,7 @@ impl Node {
         }
     }
 
-    /// The other side of a migration says something.
+    /// Dispatches a message from the other side of a migration.
     fn slot_message(&mut self, ctx: &mut Ctx<'_>, link: LinkId, message: SlotMessage) {
         match (self.slot_migration.job_of(link), message) {
             (Some(at), message) if link.is_opener() => self.target_says(ctx, at, message),
@@ -238,8 +241,8 @@ impl Node {
         }
     }
 
-    /// What is done before the process sleeps: begin an import, carry out what has piled up, delete what is to be
-    /// deleted.
+    /// Runs the `beforeSleep` work: pending trims, starting an import, applying buffered writes and
+    /// ending the stream.
     pub(crate) fn slot_migration_step(&mut self, ctx: &mut Ctx<'_>) {
         if self.slot_migration.is_idle() {
             return;
@@ -255,7 +258,7 @@ impl Node {
         }
     }
 
-    /// What is done ten times a second.
+    /// Runs the periodic migration work, every 100 ms.
     pub(crate) fn slot_migration_cron(&mut self, ctx: &mut Ctx<'_>) {
         self.jobs_cron(ctx);
         match self.slot_migration.task.as_ref().map(|task| task.side) {

@@ -1,4 +1,5 @@
-//! The change of owners: the destination takes all slots in one step, and the source hears of it.
+//! The ownership change at the end of a Redis migration task, on both the destination and the
+//! source.
 
 use crate::Node;
 use crate::bus::{Bus, Todo};
@@ -7,7 +8,8 @@ use crate::slot_migration::task::{TaskSide, TaskState, ranges};
 use sim_store::slot::SlotSet;
 
 impl Node {
-    /// The source has sent all and holds writes back: the slots are mine, and all nodes shall know.
+    /// Takes ownership of the imported slots after `STREAM-EOF`, with a new config epoch, and
+    /// broadcasts the change.
     pub(super) fn take_over_slots(&mut self, ctx: &mut Ctx<'_>) {
         let Some(task) = &mut self.slot_migration.task else { return };
         let (id, slots, from) = (task.id, task.slots.clone(), task.source);
@@ -22,13 +24,14 @@ impl Node {
         }
         self.with_bus(ctx, Bus::bump_epoch_without_consensus);
         self.bus.save_config(ctx, true);
-        // The masters with slots are not counted again: `cluster_size` stays as it was until something else happens.
+        // The cluster state is not updated here, so `cluster_size` stays stale until the next
+        // update.
         self.bus.defer(Todo::TELL_ALL);
         self.complete_migration(ctx);
     }
 
-    /// Slots that were mine have another owner now. Says whether that is the end of a migration, which deletes their
-    /// keys itself.
+    /// Handles the loss of slots to another node. Returns true if they belong to a migration, which
+    /// then takes care of their keys.
     pub(crate) fn slots_lost(&mut self, ctx: &mut Ctx<'_>, lost: &SlotSet) -> bool {
         let Some(task) = &self.slot_migration.task else { return self.end_job_by_owner(ctx) };
         if task.slots != *lost {
@@ -53,7 +56,7 @@ impl Node {
         true
     }
 
-    /// The slots have their new owner: the task is over.
+    /// Marks the current task as completed and archives it.
     fn complete_migration(&mut self, ctx: &mut Ctx<'_>) {
         let Some(task) = &mut self.slot_migration.task else { return };
         task.error.clear();

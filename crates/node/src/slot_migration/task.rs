@@ -1,5 +1,4 @@
-//! A task: what one side of a migration remembers of it, in Redis 8.4 and later, and how CLUSTER MIGRATION STATUS
-//! shows it.
+//! The state of a Redis 8.4 migration task, and its representation in `CLUSTER MIGRATION STATUS`.
 
 use crate::effect::{Ctx, LinkId, Notice};
 use crate::slot_migration::SlotMigrations;
@@ -11,17 +10,15 @@ use sim_store::resp3::Reply;
 use sim_store::slot::SlotSet;
 use sim_store::time::Millis;
 
-/// Which part in a migration a node has.
+/// A node's role in a migration task.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum TaskSide {
-    /// It gets the slots.
     Destination,
-    /// It gives them away.
     Source,
 }
 
 impl TaskSide {
-    /// What the operation is called in STATUS.
+    /// Returns the operation name for `CLUSTER MIGRATION STATUS`.
     const fn operation(self) -> &'static str {
         match self {
             TaskSide::Destination => "import",
@@ -29,7 +26,7 @@ impl TaskSide {
         }
     }
 
-    /// How log lines about it begin.
+    /// Returns the word that starts log lines about the task.
     pub(super) const fn title(self) -> &'static str {
         match self {
             TaskSide::Destination => "Import",
@@ -38,7 +35,7 @@ impl TaskSide {
     }
 }
 
-/// States, and the names by which commands and log lines call them.
+/// Defines a state enum along with the names that replies and log lines use.
 macro_rules! named_states {
     ($(#[$about:meta])* $states:ident: $($(#[$doc:meta])* $state:ident = $name:literal,)+) => {
         $(#[$about])*
@@ -48,10 +45,9 @@ macro_rules! named_states {
         }
 
         impl $states {
-            /// All of them.
             pub(crate) const ALL: &[$states] = &[$($states::$state),+];
 
-            /// Its name.
+            /// Returns the name used in replies and log lines.
             pub(crate) const fn name(self) -> &'static str {
                 match self {
                     $($states::$state => $name,)+
@@ -63,80 +59,81 @@ macro_rules! named_states {
 pub(super) use named_states;
 
 named_states! {
-    /// How far a task, or its second connection, has come. The names are those of STATUS.
+    /// The state of a task or of its RDB channel.
     TaskState:
-    /// Nothing was done yet.
+    /// The task has not started yet.
     New = "none",
-    /// The destination opens a connection.
+    /// The destination is connecting to the source.
     Connecting = "connecting",
-    /// The destination has sent its secret.
+    /// The destination is waiting for the reply to `AUTH`.
     AuthReply = "auth-reply",
-    /// The destination has said which node it is.
+    /// The destination has sent its node ID and is waiting for the reply.
     HandshakeReply = "handshake-reply",
-    /// The destination has asked for the slots.
+    /// The destination has requested the slots and is waiting for the reply.
     SyncslotsReply = "syncslots-reply",
-    /// The destination opens a second connection, for the keys.
+    /// The destination is opening the RDB channel.
     InitRdbchannel = "init-rdbchannel",
-    /// The destination has asked for the keys on the second connection.
+    /// The destination has requested the snapshot on the RDB channel.
     RdbchannelReply = "rdbchannel-reply",
-    /// Keys come on the second connection.
+    /// The snapshot is being transferred on the RDB channel.
     RdbchannelTransfer = "rdbchannel-transfer",
-    /// The destination gets keys, and keeps the writes that come meanwhile.
+    /// The destination is receiving the snapshot and buffering concurrent writes.
     AccumulateBuffer = "accumulate-buffer",
-    /// The destination has all keys.
+    /// The destination has the whole snapshot.
     ReadyToStream = "ready-to-stream",
-    /// The destination carries out writes as they come.
+    /// The destination applies writes as they arrive.
     WaitStreamEof = "wait-stream-eof",
-    /// The destination takes the slots.
+    /// The destination is taking over the slots.
     Takeover = "takeover",
-    /// The source waits for the second connection.
+    /// The source is waiting for the RDB channel.
     WaitRdbchannel = "wait-rdbchannel",
-    /// The source waits until a child can be started.
+    /// The source is waiting to fork the snapshot child.
     WaitBgsaveStart = "wait-bgsave-start",
-    /// A child of the source sends the keys, and the source itself sends writes.
+    /// The source is streaming writes while its child sends the snapshot.
     SendBulkAndStream = "send-bulk-and-stream",
-    /// The source sends writes.
+    /// The source is streaming writes.
     SendStream = "send-stream",
-    /// The source holds writes back.
+    /// The source has paused writes.
     Handoff = "handoff",
-    /// The source has sent all, and waits to hear of the new owner.
+    /// The source has sent `STREAM-EOF` and is waiting for the new owner's claim.
     StreamEof = "stream-eof",
-    /// The slots have a new owner.
+    /// The destination owns the slots.
     Completed = "completed",
-    /// It has failed. The destination will try again.
+    /// The task failed, and the destination will retry it.
     Failed = "failed",
-    /// It was given up.
+    /// The task was cancelled.
     Canceled = "canceled",
 }
 
-/// What one side remembers of a migration.
+/// One side of a Redis slot migration task.
 #[derive(Debug, Clone)]
 pub(crate) struct SlotTask {
     pub(super) id: MigrationId,
     pub(super) slots: SlotSet,
     pub(super) side: TaskSide,
     pub(super) state: TaskState,
-    /// How far the second connection is.
+    /// The state of the RDB channel.
     pub(super) channel_state: TaskState,
     pub(super) source: NodeIx,
     pub(super) destination: NodeIx,
-    /// Why it failed last.
+    /// The most recent error, or empty if there is none.
     pub(super) error: String,
     pub(super) retries: u32,
     pub(super) created: Millis,
     pub(super) started: Option<Millis>,
     pub(super) ended: Option<Millis>,
-    /// Since when the source holds writes back.
+    /// The time at which the source paused writes.
     pub(super) paused: Option<Millis>,
-    /// The connection for writes, and that for keys.
+    /// The main connection, which carries the writes. `channel` carries the snapshot.
     pub(super) main: Option<LinkId>,
     pub(super) channel: Option<LinkId>,
-    /// When the other side was last heard, in Unix seconds.
+    /// The Unix time of the last message from the other side, in seconds.
     pub(super) heard: i64,
-    /// How many bytes of writes the source has sent, and how many the destination has carried out.
+    /// The number of bytes of writes that the source has sent. `applied` counts those that the
+    /// destination has executed.
     pub(super) sent: u64,
     pub(super) applied: u64,
-    /// What has come to the destination before it had all keys.
+    /// Writes that reached the destination before the snapshot was complete.
     pub(super) buffer: Vec<Write>,
 }
 
@@ -171,13 +168,13 @@ impl SlotTask {
         }
     }
 
-    /// The task is in another state now.
+    /// Moves the task to a new state.
     pub(super) fn enter(&mut self, ctx: &mut Ctx<'_>, state: TaskState) {
         self.state = state;
         reach(ctx, state.name());
     }
 
-    /// The same task, to be tried once more.
+    /// Resets the task for another attempt.
     pub(super) fn again(self) -> SlotTask {
         let ends = (self.source, self.destination);
         SlotTask {
@@ -188,7 +185,7 @@ impl SlotTask {
         }
     }
 
-    /// What observers hear when it begins, or when it has failed.
+    /// Returns the notice for the task's start or failure.
     pub(super) fn notice(&self, begins: bool) -> Notice {
         let (from, to) = (self.source, self.destination);
         Notice::SlotMigration { from, to, slots: self.slots.len(), begins }
@@ -218,14 +215,15 @@ impl SlotTask {
     }
 }
 
-/// Runs of slots as they are printed: `0-99 300-300`.
+/// Formats slots as space-separated ranges, such as `0-99 300-300`.
 pub(super) fn ranges(slots: &SlotSet) -> String {
     let runs = slots.runs().map(|(first, last)| format!("{first}-{last}"));
     runs.collect::<Vec<_>>().join(" ")
 }
 
 impl SlotMigrations {
-    /// `CLUSTER MIGRATION STATUS [ID id | ALL]`: the task that runs, and those that are over.
+    /// Builds the reply to `CLUSTER MIGRATION STATUS [ID id | ALL]`, covering the current and
+    /// finished tasks.
     pub(crate) fn migration_status(&self, ctx: &Ctx<'_>, id: Option<&str>) -> Reply {
         let running = self.task.iter().map(|task| &**task);
         let all = running.chain(&self.over);

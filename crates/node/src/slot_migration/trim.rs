@@ -1,5 +1,5 @@
-//! Deleting the keys of slots that belong to another node, after a migration or one that has failed, and what replicas
-//! have to know for it.
+//! Trimming, which deletes the keys of slots owned by another node after a migration succeeds or
+//! fails. Replicas track their master's task so that they can trim after a failover.
 
 use crate::Node;
 use crate::effect::Ctx;
@@ -9,25 +9,25 @@ use sim_store::resp::{Args, args};
 use sim_store::slot::{Slot, SlotSet};
 use sim_store::text::number;
 
-/// What a replica knows of a task of its master.
+/// A replica's copy of its master's task state.
 #[derive(Debug, Clone)]
 pub(super) struct MasterTask {
     id: String,
     side: TaskSide,
-    /// Whether it is over, and how.
+    /// The terminal state, or `None` while the task is running.
     end: Option<TaskState>,
     slots: SlotSet,
 }
 
 impl MasterTask {
-    /// The slots that come in, if they do.
+    /// Returns the slots being imported, or `None` if the task is not a running import.
     pub(super) fn incoming(&self) -> Option<&SlotSet> {
         (self.side == TaskSide::Destination && self.end.is_none()).then_some(&self.slots)
     }
 }
 
 impl Node {
-    /// Deletes keys that wait to be deleted, unless a pause keeps the data as they are.
+    /// Runs the pending trims, unless writes are paused.
     pub(super) fn trim_pending(&mut self, ctx: &mut Ctx<'_>) {
         if self.slot_migration.trims.is_empty() {
             return;
@@ -58,14 +58,15 @@ impl Node {
         notice!(self, ctx, "Background trim started for slots: {slots} to trim {keys} keys.");
     }
 
-    /// My master has deleted the keys of some slots: `TRIMSLOTS RANGES count first last …`.
+    /// Applies `TRIMSLOTS RANGES count first last …` from the master.
     pub(crate) fn trim_as_told(&mut self, ctx: &mut Ctx<'_>, words: &[Vec<u8>]) {
         if words.first().is_some_and(|name| name == b"TRIMSLOTS") {
             self.trim(ctx, &runs(words.get(3..).unwrap_or_default()));
         }
     }
 
-    /// Keys of these slots must not be there if the slots are not mine.
+    /// Schedules a trim for the slots in `slots` that have keys here but are not owned by this
+    /// node.
     pub(super) fn trim_foreign(&mut self, ctx: &mut Ctx<'_>, slots: &SlotSet) {
         let me = Some(self.bus.myself);
         let is_left = |slot: &Slot| {
@@ -87,7 +88,7 @@ impl Node {
         self.slot_migration.trims.push(left);
     }
 
-    /// Tells my replicas how far the task is: one of them may have to clean up in my place.
+    /// Propagates the task's state to the replicas, which may have to clean up after a failover.
     pub(super) fn tell_replicas_of_task(&mut self, ctx: &mut Ctx<'_>) {
         let Some(task) = &self.slot_migration.task else { return };
         let (source, destination) = (ctx.ids.id(task.source), ctx.ids.id(task.destination));
@@ -100,7 +101,7 @@ impl Node {
         self.tell_replicas(ctx, args(["CLUSTER", "SYNCSLOTS", "CONF", "ASM-TASK", &text]));
     }
 
-    /// My master has told how far its task is.
+    /// Records the task state propagated by the master.
     pub(crate) fn note_master_task(&mut self, text: &str) {
         let fields: Vec<&str> = text.split(':').collect();
         let &[id, _, _, operation, state, slots] = &fields[..] else { return };
@@ -115,7 +116,8 @@ impl Node {
         });
     }
 
-    /// I have taken the place of my master: what it did not finish has failed, and leaves keys behind.
+    /// Cleans up after a promotion by failing the old master's unfinished imports and trimming
+    /// leftover keys.
     pub(crate) fn end_master_task(&mut self, ctx: &mut Ctx<'_>) {
         let why = "A failover occurred during slot import";
         self.fail_jobs(ctx, Some(JobSide::Import), why);
@@ -126,7 +128,7 @@ impl Node {
             warning!(self, ctx, "Import task {id} from old master failed: slots={slots}");
         }
         let has_failed = task.end == Some(TaskState::Failed) || imports && task.end.is_none();
-        // What was not imported to the end is of no use, and what was given away is at its new owner.
+        // Leftover keys come from either a failed import or an export that did not fail.
         let leaves_keys = if imports { has_failed } else { !has_failed };
         if leaves_keys {
             self.trim_foreign(ctx, &task.slots);
@@ -140,12 +142,12 @@ fn trim_command(slots: &SlotSet) -> Args {
     args(head.into_iter().chain(limits))
 }
 
-/// The first and the last slot of each run, as words of a command.
+/// Returns the first and last slot of each range as command arguments.
 pub(super) fn limits(slots: &SlotSet) -> Vec<String> {
     slots.runs().flat_map(|(first, last)| [first.to_string(), last.to_string()]).collect()
 }
 
-/// The slots between the first and the second limit, the third and the fourth, and so on.
+/// Parses pairs of first and last slots into a set.
 pub(super) fn runs(limits: &[Vec<u8>]) -> SlotSet {
     let slot = |word: &[u8]| Slot::new(u16::try_from(number::parse(word)?).ok()?);
     let mut slots = SlotSet::default();

@@ -1,5 +1,5 @@
-//! What changes in the table, and what is kept count of: the nodes that make the cron look closer ([`Census`]), those
-//! of which gossip need not look at more than the last pong (the calm), and those that gossip can speak of (the fit).
+//! Setters for the table that keep its derived state up to date: the [`Census`] and the healthy and
+//! eligible bits.
 
 use std::sync::Arc;
 
@@ -10,18 +10,18 @@ use crate::wire::link::LinkId;
 use sim_store::slot::SlotSet;
 use sim_store::time::Millis;
 
-/// How many nodes there are of the kinds that make the cron look closer.
+/// Counts of the nodes that need the cron's attention.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Census {
-    /// Nodes that should have an outbound link and have none (§3.1).
+    /// The number of nodes that need an outbound link (§3.1).
     pub unlinked: u32,
-    /// Nodes in handshake.
+    /// The number of nodes in handshake.
     pub handshakes: u32,
-    /// Nodes in PFAIL with a known address (§7.2).
+    /// The number of PFAIL nodes with a known address (§7.2).
     pub pfail: u32,
 }
 
-/// Nodes with one of these are never dialled (§3.1).
+/// The cron never connects to nodes with any of these flags (§3.1).
 const HIDDEN: Flags = Flags(Flags::MYSELF.0 | Flags::NOADDR.0);
 
 impl Census {
@@ -42,24 +42,22 @@ impl Census {
 }
 
 impl Table {
-    /// How many nodes there are of each kind that the cron cares for.
+    /// Returns the counts of nodes that need the cron's attention.
     #[must_use]
     #[inline]
     pub fn census(&self) -> Census {
         self.census
     }
 
-    /// Sets flags of a node.
     pub fn set_flags(&mut self, ix: PeerIx, flags: Flags) {
         self.change_flags(ix, self.flags(ix) | flags);
     }
 
-    /// Clears flags of a node.
     pub fn clear_flags(&mut self, ix: PeerIx, flags: Flags) {
         self.change_flags(ix, self.flags(ix).without(flags));
     }
 
-    /// Notes my outbound link to a node, or that there is none any more.
+    /// Sets or clears the outbound link to a node.
     pub fn set_link(&mut self, ix: PeerIx, link: Option<LinkId>) {
         let before = self.link(ix);
         self.peer_mut(ix).set_link(link);
@@ -70,15 +68,15 @@ impl Table {
         self.vitals.set_fit(ix, self.may_be_told(ix));
     }
 
-    /// Notes that I have had a link to a node for long, unless it is myself, and when it last answered.
+    /// Initialises a node's link and last pong time as they would be in a long-running cluster.
     pub(crate) fn meet_again(&mut self, ix: PeerIx, link: Option<LinkId>, answered: Millis) {
         self.set_link(ix, link);
         self.set_pong_received(ix, answered);
         self.peer_mut(ix).data_received = answered;
     }
 
-    /// The first place of the table order, from this one on, whose node should have an outbound link
-    /// and has none (§3.1).
+    /// Returns the first position in iteration order, starting at `from`, whose node needs an
+    /// outbound link (§3.1).
     #[must_use]
     #[inline(always)]
     pub fn next_unlinked(&self, from: usize) -> Option<usize> {
@@ -99,13 +97,13 @@ impl Table {
         self.vitals.settle(ix, self.may_be_told(ix), self.seems_well(ix));
     }
 
-    /// Whether a node can be spoken of (§4.4).
+    /// Returns true if a node can be included in gossip (§4.4).
     #[inline]
     pub(crate) fn is_fit(&self, ix: PeerIx) -> bool {
         self.vitals.is_fit(ix)
     }
 
-    /// Whether it would be fit as it is now.
+    /// Computes whether a node can be included in gossip, bypassing the cached bit.
     #[inline]
     fn may_be_told(&self, ix: PeerIx) -> bool {
         let unfit = Flags::MYSELF | Flags::PFAIL | Flags::HANDSHAKE | Flags::NOADDR;
@@ -113,7 +111,7 @@ impl Table {
         worth_it && !self.flags(ix).any(unfit)
     }
 
-    /// Whether it is calm (see [`Table::is_calm`]).
+    /// Computes the value that [`Table::is_calm`] caches.
     #[inline]
     fn seems_well(&self, ix: PeerIx) -> bool {
         self.ping_sent(ix).is_never() && !self.is_reported(ix) && !self.flags(ix).is_failing()
@@ -124,40 +122,42 @@ impl Table {
         self.vitals.set_calm(ix, self.seems_well(ix));
     }
 
-    /// Notes when the oldest unanswered ping left, or that none is pending.
+    /// Sets the time of the pending ping, or clears it with `Millis::NEVER`.
     #[inline]
     pub fn set_ping_sent(&mut self, ix: PeerIx, time: Millis) {
         self.peer_mut(ix).ping_sent = time;
         self.refresh_calm(ix);
     }
 
-    /// Notes that a node answered me.
+    /// Records a pong received directly from a node.
     #[inline]
     pub fn set_pong_received(&mut self, ix: PeerIx, time: Millis) {
         self.peer_mut(ix).answered = time;
         self.vitals.set_pulse(ix, whole_seconds(time));
     }
 
-    /// Notes that a node answered another one, if that is news (§5.9.2).
+    /// Advances a node's pong time to a value from gossip, if that is later (§5.9.2).
     #[inline]
     pub fn advance_pulse(&mut self, ix: PeerIx, seconds: u32) {
         self.vitals.advance_pulse(ix, seconds);
     }
 
-    /// Whether any report says that a node fails, as far as reports were purged (§6.4).
+    /// Returns true if a node has any failure reports, including expired ones that have not been
+    /// purged yet (§6.4).
     #[must_use]
     #[inline]
     pub fn is_reported(&self, ix: PeerIx) -> bool {
         self.peer(ix).is_reported()
     }
 
-    /// The reporters of a node's failure, in order of arrival; expired reports included until they are purged (§6.4).
+    /// Returns the failure reports about a node in order of arrival, including expired ones that
+    /// have not been purged yet (§6.4).
     #[must_use]
     pub fn fail_reports(&self, ix: PeerIx) -> &[FailReport] {
         &self.history(ix).fail_reports
     }
 
-    /// Changes the reports of a node's failure.
+    /// Modifies the failure reports about a node.
     pub fn change_reports<T>(
         &mut self,
         ix: PeerIx,
@@ -176,13 +176,13 @@ impl Table {
         result
     }
 
-    /// Notes which slots I assign to a node, and how many they are.
+    /// Sets a node's slots and their count.
     pub fn set_slots(&mut self, ix: PeerIx, slots: Arc<SlotSet>, count: u16) {
         self.peer_mut(ix).slots = slots;
         self.set_slot_count(ix, count);
     }
 
-    /// Notes how many slots I assign to a node.
+    /// Sets the number of slots that a node owns.
     pub fn set_slot_count(&mut self, ix: PeerIx, count: u16) {
         let old = std::mem::replace(&mut self.peer_mut(ix).slot_count, count);
         if (old == 0) != (count == 0) {
@@ -222,7 +222,7 @@ mod tests {
         table.advance_pulse(peers[0], 8);
         assert_eq!(table.pong_received(peers[0]), Millis(8_000));
         table.set_pong_received(peers[0], Millis(7_700));
-        assert_eq!(table.pong_received(peers[0]), Millis(7_700), "my own eyes count most");
+        assert_eq!(table.pong_received(peers[0]), Millis(7_700), "a direct pong should override gossip");
     }
 
     #[test]
@@ -261,6 +261,6 @@ mod tests {
             table.clear_flags(ix, flag);
         }
         table.set_flags(ix, Flags::FAIL);
-        assert!(table.vitals.is_fit(ix), "nodes in FAIL are spoken of");
+        assert!(table.vitals.is_fit(ix), "FAIL nodes should be eligible");
     }
 }

@@ -1,78 +1,79 @@
-//! How likely it is that a packet speaks of a peer before peers are drawn one by one.
+//! Per-peer probabilities for sampling most of a gossip section in one pass.
 //!
-//! A large table would take hundreds of draws for each packet (§4.4). Draws without return from buckets of equal
-//! weight come in the order of independent exponential clocks, one for each bucket and shared by its chain. So all
-//! clocks can be asked at once which of them have rung by an early moment, each with a chance of its own: the moment
-//! is such that hardly ever too many have. Clocks have no memory; the peers that are still missing are then drawn one
-//! by one as if nothing had happened.
+//! Sampling one peer at a time takes hundreds of draws per packet in a large table (§4.4). Weighted
+//! sampling without replacement is equivalent to giving each peer an exponentially distributed
+//! arrival time and taking the earliest arrivals. One pass can therefore select every peer that
+//! arrives before a cutoff, chosen so that the quota is rarely exceeded. Because the distribution
+//! is memoryless, the remaining peers can then be sampled one at a time without bias.
 
 use crate::table::PeerIx;
 use crate::table::traits::{BUCKET_MAX, Trait};
 
-/// A chance in parts of 2^16, less 2^15, so that numbers with a sign can be compared with it.
+/// A probability in units of 2^-16, offset by -2^15 so that it works with signed SIMD comparisons.
 pub(super) type Chance = i16;
 
-/// What never happens.
+/// A probability of zero.
 const NONE: Chance = Chance::MIN;
 
-/// The chances of all peers to be drawn early.
+/// The probability of each peer being selected in the bulk pass.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Chances {
     all: Vec<Chance>,
-    /// By how many peers share a bucket.
+    /// The probability for each bucket length.
     by_bucket_len: [Chance; 1 + BUCKET_MAX as usize],
-    /// For how many peers that are wanted; 0 = nothing is worked out.
+    /// The sample size that the probabilities were computed for, or 0 if they are stale.
     wanted: usize,
 }
 
-/// Divisible by the length of every bucket.
+/// The least common multiple of all possible bucket lengths.
 const WHOLE: u64 = 360_360;
 
-/// One, with 32 digits after the binary point.
+/// The value 1 in 32.32 fixed point.
 const ONE: u64 = 1 << 32;
 
 impl Chances {
-    /// Makes room for another peer.
+    /// Adds an entry for a new peer.
     pub(super) fn push(&mut self) {
         self.all.push(NONE);
     }
 
-    /// Notes that a peer is plain and how many share its bucket, or that it is not plain.
+    /// Sets a peer's probability from its bucket length, or to zero if it is not on the fast path
+    /// (`None`).
     #[inline]
     pub(super) fn set(&mut self, ix: PeerIx, bucket_len: Option<u8>) {
         self.all[ix.index()] = bucket_len.map_or(NONE, |bucket_len| self.of_bucket_len(bucket_len));
     }
 
-    /// The chance of a peer that shares a bucket with so many, itself included.
+    /// Returns the probability for a peer with the given bucket length.
     #[inline]
     pub(super) fn of_bucket_len(&self, bucket_len: u8) -> Chance {
         self.by_bucket_len[usize::from(bucket_len)]
     }
 
-    /// The chances of all; none for a peer that is not plain.
+    /// Returns the probabilities of all peers. Slow-path peers have zero.
     #[inline]
     pub(super) fn all(&self) -> &[Chance] {
         &self.all
     }
 
-    /// Whether chances are worked out for so many that are wanted.
+    /// Returns true if the probabilities are up to date for a sample of `wanted` peers.
     #[inline]
     pub(super) fn are_for(&self, wanted: usize) -> bool {
         self.wanted == wanted
     }
 
-    /// Forgets what was worked out.
+    /// Marks the probabilities as stale.
     pub(super) fn start_over(&mut self) {
         self.wanted = 0;
     }
 
-    /// Works out the chances by which rather less than `wanted` peers are drawn.
+    /// Computes probabilities that select slightly fewer than `wanted` peers on average.
     #[cold]
     pub(super) fn work_out(&mut self, wanted: usize, traits: &[Trait]) {
         let present = traits.iter().filter(|own| own.bucket_len() > 0);
         let buckets: u64 = present.map(|own| WHOLE / u64::from(own.bucket_len())).sum();
         let early = (wanted as u64).saturating_sub(wanted.isqrt() as u64 * 3 / 2);
-        // Until a moment at which each clock would have rung so often.
+        // The cutoff time, measured in expected arrivals per bucket.
         let moment = (u128::from(early * WHOLE) * u128::from(ONE) / u128::from(buckets.max(1)))
             .min(u128::from(ONE)) as u64;
         for bucket_len in 1..=BUCKET_MAX {
@@ -88,8 +89,8 @@ impl Chances {
     }
 }
 
-/// How likely a clock has rung that would ring so often on average: 1 - exp(-x), as its series. All
-/// numbers are in parts of 2^32; there are no floats, so it is the same on every machine.
+/// Computes `1 - exp(-x)` from its Taylor series. It uses 32.32 fixed point instead of floats, so
+/// that the result is identical on every platform.
 fn rings_by(times: u64) -> u64 {
     let (mut sum, mut term, mut divisor) = (0_i64, times, 1);
     while term > 0 {

@@ -1,17 +1,17 @@
-//! Working memory for the choice of gossip.
+//! Scratch space for selecting and merging gossip.
 
 use crate::table::{Marks, PeerIx};
 use crate::wire::section::Gossip;
 
-/// Working memory for gossip: it holds nothing in between.
+/// Reusable buffers for gossip, which hold no state between calls.
 #[derive(Debug, Default)]
 pub struct Drawn {
-    /// The peers that a packet speaks of in full already.
+    /// The peers that already have a full entry in the packet.
     pub(crate) seen: Marks,
-    /// The peers that were drawn early and need a closer look.
+    /// The slow-path peers selected by the bulk pass.
     pub(crate) odd: Vec<PeerIx>,
-    /// Nodes in PFAIL.
+    /// The PFAIL nodes to append.
     pub(crate) failing: Vec<PeerIx>,
-    /// Entries that take a closer look.
+    /// Received entries that need the slow path.
     pub(crate) rest: Vec<Gossip>,
 }

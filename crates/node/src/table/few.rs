@@ -1,7 +1,7 @@
-//! The peers that a packet speaks of in a small cluster (§4.4): a bit for each, and all draws in one go.
+//! Gossip sampling for small clusters, using one bit per peer (§4.4).
 //!
-//! Whether a peer that is picked is drawn, can be spoken of, or is spoken of already is up to chance, and a processor
-//! that guesses at it is often wrong. So nothing is branched upon here but whether more peers are wanted.
+//! Whether a pick is accepted, eligible or a duplicate is random, so branching on it would cause
+//! frequent mispredictions. The only branch in the loop tests whether more peers are needed.
 
 use crate::table::PeerIx;
 use crate::table::lottery::{Quota, pick};
@@ -10,13 +10,13 @@ use crate::table::vital::Vitals;
 use crate::wire::flags::Flags;
 use sim_store::rng::SmallStream;
 
-/// No small table has more places for peers.
+/// The largest table capacity that this sampler supports.
 pub(super) const PLACES: usize = u64::BITS as usize;
 
-/// A packet speaks of fewer peers than this when the table is small.
+/// An upper bound on the number of gossip entries for a small table.
 const ROOM: usize = (PLACES / 10).next_power_of_two();
 
-/// The peers that a packet speaks of, in the order in which they were drawn.
+/// The peers sampled for one gossip section, in the order in which they were drawn.
 #[derive(Debug)]
 pub(crate) struct Few {
     drawn: [PeerIx; ROOM],
@@ -24,7 +24,7 @@ pub(crate) struct Few {
 }
 
 impl Few {
-    /// Draws up to the quota from a small table, while any peer is left that could be drawn.
+    /// Samples peers until the quota is met or no candidates are left.
     #[inline]
     pub(super) fn draw(
         vitals: &Vitals,
@@ -45,7 +45,7 @@ impl Few {
                 let is_hopeless = !is_fit & !flags[at].any(Flags::PASSED_OVER);
                 let news = u64::from(is_drawn & is_fit) << (at % PLACES) & !told;
                 few.drawn[few.count % ROOM] = PeerIx(at as u16);
-                // Nothing wraps: a peer is drawn only while there is room for it, and hopes and draws are left.
+                // These operations cannot wrap, because `open` is false once any limit is reached.
                 few.count = few.count.wrapping_add(usize::from(news != 0));
                 told |= news;
                 hoped_for = hoped_for.wrapping_sub(usize::from(is_drawn & is_hopeless));
@@ -56,7 +56,6 @@ impl Few {
         few
     }
 
-    /// The peers that were drawn.
     #[inline]
     pub(crate) fn drawn(&self) -> &[PeerIx] {
         &self.drawn[..self.count]
@@ -70,7 +69,7 @@ mod tests {
     use proptest::prelude::*;
     use sim_store::rng::{Purpose, Seed};
 
-    /// How a peer is: how long its bucket is, whether it is fit, and its flags.
+    /// A peer's bucket length, eligibility and flags.
     type Kind = (usize, bool, Flags);
 
     fn kind() -> impl Strategy<Value = Kind> {

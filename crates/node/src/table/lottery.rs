@@ -1,5 +1,5 @@
-//! Random draws from a table, as real nodes make them (§0.6.4): for the random ping, and for the peers that a packet
-//! speaks of.
+//! Random sampling of the table with the same distribution as `dictGetRandomKey` (§0.6.4), used for
+//! random pings and gossip.
 
 use std::ops::Range;
 
@@ -12,13 +12,13 @@ use crate::table::vital::Vitals;
 use crate::wire::section::{Briefs, NEVER_SEEN, NOT_TOLD};
 use sim_store::rng::{Dice, SmallStream};
 
-/// How many draws are made at once, at most.
+/// The maximum number of samples generated per batch.
 const BLOCK: usize = 64;
 
-/// How many are drawn at once when they are asked for one by one.
+/// The batch size when samples are requested one at a time.
 const FEW: usize = 5;
 
-/// Below which fraction of 2^32 a node is drawn, by the length of its bucket: a node in no bucket never is.
+/// The acceptance threshold out of 2^32 for each bucket length. A length of 0 is never accepted.
 const SHARES: [u64; 1 + BUCKET_MAX as usize] = {
     let mut shares = [0; 1 + BUCKET_MAX as usize];
     let mut bucket_len = 1;
@@ -29,49 +29,50 @@ const SHARES: [u64; 1 + BUCKET_MAX as usize] = {
     shares
 };
 
-/// Random draws from a table (§0.6.4).
+/// A random sampler over a table's nodes (§0.6.4).
 #[derive(Debug)]
 pub struct Lottery<'a> {
     vitals: &'a Vitals,
     traits: &'a [Trait],
     pulses: &'a [u8],
     burst: SmallStream,
-    /// The peers that were drawn.
+    /// The current batch of samples.
     drawn: [PeerIx; BLOCK],
-    /// Those that were not asked for yet.
+    /// The range of the batch that has not been consumed yet.
     left: Range<usize>,
 }
 
-/// How many may be drawn (§4.4).
+/// The remaining budget for sampling a gossip section (§4.4).
 #[derive(Debug, Clone, Copy)]
 pub struct Quota {
-    /// How many draws are left.
+    /// The number of attempts left.
     pub draws: usize,
-    /// How many different nodes are wanted.
+    /// The number of distinct nodes still needed.
     pub wanted: usize,
 }
 
-/// Tries to draw a node as `dictGetRandomKey` does: a non-empty bucket, then one of its chain (§0.6.4). A node alone
-/// in its bucket is then twice as likely as one of a pair. So a node is picked evenly, and drawn with a probability
-/// that the length of its bucket divides. Returns the node that is picked, and whether it is drawn.
+/// Makes one rejection sampling attempt, and returns the picked index and whether it was accepted.
+///
+/// `dictGetRandomKey` picks a non-empty bucket and then an entry of its chain (§0.6.4). Picking a
+/// node uniformly and accepting it with probability `1 / bucket_len` gives the same distribution.
 #[inline]
 pub(super) fn pick(traits: &[Trait], chance: u32) -> (usize, bool) {
-    // The number before the binary point picks a node; the fraction is as random.
+    // The integer part of the product selects the node, and the fractional part decides acceptance.
     let product = u64::from(chance).wrapping_mul(traits.len() as u64);
     let (picked, fraction) = ((product >> 32) as usize, product & u64::from(u32::MAX));
     (picked, fraction < SHARES[usize::from(traits[picked].bucket_len())])
 }
 
 impl<'a> Lottery<'a> {
-    /// Draws from a table with these vitals.
     #[inline]
     pub(super) fn new(vitals: &'a Vitals, burst: SmallStream) -> Lottery<'a> {
         let (traits, pulses) = vitals.lots();
         Lottery { vitals, traits, pulses, burst, drawn: [PeerIx(0); BLOCK], left: 0..0 }
     }
 
-    /// Draws most of the quota in one pass over all peers (see [`chance`](super::chance)): speaks of those that are
-    /// plain and lists the others. Draws none if that were too many.
+    /// Samples most of the quota in one pass over all peers (see [`chance`](super::chance)).
+    /// Fast-path peers are added to `briefs` and the others to `odd`. Nothing is selected if the
+    /// pass would exceed the quota.
     #[inline]
     pub(crate) fn draw_early(
         &mut self,
@@ -97,8 +98,8 @@ impl<'a> Lottery<'a> {
         quota.wanted -= count;
     }
 
-    /// Draws about this many nodes. Nothing is branched upon and no try depends on the one before, so
-    /// that tries need not wait for each other.
+    /// Generates a batch of roughly `wanted` samples. The attempts are branch-free and independent,
+    /// so the CPU can overlap them.
     #[inline]
     fn draw_block(&mut self, wanted: usize) {
         let mut drawn = 0;
@@ -113,16 +114,16 @@ impl<'a> Lottery<'a> {
         self.left = 0..drawn;
     }
 
-    /// Draws a peer.
+    /// Samples one peer.
     ///
     /// # Panics
-    /// If the table never held a peer.
+    /// Panics if the table has never contained a peer.
     #[inline]
     pub fn draw(&mut self) -> PeerIx {
         self.draw_of(FEW)
     }
 
-    /// Draws a peer, of so many at once if none is left of those that were drawn.
+    /// Returns the next sample, generating a batch of about `block` if necessary.
     #[inline]
     fn draw_of(&mut self, block: usize) -> PeerIx {
         loop {
@@ -133,10 +134,10 @@ impl<'a> Lottery<'a> {
         }
     }
 
-    /// Draws a peer, up to the quota.
+    /// Samples one peer, or returns `None` if the quota is exhausted.
     ///
     /// # Panics
-    /// If the table never held a peer.
+    /// Panics if the table has never contained a peer.
     #[inline]
     pub(crate) fn draw_any(&mut self, quota: &mut Quota) -> Option<PeerIx> {
         if quota.wanted == 0 || quota.draws == 0 {
@@ -146,12 +147,12 @@ impl<'a> Lottery<'a> {
         Some(self.draw_of(quota.wanted))
     }
 
-    /// Draws plain peers and speaks of them, up to the quota; gives back any other peer that is drawn. Nothing is
-    /// branched upon whether a peer is spoken of already: the draws of a large table would otherwise wait for each
-    /// other.
+    /// Adds sampled fast-path peers to `briefs` until the quota is exhausted or a slow-path peer
+    /// comes up, which is returned. Duplicates are handled without branching, to avoid
+    /// mispredictions in large tables.
     ///
     /// # Panics
-    /// If the table never held a peer.
+    /// Panics if the table has never contained a peer.
     #[inline]
     pub(crate) fn draw_plain(&mut self, briefs: &mut Briefs, quota: &mut Quota) -> Option<PeerIx> {
         while quota.wanted > 0 && quota.draws > 0 {
@@ -171,7 +172,8 @@ impl<'a> Lottery<'a> {
     }
 }
 
-/// Throws dice for all peers and speaks of those that win. Says how many they are, and the latest of their pulses.
+/// Selects each peer independently with its own probability, and writes the pong offsets of the
+/// selected peers to `told`. Returns their count and the highest offset.
 #[inline]
 fn early(dice: &mut Dice, chances: &[Chance], pulses: &[u8], told: &mut [u8]) -> (usize, u8) {
     let (chances, few_chances) = chances.as_chunks();
@@ -198,7 +200,8 @@ fn early(dice: &mut Dice, chances: &[Chance], pulses: &[u8], told: &mut [u8]) ->
     (count, newest.max(said).to_array().into_iter().fold(0, u8::max))
 }
 
-/// What is said of sixteen peers: the pulses of those that threw less than their chance.
+/// Returns the pong offsets of 16 peers, with zero for each peer whose random value is not below
+/// its probability.
 #[inline]
 fn winners(thrown: [i16x8; 2], chances: &[Chance; 16], pulses: &[u8; 16]) -> u8x16 {
     let [low, high]: [i16x8; 2] = bytemuck::must_cast(*chances);
@@ -207,7 +210,7 @@ fn winners(thrown: [i16x8; 2], chances: &[Chance; 16], pulses: &[u8; 16]) -> u8x
     u8x16::new(*pulses).max(u8x16::splat(NEVER_SEEN)) & wins
 }
 
-/// So many groups are counted in a byte each.
+/// The number of 16-peer groups that can be counted before a byte counter overflows.
 const RUN: usize = 255;
 
 #[cfg(test)]
@@ -218,7 +221,8 @@ mod tests {
     use sim_store::id::{EndpointIx, NodeIx};
     use std::sync::Arc;
 
-    /// Peers, every third of which shares its bucket with another one, and every seventh is odd.
+    /// Builds test peers, of which every third has bucket length 2 and every seventh is on the slow
+    /// path.
     fn vitals(peers: u16) -> Vitals {
         let mut vitals = Vitals::default();
         for at in 0..peers {
@@ -241,7 +245,7 @@ mod tests {
         sim_store::rng::Seed(seed).small_stream(sim_store::rng::Purpose::Gossip, 0, 0)
     }
 
-    /// How the peers that a packet speaks of are drawn.
+    /// The sampling method under test.
     #[derive(Debug, Clone, Copy, PartialEq, Eq)]
     enum Way {
         OneByOne,
@@ -249,7 +253,7 @@ mod tests {
         Early,
     }
 
-    /// The peers that a packet speaks of, and how many draws were left.
+    /// Samples a gossip section and returns the selected peers and the number of attempts left.
     fn told(vitals: &mut Vitals, seed: u64, wanted: usize, way: Way) -> (Vec<PeerIx>, usize) {
         let mut briefs = Briefs::default();
         vitals.weigh(wanted);
@@ -312,7 +316,7 @@ mod tests {
             for seed in 0..PACKETS {
                 let (all, _) = told(&mut vitals, seed, 30, way);
                 assert_eq!(all.len(), 30);
-                assert!(all.windows(2).all(|pair| pair[0] < pair[1]), "nobody twice");
+                assert!(all.windows(2).all(|pair| pair[0] < pair[1]), "samples should be distinct");
                 for ix in all {
                     kinds[usize::from(ix.0 % 3 == 0) + 2 * usize::from(ix.0 % 7 == 0)] += 1;
                 }
@@ -320,7 +324,8 @@ mod tests {
             kinds
         };
         let (early, one_by_one) = (shares(Way::Early), shares(Way::OneByOne));
-        // Four standard deviations of the rarest kind, and less than one in a hundred of the others.
+        // The tolerance is four standard deviations for the rarest kind of peer, and under 1% for
+        // the most common.
         for (early, one_by_one) in early.into_iter().zip(one_by_one) {
             assert!(u32::abs_diff(early, one_by_one) < 260, "{early} and {one_by_one}");
         }

@@ -1,17 +1,17 @@
-//! A set of peers that is emptied in no time, for a loop that fills one for every packet.
+//! A set of peers that can be cleared in constant time, for reuse on every packet.
 
 use crate::table::PeerIx;
 
-/// A set of peers.
+/// A set of peers based on generation counters.
 #[derive(Debug, Clone, Default)]
 pub struct Marks {
-    /// The round in which a peer was last put in.
+    /// The generation in which each peer was last inserted.
     rounds: Vec<u16>,
     round: u16,
 }
 
 impl Marks {
-    /// Makes room for this many peers and empties the set.
+    /// Clears the set and makes room for `peers` entries.
     #[inline]
     pub fn reset(&mut self, peers: usize) {
         self.round = self.round.wrapping_add(1);
@@ -27,7 +27,7 @@ impl Marks {
         self.round = 1;
     }
 
-    /// Puts in a peer that there is room for; returns whether it is new.
+    /// Inserts a peer. Returns true if it was not already in the set.
     #[inline]
     pub fn insert(&mut self, ix: PeerIx) -> bool {
         std::mem::replace(&mut self.rounds[ix.index()], self.round) != self.round

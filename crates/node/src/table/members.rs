@@ -1,4 +1,4 @@
-//! The members of the table: adding, renaming and removing nodes (§2.1, §2.5, §3.8.4), and their places in the order
+//! Adding, renaming and removing nodes (§2.1, §2.5, §3.8.4), and maintaining their iteration order
 //! (§0.6).
 
 use std::sync::Arc;
@@ -11,7 +11,7 @@ use sim_store::id::{Endpoint, EndpointIx, Ids, NodeId, NodeIx};
 use sim_store::slot::SlotSet;
 use sim_store::time::Millis;
 
-/// A node of a table, with its id and its address.
+/// A node's index, ID and address.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Listed {
     pub(crate) ix: PeerIx,
@@ -20,7 +20,7 @@ pub(crate) struct Listed {
 }
 
 impl Table {
-    /// The names of all nodes, in table order. The list can be kept: it does not change.
+    /// Returns an immutable snapshot of all IDs and addresses, in iteration order.
     pub(crate) fn listed(&self, ids: &Ids) -> Arc<[Listed]> {
         let list = |&ix: &PeerIx| Listed {
             ix,
@@ -30,10 +30,10 @@ impl Table {
         Arc::clone(self.listed.get_or_init(|| self.order().iter().map(list).collect()))
     }
 
-    /// Adds a node that is not in the table yet (§2.1).
+    /// Adds a new node (§2.1).
     ///
     /// # Panics
-    /// If a node with this id is already there.
+    /// Panics if a node with this ID is already in the table.
     pub fn insert(
         &mut self,
         ids: &Ids,
@@ -48,10 +48,10 @@ impl Table {
         ix
     }
 
-    /// Fills an empty table with named nodes that nothing is known of yet.
+    /// Fills an empty table with a blank record for each node in `names`.
     ///
     /// # Panics
-    /// If the table is not empty.
+    /// Panics if the table is not empty.
     pub fn fill(&mut self, ids: &Ids, names: &Arc<Names>, now: Millis) {
         assert!(self.is_empty() && self.free.is_empty(), "only an empty table can be filled");
         self.names = Arc::clone(names);
@@ -64,13 +64,13 @@ impl Table {
         }
     }
 
-    /// The slots of a node that owns none.
+    /// Returns the shared empty slot set.
     #[must_use]
     pub fn no_slots(&self) -> Arc<SlotSet> {
         Arc::clone(&self.no_slots)
     }
 
-    /// Puts a named node in its place.
+    /// Initialises the record of a node whose name is already registered.
     fn place(&mut self, ids: &Ids, ix: PeerIx, flags: Flags, now: Millis) {
         let at = ix.index();
         let peer = Peer::new(self.no_slots());
@@ -104,7 +104,7 @@ impl Table {
         self.refresh_bucket_len(ix);
     }
 
-    /// Counts the nodes in a bucket, and tells each of them.
+    /// Updates the cached bucket length of every node in a bucket.
     fn refresh_bucket_len(&mut self, bucket_of: PeerIx) {
         let bucket_len = self.order.bucket(bucket_of).count();
         for ix in self.order.bucket(bucket_of) {
@@ -112,7 +112,7 @@ impl Table {
         }
     }
 
-    /// Takes a node out of the table. What points to it is the caller's business (§2.5).
+    /// Removes a node from the table. The caller must clear any references to it (§2.5).
     pub fn remove(&mut self, ix: PeerIx) {
         let census = Census::of(self.flags(ix), self.link(ix).is_some());
         self.census.replace(census, Census::default());
@@ -122,10 +122,11 @@ impl Table {
         self.free.push(ix);
     }
 
-    /// Gives a node its real id (§3.8.4): it is taken out and put in again (§0.6.2).
+    /// Gives a node a new ID (§3.8.4). As in Redis, the node is removed and reinserted, which
+    /// changes its position (§0.6.2).
     ///
     /// # Panics
-    /// If a node with the new id is already there.
+    /// Panics if a node with the new ID is already in the table.
     pub fn rename(&mut self, ids: &Ids, ix: PeerIx, node: NodeIx) {
         let endpoint = self.endpoint(ix);
         let names = self.names_mut();

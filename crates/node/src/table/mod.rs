@@ -1,34 +1,31 @@
-//! The table of known nodes (§2.1, §0.6), and the hash table order in which Redis walks them and
-//! draws from them.
+//! The table of known nodes (§2.1), including the order in which Redis's `dict` iterates over and
+//! samples them (§0.6).
 //!
-//! Everything is indexed by [`PeerIx`], which stays the same for as long as the node is known, also
-//! when a handshake gives it its real id. What gossip touches for every node it speaks of takes two
-//! bytes each (`vital`). What a packet touches once is in [`Peer`]; the rest is in [`PeerHistory`].
+//! Each node has a [`PeerIx`] that stays the same for as long as the node is known, even when a
+//! handshake replaces its ID. The state is split by how often it is accessed: `vital` holds a few
+//! bytes per node for gossip, [`Peer`] holds the fields used once per packet, and [`PeerHistory`]
+//! holds the rest.
 //!
-//! Pings, pongs, flags, links and failure reports change only through the table. It keeps count of
-//! the nodes that make the cron look closer ([`Census`]), and marks those that gossip and the cron need
-//! not look at closely.
+//! Ping and pong times, flags, links and failure reports can only be changed through the table,
+//! which keeps its counters ([`Census`]) and fast-path bits up to date. The table contains no
+//! protocol logic.
 //!
-//! What is decided here: how what is known is kept, and which peers are drawn. What must not be known here: what
-//! follows from it.
+//! # Terminology
 //!
-//! # Words
-//!
-//! What is said of a peer, where it is looked at a thousand times in a row:
-//! - *pulse*: the second of its last pong, to me or to the node that told me; kept as a byte that counts
-//!   from a base.
-//! - *calm*: it has no ping pending, no report says that it fails, and I do not think that it fails: gossip
-//!   can change nothing but its pulse.
-//! - *fit*: gossip can speak of it (§4.4): it has a link or slots, and is neither myself, nor in
-//!   PFAIL, nor in handshake, nor without address.
-//! - *usual*: it has the flags with which it began in a formed cluster.
-//! - *settled*: it is calm, fit and usual.
-//! - *plain*: it is settled, and its pulse tells when it last answered: many are dealt with at a
+//! The gossip fast path uses these terms:
+//! - *pong offset*: the time of a peer's last pong, stored in one byte as seconds after a base
 //!   time.
-//! - *odd*: it is in the table and not plain: it is listed, and looked at by itself.
-//! - *bucket length*: so many share its bucket of the hash table, itself included; 0 = it is in
-//!   none.
-//! - *brief*: gossip tells its pulse alone, to a node that has the same [`Names`].
+//! - *healthy*: the peer has no pending ping, no failure reports and no PFAIL or FAIL flag, so
+//!   gossip that does not report a failure can only advance its pong time.
+//! - *eligible*: the peer can be included in gossip (§4.4). It has a link or slots, and none of the
+//!   flags MYSELF, PFAIL, HANDSHAKE and NOADDR.
+//! - *fast-path peer*: a healthy, eligible peer that still has its initial flags and whose pong
+//!   time fits in an offset. These peers are processed in bulk.
+//! - *slow-path peer*: any other peer in the table. These are kept in a list and processed one at a
+//!   time.
+//! - *bucket length*: the length of the peer's hash chain, or 0 if the peer is not in the table.
+//! - *compact entry*: a gossip entry that consists only of a pong offset. A receiver that shares
+//!   the sender's [`Names`] can merge these in bulk.
 
 mod census;
 mod chance;
@@ -66,36 +63,37 @@ use peer::Histories;
 pub use peer::{FailReport, Peer, PeerHistory};
 use vital::Vitals;
 
-/// The table of known nodes of one process, itself included.
+/// The nodes that one process knows, including itself.
 #[derive(Debug, Clone)]
 pub struct Table {
     vitals: Vitals,
     names: Arc<Names>,
-    /// The names of all nodes, once they were asked for.
+    /// The IDs and addresses of all nodes, cached on first use.
     listed: OnceCell<Arc<[Listed]>>,
     peers: Vec<Peer>,
     histories: Histories,
     free: Vec<PeerIx>,
     order: BucketOrder,
     census: Census,
-    /// What all nodes that own nothing share.
+    /// The empty slot set, shared by all nodes without slots.
     no_slots: Arc<SlotSet>,
-    /// How many entries the lists of replicas have together.
+    /// The total length of all replica lists.
     replicas: u32,
-    /// Whether nodes can be spoken of briefly: the names are those of other nodes, too.
+    /// True while `names` is still shared with other nodes, which allows compact gossip entries.
     concise: bool,
-    /// Counts the changes of roles, failures, lists of replicas, and of which nodes serve slots at all.
+    /// The change counter returned by [`topology`](Table::topology).
     topology: u64,
 }
 
-/// Whole seconds as they travel in 32 bits (§0.3.3).
+/// Truncates a time to the 32-bit seconds used in gossip entries (§0.3.3).
 #[inline]
 fn whole_seconds(time: Millis) -> u32 {
     (time.0 as u64 / 1_000) as u32
 }
 
 impl Table {
-    /// An empty table whose order derives from `seed`, fresh for each process (§0.6).
+    /// Creates an empty table. `seed` determines the iteration order and differs for each process
+    /// (§0.6).
     #[must_use]
     pub fn new(seed: u64) -> Table {
         Table {
@@ -114,99 +112,93 @@ impl Table {
         }
     }
 
-    /// How many nodes are known, of every kind (the protocol's N).
+    /// Returns the number of known nodes, including `myself` and nodes in handshake.
     #[must_use]
     pub fn len(&self) -> usize {
         self.order.len()
     }
 
-    /// Whether no node is known; never so once nodes.conf was read.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }
 
-    /// One more than the greatest index of a node.
+    /// Returns one more than the highest index ever used.
     #[must_use]
     pub fn capacity(&self) -> usize {
         self.peers.len()
     }
 
-    /// The record of a node.
     #[must_use]
     #[inline]
     pub fn peer(&self, ix: PeerIx) -> &Peer {
         &self.peers[ix.index()]
     }
 
-    /// The record of a node, to be changed.
     #[inline]
     pub fn peer_mut(&mut self, ix: PeerIx) -> &mut Peer {
         &mut self.peers[ix.index()]
     }
 
-    /// What is seldom needed of a node.
+    /// Returns a node's rarely used fields.
     #[must_use]
     pub fn history(&self, ix: PeerIx) -> &PeerHistory {
         self.histories.get(ix)
     }
 
-    /// What is seldom needed of a node, to be changed. It takes memory from then on.
+    /// Returns a node's rarely used fields for modification, allocating them if necessary.
     pub fn history_mut(&mut self, ix: PeerIx) -> &mut PeerHistory {
         self.histories.get_mut(ix)
     }
 
-    /// A node's interned id; a random one during the handshake.
+    /// Returns a node's interned ID, which is a random placeholder during the handshake.
     #[must_use]
     #[inline]
     pub fn node(&self, ix: PeerIx) -> NodeIx {
         self.names.node(ix)
     }
 
-    /// A node's address.
     #[must_use]
     #[inline]
     pub fn endpoint(&self, ix: PeerIx) -> EndpointIx {
         self.names.endpoint(ix)
     }
 
-    /// The names, to be changed: from here on they are mine alone, and mean nothing to others.
+    /// Returns the names for modification. This unshares them and so disables compact gossip.
     fn names_mut(&mut self) -> &mut Names {
         self.concise = false;
         self.listed.take();
         Arc::make_mut(&mut self.names)
     }
 
-    /// Changes a node's address.
     pub fn set_endpoint(&mut self, ix: PeerIx, endpoint: EndpointIx) {
         if self.endpoint(ix) != endpoint {
             self.names_mut().set_endpoint(ix, endpoint);
         }
     }
 
-    /// A node's flags.
     #[must_use]
     #[inline]
     pub fn flags(&self, ix: PeerIx) -> Flags {
         self.vitals.flags(ix)
     }
 
-    /// My outbound link to a node, also while it is still connecting (§3.1.3).
+    /// Returns the outbound link to a node, even if it is still connecting (§3.1.3).
     #[must_use]
     #[inline]
     pub fn link(&self, ix: PeerIx) -> Option<LinkId> {
         self.peer(ix).link()
     }
 
-    /// When the oldest unanswered ping left; never = none is pending.
+    /// Returns the time of the pending ping, or `Millis::NEVER` if there is none.
     #[must_use]
     #[inline]
     pub fn ping_sent(&self, ix: PeerIx) -> Millis {
         self.peer(ix).ping_sent
     }
 
-    /// When a node last answered me, or when another one said that it answered (§5.9.2), which is known to the second
-    /// only.
+    /// Returns the time of a node's last pong. A time learned through gossip has a resolution of
+    /// one second (§5.9.2).
     #[must_use]
     #[inline]
     pub fn pong_received(&self, ix: PeerIx) -> Millis {
@@ -214,35 +206,34 @@ impl Table {
         if whole_seconds(answered) == pulse { answered } else { Millis(i64::from(pulse) * 1_000) }
     }
 
-    /// Whole seconds of the last pong (§0.3.3).
+    /// Returns the time of a node's last pong in whole seconds (§0.3.3).
     #[must_use]
     #[inline]
     pub fn pulse(&self, ix: PeerIx) -> u32 {
         self.vitals.pulse(ix)
     }
 
-    /// Whether nothing of a node can change by gossip that does not call it failing, but the time of its last pong:
-    /// no ping is pending, no report says that it fails, and I do not think so.
+    /// Returns true if a node has no pending ping, no failure reports and no PFAIL or FAIL flag.
     #[must_use]
     #[inline]
     pub fn is_calm(&self, ix: PeerIx) -> bool {
         self.vitals.is_calm(ix)
     }
 
-    /// A node's replicas, in the order in which they were added (§2.4).
+    /// Returns a node's replicas in insertion order (§2.4).
     #[must_use]
     pub fn replicas(&self, ix: PeerIx) -> &[PeerIx] {
         &self.history(ix).replicas
     }
 
-    /// Counts the changes of members and their roles, of failures, of replicas, and of which nodes serve slots at
-    /// all: whatever follows from these is the same for as long as this is.
+    /// Returns a counter that is incremented when the membership, a node's flags, a replica list or
+    /// the set of slot-owning nodes changes. It serves as a cache key.
     #[must_use]
     pub fn topology(&self) -> u64 {
         self.topology
     }
 
-    /// Appends to a master's list of replicas; returns whether it was not there yet (§2.4).
+    /// Appends a replica to a master's list. Returns false if it was already there (§2.4).
     pub fn add_replica(&mut self, master: PeerIx, replica: PeerIx) -> bool {
         let replicas = &mut self.history_mut(master).replicas;
         if replicas.contains(&replica) {
@@ -254,7 +245,7 @@ impl Table {
         true
     }
 
-    /// Takes a replica from a master's list; returns whether it was there (§2.4).
+    /// Removes a replica from a master's list. Returns false if it was not there (§2.4).
     pub fn remove_replica(&mut self, master: PeerIx, replica: PeerIx) -> bool {
         let replicas = self.replicas(master).iter();
         let Some(at) = replicas.copied().position(|other| other == replica) else { return false };
@@ -264,7 +255,7 @@ impl Table {
         true
     }
 
-    /// Takes away a node's list of replicas.
+    /// Removes and returns a node's list of replicas.
     pub fn take_replicas(&mut self, master: PeerIx) -> Vec<PeerIx> {
         let replicas = match self.replicas(master) {
             [] => Vec::new(),
@@ -275,7 +266,7 @@ impl Table {
         replicas
     }
 
-    /// Whether a node that is not a replica has replicas (§2.3).
+    /// Returns true if any non-replica node has replicas (§2.3).
     #[must_use]
     pub fn masters_have_replicas(&self) -> bool {
         let mut nodes = self.order().iter();
@@ -283,47 +274,48 @@ impl Table {
             && nodes.any(|&ix| !self.flags(ix).is_replica() && !self.replicas(ix).is_empty())
     }
 
-    /// Looks a node up by its interned id.
+    /// Looks up a node by its interned ID.
     #[must_use]
     #[inline]
     pub fn find(&self, node: NodeIx) -> Option<PeerIx> {
         self.names.find(node)
     }
 
-    /// Looks a node up by its id.
+    /// Looks up a node by its ID.
     #[must_use]
     pub fn find_id(&self, ids: &Ids, id: NodeId) -> Option<PeerIx> {
         self.find(ids.find(id)?)
     }
 
-    /// All nodes in table order (§0.6.2).
+    /// Returns all nodes in iteration order (§0.6.2).
     #[must_use]
     #[inline]
     pub fn order(&self) -> &[PeerIx] {
         self.order.sequence()
     }
 
-    /// The node at a place of the table order.
+    /// Returns the node at the given position in iteration order.
     #[must_use]
     #[inline]
     pub fn at(&self, place: usize) -> PeerIx {
         self.order()[place]
     }
 
-    /// Where a node stands in the table order.
+    /// Returns a node's position in iteration order.
     #[must_use]
     #[inline]
     pub fn rank(&self, ix: PeerIx) -> usize {
         self.order.rank(ix)
     }
 
-    /// Random draws that take one word of a stream.
+    /// Returns a sampler for the table, consuming one word of `stream`.
     #[inline]
     pub fn lottery(&self, stream: &mut Stream) -> Lottery<'_> {
         Lottery::new(&self.vitals, stream.burst())
     }
 
-    /// Draws all peers that a packet speaks of, if the table is small.
+    /// Samples all nodes for a gossip section at once, or returns `None` if the table is too large
+    /// for this.
     #[inline]
     pub(crate) fn draw_few(
         &self,
@@ -335,7 +327,7 @@ impl Table {
         is_small.then(|| Few::draw(&self.vitals, stream.burst(), quota, hoped_for))
     }
 
-    /// Speaks of a node, briefly if nothing but the time of its last pong is news.
+    /// Adds a node to a gossip section, as a compact entry if possible.
     #[inline]
     pub(crate) fn tell(&self, ix: PeerIx, section: &mut Section) {
         match self.concise.then(|| self.vitals.plain_pulse(ix)).flatten() {
@@ -344,7 +336,7 @@ impl Table {
         }
     }
 
-    /// Begins a gossip section about so many nodes. Returns whether nodes can be spoken of briefly.
+    /// Prepares a gossip section for `wanted` entries. Returns true if compact entries can be used.
     #[inline]
     pub(crate) fn open_section(&mut self, section: &mut Section, wanted: usize) -> bool {
         if self.concise {
@@ -354,28 +346,28 @@ impl Table {
         self.concise
     }
 
-    /// Says what I know of a node (§4.2.1).
+    /// Builds the gossip entry for a node (§4.2.1).
     #[inline]
     pub fn describe(&self, ix: PeerIx) -> Gossip {
         Gossip {
             node: self.node(ix),
             endpoint: self.endpoint(ix),
-            // The record of a calm node, for which no ping is pending, need not be looked at.
+            // A healthy node has no pending ping, so its `Peer` record does not need to be read.
             ping_sent: if self.is_calm(ix) { 0 } else { whole_seconds(self.ping_sent(ix)) },
             pong_received: self.pulse(ix),
             flags: self.flags(ix),
         }
     }
 
-    /// Merges gossip about calm peers until an entry that takes more than that: about an unknown node, or one that
-    /// the sender or I think to fail. Returns how many entries were merged. Pongs after the second `limit` do not
-    /// count (§5.9.2).
+    /// Merges gossip entries on the fast path, stopping at the first one that needs more work, such
+    /// as an unknown or failing node. Returns the number merged. Pong times after `limit` are
+    /// ignored (§5.9.2).
     #[inline]
     pub fn merge(&mut self, gossip: &[Gossip], limit: u32) -> usize {
         self.vitals.merge(self.names.by_node(), gossip, limit)
     }
 
-    /// Merges what a section says briefly, likewise; what takes more than that is added to `rest`.
+    /// Merges a section's compact entries, and appends those that need the slow path to `rest`.
     #[inline]
     pub(crate) fn merge_briefs(&mut self, section: &Section, limit: u32, rest: &mut Vec<Gossip>) {
         let briefs = &section.brief;
@@ -462,7 +454,7 @@ mod tests {
             let count = counts[ix.index()];
             assert!(count.abs_diff(expected) < 400, "{count} of {expected}");
         }
-        assert_eq!(counts[3], 0, "who was removed is not drawn");
+        assert_eq!(counts[3], 0, "a removed node should never be sampled");
     }
 
     fn bucket_len(table: &Table, ix: PeerIx) -> u32 {

@@ -1,11 +1,12 @@
-//! The order of a process's node table: a chained hash table that grows by doubling (§0.6.1).
+//! Models the iteration order of Redis's `dict`, a chained hash table that grows by doubling
+//! (§0.6.1).
 //!
-//! Everything that walks over nodes walks in this order, and random picks follow its shape: a node that shares a
-//! bucket with others is drawn less often (§0.6.4). Redis moves its buckets to a grown table one by one while it
-//! works; here all move at once. The order afterwards is the same.
+//! All iteration over nodes uses this order. It also affects sampling, because a node that shares
+//! its bucket is picked less often (§0.6.4). Redis rehashes incrementally and this table rehashes
+//! at once, but the final order is the same.
 //!
-//! Insertions and removals only touch the chains. The sequence that walks need is laid out when it
-//! is asked for, so that loading a thousand nodes costs one layout and not a thousand.
+//! Insertions and removals touch only the chains. The flat sequence is built lazily, so loading
+//! 1,000 nodes builds it only once.
 
 use std::cell::OnceCell;
 
@@ -14,21 +15,20 @@ use sim_store::id::NodeId;
 
 const END: u16 = u16::MAX;
 
-/// Buckets of chains.
+/// A chained hash table of peer indices.
 #[derive(Debug, Clone)]
 pub(super) struct BucketOrder {
     seed: u64,
-    /// The head of each bucket's chain; the number of buckets is a power of two.
+    /// The head of each bucket's chain. The number of buckets is a power of two.
     heads: Vec<u16>,
-    /// The next entry of the chain, by peer.
+    /// The next entry in each peer's chain.
     next: Vec<u16>,
-    /// As much of the hash of each peer's id as the greatest table needs, so that growing needs no
-    /// ids.
+    /// The low 16 bits of each peer's hash, which are enough to rehash without the IDs.
     hashes: Vec<u16>,
     len: usize,
-    /// Bucket after bucket, head to tail: the iteration order, once it was asked for.
+    /// The iteration order, computed on first use.
     sequence: OnceCell<Vec<PeerIx>>,
-    /// Where each peer stands in the sequence, by index, once that was asked for.
+    /// Each peer's position in `sequence`, computed on first use.
     ranks: OnceCell<Vec<u16>>,
 }
 
@@ -53,7 +53,7 @@ impl BucketOrder {
         usize::from(hash) & (self.heads.len() - 1)
     }
 
-    /// Puts a node in; returns whether the table has grown.
+    /// Inserts a node. Returns true if the table grew.
     pub(super) fn insert(&mut self, ix: PeerIx, id: NodeId) -> bool {
         let grows = self.len >= self.heads.len();
         if grows {
@@ -71,7 +71,7 @@ impl BucketOrder {
         grows
     }
 
-    /// Puts an entry at the head of its chain.
+    /// Pushes an entry onto the head of its chain.
     fn push(&mut self, entry: u16) {
         let bucket = self.bucket_of(self.hashes[usize::from(entry)]);
         self.next[usize::from(entry)] = std::mem::replace(&mut self.heads[bucket], entry);
@@ -98,7 +98,7 @@ impl BucketOrder {
         self.ranks.take();
     }
 
-    /// Doubles the table. Entries go one by one to the head of their new chain.
+    /// Doubles the table, pushing each entry onto the head of its new chain as Redis does.
     fn grow(&mut self) {
         let size = (self.len + 1).next_power_of_two();
         let entries = self.walk();
@@ -123,13 +123,13 @@ impl BucketOrder {
         sequence
     }
 
-    /// All nodes in table order (§0.6.2).
+    /// Returns all nodes in iteration order (§0.6.2).
     #[inline]
     pub(super) fn sequence(&self) -> &[PeerIx] {
         self.sequence.get_or_init(|| self.walk())
     }
 
-    /// Where a peer stands in the sequence.
+    /// Returns a peer's position in iteration order.
     #[inline]
     pub(super) fn rank(&self, ix: PeerIx) -> usize {
         let ranks = self.ranks.get_or_init(|| {
@@ -142,7 +142,7 @@ impl BucketOrder {
         usize::from(ranks[ix.index()])
     }
 
-    /// All nodes in the same bucket as this one, itself included.
+    /// Iterates over the nodes in the same bucket as `ix`, including `ix`.
     pub(super) fn bucket(&self, ix: PeerIx) -> impl Iterator<Item = PeerIx> + '_ {
         self.chain(self.heads[self.bucket_of(self.hashes[ix.index()])])
     }
@@ -159,7 +159,7 @@ mod tests {
         (0..count).map(|_| NodeId::random(&mut stream)).collect()
     }
 
-    /// The hash table as §0.6.1 describes it, with nothing clever.
+    /// A straightforward reference implementation of the hash table in §0.6.1.
     struct Naive {
         seed: u64,
         buckets: Vec<Vec<(PeerIx, NodeId)>>,

@@ -1,4 +1,4 @@
-//! What a process knows of one node (§2.1).
+//! The per-node record, equivalent to `clusterNode` in Redis (§2.1).
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -9,63 +9,62 @@ use crate::wire::packet::Epoch;
 use sim_store::slot::SlotSet;
 use sim_store::time::Millis;
 
-/// What a packet of a node, or to it, touches: one cache line.
+/// The fields of a node that are used on every packet. They fit in one cache line.
 #[derive(Debug, Clone)]
 #[repr(align(64))]
 pub struct Peer {
-    /// When the oldest unanswered ping left; never = none is pending.
+    /// The time of the pending ping, or `Millis::NEVER` if there is none.
     pub(super) ping_sent: Millis,
-    /// When it last answered me.
+    /// The time of the last pong received directly from the node.
     pub(super) answered: Millis,
-    /// When anything last came from it, on any link (§5.1.4).
+    /// The time of the last packet from the node, on any link (§5.1.4).
     pub data_received: Millis,
-    /// When my outbound link to it was made.
+    /// The creation time of the outbound link.
     pub link_ctime: Millis,
-    /// Its configEpoch.
     pub config_epoch: Epoch,
-    /// The replication offset it last announced.
+    /// The replication offset in the node's latest packet.
     pub repl_offset: u64,
-    /// The slots I assign to it.
+    /// The slots that the node owns in the local view.
     pub slots: Arc<SlotSet>,
-    /// The connection that is my outbound link to it, or `NO_LINK`; and `REPORTED` if any report says that it fails
-    /// (see [`PeerHistory::fail_reports`]).
+    /// The connection number of the outbound link, or `NO_LINK`. The top bit (`REPORTED`) is set if
+    /// [`PeerHistory::fail_reports`] is not empty.
     link: u32,
-    /// Its master; `NOBODY` = it has none, or I do not know it.
+    /// The index of the node's master, or `NOBODY` if it has none or the master is unknown.
     replica_of: u16,
-    /// How many slots I assign to it; see [`set_slot_count`](super::Table::set_slot_count).
+    /// The number of slots owned. Change it only through
+    /// [`set_slot_count`](super::Table::set_slot_count).
     pub slot_count: u16,
 }
 
-/// What is seldom needed.
+/// The rarely used fields of a node.
 #[derive(Debug, Clone)]
 pub struct PeerHistory {
-    /// When this record was made.
+    /// The creation time of the record.
     pub ctime: Millis,
-    /// When it was marked FAIL.
+    /// The time at which the node was marked as FAIL.
     pub fail_time: Millis,
-    /// When I last voted for a replica of it.
+    /// The time of the last vote granted to one of this master's replicas.
     pub voted_time: Millis,
-    /// Since when it has no working replica (§8.7).
+    /// The time since which this master has had no working replica (§8.7).
     pub orphaned_time: Millis,
-    /// Its replicas, in the order in which they were added (§2.4).
+    /// The node's replicas, in insertion order (§2.4).
     pub(super) replicas: Vec<PeerIx>,
-    /// The nodes that report its failure, in order of arrival (§6.4).
+    /// The failure reports about the node, in order of arrival (§6.4).
     pub(super) fail_reports: Vec<FailReport>,
 }
 
-/// A master's word that a node fails (§6.4).
+/// A master's report that a node is failing (§6.4).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct FailReport {
-    /// The reporter.
     pub reporter: PeerIx,
-    /// When it last said so.
+    /// The time at which the report was last refreshed.
     pub time: Millis,
 }
 
-/// What is seldom needed of all nodes: kept only for those that have something to tell.
+/// Sparse storage for [`PeerHistory`], with entries only for nodes that differ from the default.
 #[derive(Debug, Clone)]
 pub(super) struct Histories {
-    /// That of all others.
+    /// The record shared by all nodes without an entry.
     usual: PeerHistory,
     told: BTreeMap<PeerIx, PeerHistory>,
 }
@@ -97,7 +96,7 @@ impl Peer {
     }
 
     pub(super) fn set_link(&mut self, link: Option<LinkId>) {
-        debug_assert!(link.is_none_or(LinkId::is_opener), "I have opened my outbound links");
+        debug_assert!(link.is_none_or(LinkId::is_opener), "the link must be outbound");
         let connection = link.map_or(NO_LINK, |link| link.0 >> 1);
         self.link = self.link & REPORTED | connection;
     }
@@ -111,14 +110,13 @@ impl Peer {
         self.link = self.link & !REPORTED | if reported { REPORTED } else { 0 };
     }
 
-    /// Its master, if it is a replica and its master is known.
+    /// Returns the node's master, if it is a replica and the master is known.
     #[must_use]
     #[inline]
     pub fn replica_of(&self) -> Option<PeerIx> {
         (self.replica_of != NOBODY).then_some(PeerIx(self.replica_of))
     }
 
-    /// Notes its master, or that it has none.
     pub fn set_replica_of(&mut self, master: Option<PeerIx>) {
         self.replica_of = master.map_or(NOBODY, |ix| ix.0);
     }
@@ -138,12 +136,12 @@ impl PeerHistory {
 }
 
 impl Histories {
-    /// No node is known yet; most nodes will be as of this time.
+    /// Creates empty storage in which nodes default to a creation time of `now`.
     pub(super) fn new(now: Millis) -> Histories {
         Histories { usual: PeerHistory::new(now), told: BTreeMap::new() }
     }
 
-    /// A record is made.
+    /// Resets the entry for a new node.
     pub(super) fn begin(&mut self, ix: PeerIx, now: Millis) {
         self.told.remove(&ix);
         if now != self.usual.ctime {
@@ -155,7 +153,7 @@ impl Histories {
         self.told.get(&ix).unwrap_or(&self.usual)
     }
 
-    /// To note something that is worth it.
+    /// Returns a node's entry for modification, creating it from the default if necessary.
     pub(super) fn get_mut(&mut self, ix: PeerIx) -> &mut PeerHistory {
         self.told.entry(ix).or_insert_with(|| self.usual.clone())
     }

@@ -1,12 +1,12 @@
-//! Peers that were silent for long: what the cron asks for ten times a second (§7.4).
+//! Finds the peers that the cron has to check, without scanning every record (§7.4).
 
 use crate::table::vital::RUN;
 use crate::table::{PeerIx, Table, whole_seconds};
 use sim_store::time::Millis;
 
 impl Table {
-    /// All peers whose last pong may have come at this moment or before, and all of which more than that matters, in
-    /// table order.
+    /// Collects, in iteration order, the peers whose last pong may be at or before `moment`, plus
+    /// all slow-path peers.
     #[inline]
     pub fn silent_since(&mut self, moment: Millis, silent: &mut Vec<PeerIx>) {
         let second = whole_seconds(moment);
@@ -14,7 +14,7 @@ impl Table {
             silent.clear();
             silent.extend_from_slice(self.vitals.odd());
         } else if self.len() <= RUN {
-            // A walk in order over so few is cheaper than a sort of what is found out of order.
+            // For a small table, an ordered scan is cheaper than sorting the results.
             let latest = self.vitals.latest_pulse(second);
             let all = self.order.sequence().iter().copied();
             silent.clear();
@@ -28,20 +28,20 @@ impl Table {
         }
     }
 
-    /// Whether every other peer has answered since this moment, and only the time of its last pong matters. This may
-    /// be so without being known.
+    /// Returns true if every other peer is on the fast path and has replied since `moment`. The
+    /// check is conservative and may return false even then.
     #[inline]
     pub(crate) fn all_answered_since(&self, moment: Millis) -> bool {
         self.nobody_is_odd() && self.vitals.none_before(whole_seconds(moment))
     }
 
-    /// Whether only the time of the last pong matters of every other peer.
+    /// Returns true if the only slow-path node is `myself`.
     #[inline]
     pub(crate) fn nobody_is_odd(&self) -> bool {
         self.vitals.odd().len() <= 1
     }
 
-    /// Finds out until when no peer will have been silent for long, once one may have been.
+    /// Recomputes the lower bound on pong times once `moment` has caught up with it.
     #[inline]
     pub(crate) fn look_ahead(&mut self, moment: Millis) {
         if self.nobody_is_odd() && !self.vitals.none_before(whole_seconds(moment)) {

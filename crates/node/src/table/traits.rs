@@ -1,7 +1,7 @@
-//! What a draw and a merge must know of a peer at a glance, in one byte.
+//! The per-peer state needed for sampling and merging gossip, packed into one byte.
 
-/// How many peers stand in a peer's bucket of the hash table (4 bits), whether it is calm and
-/// fit (see [`Table`](super::Table)), has the flags it began with, and is odd.
+/// A peer's bucket length (4 bits) and its fast-path bits. See the [table module](super) for the
+/// terms.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct Trait(u8);
 
@@ -11,7 +11,7 @@ pub(super) const FIT: u8 = 1 << 5;
 pub(super) const USUAL: u8 = 1 << 6;
 pub(super) const ODD: u8 = 1 << 7;
 
-/// All that a plain peer must be.
+/// The bits that a peer needs for the fast path.
 pub(super) const SETTLED: u8 = CALM | FIT | USUAL;
 
 impl Trait {
@@ -34,7 +34,7 @@ impl Trait {
         self.0 & SETTLED == SETTLED
     }
 
-    /// Whether the peer is plain; one that is in the table and not odd is.
+    /// Returns true if the peer is in the table and not on the slow path.
     #[inline]
     pub(super) const fn is_plain(self) -> bool {
         self.bucket_len() > 0 && !self.has(ODD)

@@ -1,12 +1,12 @@
-//! What gossip and the cron look at for every peer, in a few small arrays.
+//! The per-peer state that gossip and the cron scan, stored in compact parallel arrays.
 //!
-//! A thousand nodes with a thousand peers each speak of a hundred peers in every packet, and look at
-//! all of them ten times a second. How fast they run is decided by how little memory that is, by
-//! passing over it in order, and by how few instructions a peer takes.
+//! In a 1,000-node cluster, every packet describes 100 peers and every node checks all its peers
+//! ten times a second. Simulation speed therefore depends on keeping this state small and scanning
+//! it sequentially.
 //!
-//! Nearly all peers are *plain*: they have the flags they began with, nothing about them can change
-//! by gossip but the time of the last pong, and nothing is due but a ping. Those are dealt with many at
-//! a time. The others, the *odd*, are listed and looked at one by one.
+//! Almost all peers are on the fast path: gossip can only advance their pong time, and the cron
+//! only has to ping them. These are processed in bulk. The remaining peers are kept in a list and
+//! processed one at a time.
 
 use std::collections::BTreeMap;
 
@@ -16,36 +16,38 @@ use crate::table::traits::{BUCKET_MAX, CALM, FIT, ODD, SETTLED, Trait, USUAL};
 use crate::wire::flags::Flags;
 use crate::wire::section::{Briefs, Gossip, NEVER_SEEN};
 
-/// Pulses move to a new base when one is further than a byte from it: to the last multiple of this
-/// before, less this. So all nodes whose clocks agree have the same base nearly always.
+/// The granularity of the base time for pong offsets. When an offset overflows a byte, the base
+/// moves to the second most recent multiple of this value, so nodes with similar clocks almost
+/// always share a base.
 const BASE_STEP: u32 = 128;
 
-/// The vitals of all peers of a table.
+/// The hot state of all peers in a table.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Vitals {
     traits: Vec<Trait>,
-    /// When a peer last answered: whole seconds after the base. Up to [`NEVER_SEEN`] this says
-    /// nothing: it was before the base, or never.
+    /// Each peer's last pong, in seconds after `base`. A value up to [`NEVER_SEEN`] means that the
+    /// pong is older than the base or never happened.
     pulses: Vec<u8>,
-    /// The second that pulses count from.
+    /// The Unix time, in seconds, that pong offsets are relative to.
     base: u32,
     flags: Vec<Flags>,
-    /// Last pongs from before the base, in whole seconds. Nearly always there are none.
+    /// Pong times from before `base`, in seconds. This is almost always empty.
     old: BTreeMap<PeerIx, u32>,
-    /// The peers in the table that are not plain. One that was odd only for an old pulse may have got a new one.
+    /// The slow-path peers. A peer that was added only because of an old pong may still be listed
+    /// after a newer one.
     odd: Vec<PeerIx>,
-    /// Where a peer is listed among the odd, if it is.
+    /// Each slow-path peer's position in the slow-path list.
     places: Vec<u16>,
-    /// No plain peer last answered before this second.
+    /// A lower bound on the pong times of all fast-path peers, in seconds.
     earliest: u32,
-    /// Working memory for a merge: pulses that it must not touch.
+    /// Scratch space for the pong offsets that a bulk operation has to restore.
     kept: Vec<u8>,
-    /// How likely a packet speaks of a plain peer before peers are drawn one by one.
+    /// The probability of each fast-path peer being selected in the bulk pass.
     chances: Chances,
 }
 
 impl Vitals {
-    /// Begins a record: nothing is known yet.
+    /// Resets a peer's state, growing the arrays if the index is new.
     pub(super) fn reset(&mut self, ix: PeerIx) {
         let at = ix.index();
         if at == self.traits.len() {
@@ -54,7 +56,7 @@ impl Vitals {
             self.flags.push(Flags::NONE);
             self.places.push(0);
             self.chances.push();
-            // Later, when a peer may become odd at any time, nothing is to be allocated.
+            // Reserve now, so that moving a peer to the slow path never allocates.
             let peers = self.traits.len();
             self.odd.reserve(peers - self.odd.len());
             self.kept.reserve(peers - self.kept.len());
@@ -64,13 +66,13 @@ impl Vitals {
         self.change(ix, |own| own.set(SETTLED, false));
     }
 
-    /// The second that pulses count from.
+    /// Returns the Unix time that pong offsets are relative to.
     #[inline]
     pub(super) fn base(&self) -> u32 {
         self.base
     }
 
-    /// Changes a peer's traits and finds out whether it is plain then.
+    /// Modifies a peer's bits and moves it between the fast and slow paths as needed.
     #[inline(always)]
     fn change(&mut self, ix: PeerIx, change: impl FnOnce(&mut Trait)) {
         let at = ix.index();
@@ -93,7 +95,7 @@ impl Vitals {
         }
     }
 
-    /// Lists a peer among the odd, or no more.
+    /// Adds a peer to the slow-path list or removes it.
     fn list(&mut self, ix: PeerIx, odd: bool) {
         if odd {
             self.places[ix.index()] = self.odd.len() as u16;
@@ -112,7 +114,7 @@ impl Vitals {
         self.flags[ix.index()]
     }
 
-    /// Notes a peer's flags, and whether they are those it began with as far as that matters.
+    /// Sets a peer's flags. `usual` is false if they differ from those that compact gossip implies.
     pub(super) fn set_flags(&mut self, ix: PeerIx, flags: Flags, usual: bool) {
         self.flags[ix.index()] = flags;
         self.change(ix, |own| own.set(USUAL, usual));
@@ -133,7 +135,7 @@ impl Vitals {
         self.traits[ix.index()].has(FIT)
     }
 
-    /// Notes whether a peer is fit and calm.
+    /// Sets a peer's eligible and healthy bits together.
     #[inline]
     pub(super) fn settle(&mut self, ix: PeerIx, fit: bool, calm: bool) {
         self.change(ix, |own| {
@@ -147,16 +149,16 @@ impl Vitals {
         self.change(ix, |own| own.set(FIT, fit));
     }
 
-    /// Notes how many nodes stand in a peer's bucket; 0 = it stands in none. With as many buckets as
-    /// nodes there are never so many that it matters where the count ends.
+    /// Sets a peer's bucket length, where 0 means that it is not in the table. The length saturates
+    /// at 15, which does not happen in practice with a load factor of at most 1.
     pub(super) fn set_bucket_len(&mut self, ix: PeerIx, bucket_len: usize) {
-        debug_assert!(bucket_len <= usize::from(BUCKET_MAX), "a bucket is never so full");
+        debug_assert!(bucket_len <= usize::from(BUCKET_MAX), "the hash chain is too long");
         let bucket_len = u8::try_from(bucket_len).unwrap_or(BUCKET_MAX).min(BUCKET_MAX);
         self.chances.start_over();
         self.change(ix, |own| own.set_bucket_len(bucket_len));
     }
 
-    /// When a peer last answered, in whole seconds.
+    /// Returns the time of a peer's last pong in whole seconds.
     #[inline]
     pub(super) fn pulse(&self, ix: PeerIx) -> u32 {
         match self.pulses[ix.index()] {
@@ -165,7 +167,7 @@ impl Vitals {
         }
     }
 
-    /// A second as a pulse, if it is one after the base.
+    /// Converts a Unix time to a pong offset, or returns `None` if it is out of range.
     #[inline]
     fn after_base(&self, seconds: u32) -> Option<u8> {
         u8::try_from(seconds.wrapping_sub(self.base)).ok().filter(|&pulse| pulse > NEVER_SEEN)
@@ -190,7 +192,7 @@ impl Vitals {
         self.change(ix, |_| {});
     }
 
-    /// Makes a pulse later, but never earlier.
+    /// Advances a peer's pong time. Earlier times are ignored.
     #[inline]
     pub(super) fn advance_pulse(&mut self, ix: PeerIx, seconds: u32) {
         if let Some(pulse) = self.after_base(seconds) {
@@ -213,25 +215,24 @@ impl Vitals {
         }
     }
 
-    /// What a draw looks at: the traits and the pulses of all.
+    /// Returns the bits and pong offsets of all peers, for sampling.
     #[inline]
     pub(super) fn lots(&self) -> (&[Trait], &[u8]) {
         (&self.traits, &self.pulses)
     }
 
-    /// The flags of all.
     #[inline]
     pub(super) fn all_flags(&self) -> &[Flags] {
         &self.flags
     }
 
-    /// When a plain peer last answered.
+    /// Returns a peer's pong offset, or `None` if it is on the slow path.
     #[inline]
     pub(super) fn plain_pulse(&self, ix: PeerIx) -> Option<u8> {
         self.traits[ix.index()].is_plain().then(|| self.pulses[ix.index()])
     }
 
-    /// Works out how likely peers are drawn when so many are wanted, if that is not known yet.
+    /// Computes the selection probabilities for a sample of `wanted` peers, unless they are cached.
     #[inline]
     pub(super) fn weigh(&mut self, wanted: usize) {
         if !self.chances.are_for(wanted) {
@@ -239,13 +240,13 @@ impl Vitals {
         }
     }
 
-    /// How likely plain peers are drawn; `None` for peers that are not plain.
+    /// Returns the selection probability of each peer. Slow-path peers have zero.
     #[inline]
     pub(super) fn chances(&self) -> &[Chance] {
         self.chances.all()
     }
 
-    /// How likely an odd peer is drawn.
+    /// Iterates over the slow-path peers and their selection probabilities.
     #[inline]
     pub(super) fn odd_chances(&self) -> impl Iterator<Item = (PeerIx, Chance)> + '_ {
         self.odd
@@ -253,25 +254,26 @@ impl Vitals {
             .map(|&ix| (ix, self.chances.of_bucket_len(self.traits[ix.index()].bucket_len())))
     }
 
-    /// No pulse at this second or before is later.
+    /// Returns the highest pong offset that corresponds to `second` or earlier.
     #[inline]
     pub(super) fn latest_pulse(&self, second: u32) -> u8 {
         second.saturating_sub(self.base).clamp(u32::from(NEVER_SEEN), 255) as u8
     }
 
-    /// The peers in the table that are not plain.
+    /// Returns the slow-path peers.
     #[inline]
     pub(super) fn odd(&self) -> &[PeerIx] {
         &self.odd
     }
 
-    /// Whether all plain peers are known to have answered after this second.
+    /// Returns true if all fast-path peers are known to have replied after `second`.
     #[inline]
     pub(super) fn none_before(&self, second: u32) -> bool {
         second < self.earliest
     }
 
-    /// Finds the last pong of the peer that was silent for longest. Until then pulses only become later.
+    /// Recomputes the oldest pong time among fast-path peers. It stays valid as a lower bound,
+    /// because pong times only advance.
     pub(super) fn look_for_earliest(&mut self) {
         self.kept.clear();
         for &ix in &self.odd {
@@ -287,14 +289,13 @@ impl Vitals {
         };
     }
 
-    /// Whether [`silent_since`](Vitals::silent_since) finds a peer that is in the table.
+    /// Returns true if [`silent_since`](Vitals::silent_since) would include this peer.
     #[inline]
     pub(super) fn is_silent(&self, ix: PeerIx, latest: u8) -> bool {
         self.pulses[ix.index()] <= latest || self.traits[ix.index()].has(ODD)
     }
 
-    /// All peers whose last pong came at this second or before, or that are odd. One that has just ceased to be odd
-    /// may be among them.
+    /// Collects the slow-path peers and the peers whose last pong was at or before `second`.
     #[inline]
     pub(super) fn silent_since(&mut self, second: u32, silent: &mut Vec<PeerIx>) {
         silent.clear();
@@ -310,8 +311,8 @@ impl Vitals {
         }
     }
 
-    /// Merges gossip about calm peers until an entry that takes more than that; returns how many
-    /// entries were merged. Pongs after `limit` do not count.
+    /// Merges entries about healthy peers, stopping at the first one that needs the slow path.
+    /// Returns the number merged. Pong times after `limit` are ignored.
     #[inline]
     pub(super) fn merge(&mut self, by_node: &[u16], gossip: &[Gossip], limit: u32) -> usize {
         for (merged, entry) in gossip.iter().enumerate() {
@@ -327,8 +328,8 @@ impl Vitals {
         gossip.len()
     }
 
-    /// Merges brief gossip with indices of this table, as far as it is about calm peers. Adds to
-    /// `rest` what is left to be done. Pongs after `limit` do not count.
+    /// Merges compact gossip that uses this table's indices. Entries that need the slow path are
+    /// appended to `rest`. Pong times after `limit` are ignored.
     #[inline]
     pub(super) fn merge_briefs(&mut self, briefs: &Briefs, limit: u32, rest: &mut Vec<Gossip>) {
         if briefs.base != self.base || briefs.base + u32::from(briefs.newest) > limit {
@@ -351,7 +352,7 @@ impl Vitals {
     }
 }
 
-/// So many pulses are looked at together.
+/// The number of pong offsets scanned per chunk.
 pub(super) const RUN: usize = 64;
 
 #[cfg(test)]

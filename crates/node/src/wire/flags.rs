@@ -1,41 +1,38 @@
-//! The flags of a node (§2.2).
+//! Node flags, the `CLUSTER_NODE_*` bits in Redis (§2.2).
 
 use std::fmt;
 use std::ops::{BitOr, BitOrAssign};
 
-/// A set of node flags, with the bit values of the wire.
+/// A set of node flags, using the same bit values as the wire format.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct Flags(pub u16);
 
 impl Flags {
-    /// No flag at all.
     pub const NONE: Flags = Flags(0);
-    /// The node is a master.
     pub const MASTER: Flags = Flags(1);
-    /// The node is a replica.
     pub const REPLICA: Flags = Flags(2);
-    /// I think that it does not answer.
+    /// The node is unreachable from the local node's point of view.
     pub const PFAIL: Flags = Flags(4);
-    /// The majority thinks so.
+    /// A majority of masters agreed that the node is unreachable.
     pub const FAIL: Flags = Flags(8);
-    /// The node is myself.
+    /// The record describes the local node.
     pub const MYSELF: Flags = Flags(16);
-    /// Known under a temporary id only.
+    /// The handshake is incomplete, so the node has a temporary ID.
     pub const HANDSHAKE: Flags = Flags(32);
-    /// Its address is not known any more.
+    /// The node's address is unknown.
     pub const NOADDR: Flags = Flags(64);
-    /// The first packet to it must be a MEET.
+    /// The first packet sent to the node must be a MEET.
     pub const MEET: Flags = Flags(128);
     /// Replicas may migrate to this master.
     pub const MIGRATE_TO: Flags = Flags(256);
     /// The replica must not fail over.
     pub const NOFAILOVER: Flags = Flags(512);
-    /// The master of the node has failed, as far as the node knows (Valkey 9.1).
+    /// The node has marked its master as FAIL (Valkey 9.1).
     pub const MASTER_FAILED: Flags = Flags(1 << 13);
-    /// Draws of nodes with one of these come to nothing (§4.4).
+    /// Gossip sampling skips nodes with any of these flags (§4.4).
     pub const PASSED_OVER: Flags = Flags(Flags::MYSELF.0 | Flags::PFAIL.0);
 
-    /// Printable flags in the order in which they are printed (§2.2).
+    /// The printable flags and their names, in output order (§2.2).
     pub const NAMES: [(Flags, &'static str); 8] = [
         (Flags::MYSELF, "myself"),
         (Flags::MASTER, "master"),
@@ -47,10 +44,10 @@ impl Flags {
         (Flags::NOFAILOVER, "nofailover"),
     ];
 
-    /// Writes the names as CLUSTER NODES prints them (§2.2.1).
+    /// Writes the flags as `CLUSTER NODES` shows them (§2.2.1).
     ///
     /// # Errors
-    /// If `out` does not take them.
+    /// Returns an error if writing to `out` fails.
     pub fn write_to(self, out: &mut impl fmt::Write) -> fmt::Result {
         let mut separator = "";
         for (flag, name) in Flags::NAMES {
@@ -63,7 +60,7 @@ impl Flags {
         if separator.is_empty() { out.write_str("noflags") } else { Ok(()) }
     }
 
-    /// Whether any of `flags` is set.
+    /// Returns true if any of `flags` is set.
     #[must_use]
     pub const fn any(self, flags: Flags) -> bool {
         self.0 & flags.0 != 0
@@ -79,31 +76,29 @@ impl Flags {
         self.0 &= !flags.0;
     }
 
-    /// The flags that are not in `flags`.
+    /// Returns a copy with `flags` cleared.
     #[must_use]
     pub const fn without(self, flags: Flags) -> Flags {
         Flags(self.0 & !flags.0)
     }
 
-    /// The flags that are also in `flags`.
+    /// Returns the flags that are set in both values.
     #[must_use]
     pub const fn intersection(self, flags: Flags) -> Flags {
         Flags(self.0 & flags.0)
     }
 
-    /// Whether it is a master.
     #[must_use]
     pub const fn is_master(self) -> bool {
         self.any(Flags::MASTER)
     }
 
-    /// Whether it is a replica.
     #[must_use]
     pub const fn is_replica(self) -> bool {
         self.any(Flags::REPLICA)
     }
 
-    /// Whether it is in FAIL or PFAIL.
+    /// Returns true if FAIL or PFAIL is set.
     #[must_use]
     pub const fn is_failing(self) -> bool {
         self.any(Flags(Flags::FAIL.0 | Flags::PFAIL.0))

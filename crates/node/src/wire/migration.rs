@@ -1,8 +1,7 @@
-//! What the two sides of an atomic slot migration say to each other (`CLUSTER SYNCSLOTS …`), as typed values that know
-//! their length on the wire.
+//! The messages of an atomic slot migration (`CLUSTER SYNCSLOTS …`).
 //!
-//! The node that gives slots away is the source, the one that gets them the destination. Both kinds of servers send
-//! the keys of the slots as commands, then the writes since then, then a mark that the source holds writes back.
+//! In both Redis and Valkey, the source sends the keys as commands, then the writes made since the
+//! snapshot, and finally a signal that it has paused writes.
 
 use std::fmt;
 use std::str::FromStr;
@@ -14,12 +13,12 @@ use sim_store::keys::dump::Dump;
 use sim_store::rng::Stream;
 use sim_store::slot::SlotSet;
 
-/// The name of a migration: 40 hexadecimal digits. Both sides use the same.
+/// The ID of a migration, which is 40 hex digits and the same on both sides.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct MigrationId(NodeId);
 
 impl MigrationId {
-    /// The name of a migration that begins now.
+    /// Generates the ID for a new migration.
     #[must_use]
     pub fn random(stream: &mut Stream) -> MigrationId {
         MigrationId(NodeId::random(stream))
@@ -40,81 +39,78 @@ impl FromStr for MigrationId {
     }
 }
 
-/// A message on a connection of a migration.
+/// A message on a slot migration connection.
 #[derive(Debug, Clone)]
 pub enum SlotMessage {
-    /// Destination, in Redis: `AUTH`, with the secret that all members of a cluster share.
+    /// `AUTH` with the cluster's internal secret, sent by a Redis destination.
     Auth,
-    /// Destination, in Redis: `CONF NODE-ID`, which node it is.
+    /// `CONF NODE-ID`, with which a Redis destination identifies itself.
     Introduce(NodeIx),
-    /// Destination, in Redis: `SYNC`, a migration of these slots shall begin.
+    /// `SYNC`, with which a Redis destination requests a migration.
     Sync {
-        /// Its name.
         id: MigrationId,
-        /// The slots.
         slots: Arc<SlotSet>,
-        /// The node that asks. It is known by what was said before on the connection, and is not sent again.
+        /// The requesting node. It is not sent on the wire, since `CONF NODE-ID` already identified
+        /// it.
         to: NodeIx,
     },
-    /// Destination, in Redis: `RDBCHANNEL`, the keys shall come on this connection.
+    /// `RDBCHANNEL`, with which a Redis destination requests the snapshot on this connection.
     Channel(MigrationId),
-    /// Source, in Valkey: `ESTABLISH`, a migration of these slots shall begin.
+    /// `ESTABLISH`, with which a Valkey source starts a migration.
     Establish {
-        /// Its name.
         id: MigrationId,
-        /// The slots.
         slots: Arc<SlotSet>,
-        /// The source.
+        /// The source node.
         from: NodeIx,
     },
-    /// A plain answer, such as `+OK`.
+    /// A status reply, such as `+OK`.
     Fine(&'static str),
-    /// An error, with its code, without the dash.
+    /// An error reply, including its code but not the leading `-`.
     Refused(String),
-    /// Source: some keys of the slots, as commands that create them.
+    /// A batch of snapshot keys from the source.
     Keys(KeyBatch),
-    /// Source: a write to a key of the slots.
+    /// A write to a migrating slot, forwarded by the source.
     Write(Write),
-    /// Destination, in Redis: `ACK`, how far it has come in the writes.
+    /// `ACK`, with the number of bytes of writes that a Redis destination has applied.
     Applied(u64),
-    /// A word that leads to the next step.
+    /// A subcommand without arguments.
     Signal(SlotSignal),
 }
 
-/// Some keys that follow each other in a data set.
+/// A range of consecutive keys in a snapshot.
 #[derive(Debug, Clone)]
 pub struct KeyBatch {
-    /// All keys of the slots.
+    /// The whole snapshot.
     pub dump: Arc<Dump>,
-    /// How many of them were sent before.
+    /// The index of the first key in the batch.
     pub first: usize,
-    /// How many these are.
+    /// The number of keys in the batch.
     pub count: usize,
-    /// Their length on the wire.
+    /// The length of the batch on the wire, in bytes.
     pub bytes: u64,
 }
 
-/// What one side tells the other by a single word.
+/// A `CLUSTER SYNCSLOTS` subcommand that takes no arguments.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SlotSignal {
-    /// Source: these were all keys.
+    /// The source has sent the whole snapshot.
     SnapshotEnds,
-    /// Source, in Redis: these were all writes, and there will be no more.
+    /// A Redis source has paused writes and sent the last one.
     StreamEnds,
-    /// Either side, in Valkey: I am still here.
+    /// A keepalive from either side of a Valkey migration.
     Alive,
-    /// Destination, in Valkey: I have all keys, hold writes back.
+    /// A Valkey target has the snapshot and asks the source to pause writes.
     PausePlease,
-    /// Source, in Valkey: writes are held back, this was the last one.
+    /// A Valkey source has paused writes and sent the last one.
     Paused,
-    /// Destination, in Valkey: may I take the slots?
+    /// A Valkey target asks to take over the slots.
     MayITake,
-    /// Source, in Valkey: take them.
+    /// A Valkey source allows the target to take over the slots.
     Granted,
 }
 
 impl SlotSignal {
-    /// The word behind `CLUSTER SYNCSLOTS`.
+    /// Returns the subcommand's name on the wire.
     #[must_use]
     pub const fn word(self) -> &'static str {
         match self {
@@ -131,7 +127,8 @@ impl SlotSignal {
 
 const ID: usize = 40;
 
-/// The length of `CLUSTER SYNCSLOTS` with these words and the limits of these slots behind it.
+/// Returns the length of a `CLUSTER SYNCSLOTS` command that has arguments of the given lengths,
+/// followed by the ranges of `slots`.
 fn syncslots(words: &[usize], slots: &SlotSet) -> u64 {
     let limits = slots.runs().flat_map(|(first, last)| [first, last]);
     let mut lengths = vec!["CLUSTER".len(), "SYNCSLOTS".len()];
@@ -141,7 +138,8 @@ fn syncslots(words: &[usize], slots: &SlotSet) -> u64 {
 }
 
 impl SlotMessage {
-    /// The length on the wire, in bytes. That of keys is their share of the file which all of them would be in.
+    /// Returns the length on the wire in bytes. A key batch counts as its share of the snapshot's
+    /// RDB size.
     #[must_use]
     pub fn wire_bytes(&self) -> u64 {
         let no_slots = SlotSet::default();

@@ -1,8 +1,7 @@
-//! What processes say to each other: packets of the cluster bus and messages of replication, as typed
-//! values that know their exact length.
+//! Cluster bus packets and replication messages.
 //!
-//! What is decided here: what a message can say, and how long it is. What must not be known here: when
-//! one is sent, and what its receiver makes of it.
+//! Messages are typed values and are never serialised, but each one knows its length on the wire.
+//! This module defines only their contents, not when they are sent or how they are handled.
 
 pub mod flags;
 pub mod link;

@@ -1,55 +1,55 @@
-//! Which node stands at which index of a table, and at which address.
+//! The mapping between table indices, node IDs and addresses.
 //!
-//! Nodes that have loaded the same formed cluster share these lists until one of them learns
-//! something new: it then goes on with a copy of its own. That is storage, not knowledge.
+//! Members of a pre-formed cluster share one mapping, copy-on-write. The sharing only saves memory
+//! and time, and never leaks information between nodes.
 
 use std::sync::Arc;
 
 use crate::wire::flags::Flags;
 use sim_store::id::{EndpointIx, NodeIx};
 
-/// A node's index in one process's own table.
+/// A node's index in one process's table.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct PeerIx(pub u16);
 
 impl PeerIx {
-    /// As an index.
     #[must_use]
     #[inline]
     pub const fn index(self) -> usize {
         self.0 as usize
     }
 
-    /// The index of the next node of a table that holds this many.
+    /// Returns the index for the next node of a table that has `count` entries.
     ///
     /// # Panics
-    /// If the table is full: a cluster has at most one master for each of its 16,384 slots.
+    /// Panics if `count` is 65,535 or more.
     #[must_use]
     pub fn nth(count: usize) -> PeerIx {
         let index = u16::try_from(count).ok().filter(|&index| index < u16::MAX);
-        // Memory ends first: each node knows each other one.
-        PeerIx(index.expect("a table holds fewer than 65,535 nodes"))
+        // Memory runs out long before this limit, because it grows quadratically with the number of
+        // nodes.
+        PeerIx(index.expect("the table should have fewer than 65,535 nodes"))
     }
 }
 
-/// Ids, addresses and first flags by index, and indices by id.
+/// Node IDs, addresses and initial flags by index, with a reverse lookup by ID.
 #[derive(Debug, Clone, Default)]
 pub struct Names {
     nodes: Vec<NodeIx>,
     endpoints: Vec<EndpointIx>,
-    /// The flags with which the members of a formed cluster begin.
+    /// The initial flags of the members of a pre-formed cluster.
     flags: Vec<Flags>,
-    /// By interned id; `NOBODY` = not known.
+    /// Table indices by interned ID, with `NOBODY` for unknown nodes.
     by_node: Vec<u16>,
 }
 
 const NOBODY: u16 = u16::MAX;
 
 impl Names {
-    /// The names of a formed cluster's members, in order.
+    /// Builds the mapping for the members of a pre-formed cluster.
     ///
     /// # Panics
-    /// If a node is named twice.
+    /// Panics if a node appears twice.
     #[must_use]
     pub fn of(members: impl IntoIterator<Item = (NodeIx, EndpointIx, Flags)>) -> Arc<Names> {
         let mut names = Names::default();
@@ -60,13 +60,11 @@ impl Names {
         Arc::new(names)
     }
 
-    /// How many indices have a name.
     #[must_use]
     pub fn len(&self) -> usize {
         self.nodes.len()
     }
 
-    /// Whether no node has a name.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.nodes.is_empty()
@@ -82,7 +80,7 @@ impl Names {
         self.endpoints[ix.index()]
     }
 
-    /// The flags with which a member of a formed cluster began.
+    /// Returns the initial flags of a member of a pre-formed cluster.
     #[inline]
     pub(crate) fn first_flags(&self, ix: PeerIx) -> Option<Flags> {
         self.flags.get(ix.index()).copied()
@@ -96,7 +94,7 @@ impl Names {
         }
     }
 
-    /// Indices by interned id, out of range for a node that is not known.
+    /// Returns the table indices by interned ID. Unknown nodes have an out-of-range index.
     #[inline]
     pub(crate) fn by_node(&self) -> &[u16] {
         &self.by_node
@@ -106,7 +104,7 @@ impl Names {
         self.endpoints[ix.index()] = endpoint;
     }
 
-    /// Gives an index a name; it is the next new one, or one that was freed.
+    /// Assigns an ID and address to an index, which must be either the next new one or a freed one.
     pub(crate) fn put(&mut self, ix: PeerIx, node: NodeIx, endpoint: EndpointIx) {
         let at = ix.index();
         if at == self.nodes.len() {
@@ -120,7 +118,7 @@ impl Names {
         if self.by_node.len() <= key {
             self.by_node.resize(key + 1, NOBODY);
         }
-        assert_eq!(self.by_node[key], NOBODY, "a node is in the table once");
+        assert_eq!(self.by_node[key], NOBODY, "the node is already in the table");
         self.by_node[key] = ix.0;
     }
 

@@ -1,7 +1,7 @@
-//! The messages of the cluster bus (§4), as typed values that know their length on the wire.
+//! Cluster bus messages, equivalent to `clusterMsg` in Redis (§4).
 //!
-//! Packets are made by a node, carried by the network, read by another node, and then go back to
-//! the pool they came from ([`PacketPool`]), so that the steady state allocates nothing.
+//! Packets return to a [`PacketPool`] after delivery, so a cluster in a steady state allocates
+//! nothing.
 
 use std::sync::Arc;
 
@@ -11,12 +11,12 @@ use sim_store::id::{EndpointIx, Ids, NodeIx};
 use sim_store::keys::footprint::{Footprint, MemoryTally};
 use sim_store::slot::SlotSet;
 
-/// A configuration epoch or the cluster's current epoch.
+/// A config epoch or `currentEpoch` value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct Epoch(pub u64);
 
 impl Epoch {
-    /// The epoch after this one; after the greatest comes 0.
+    /// Returns the next epoch, wrapping to 0 on overflow.
     #[must_use]
     pub fn next(self) -> Epoch {
         Epoch(self.0.wrapping_add(1))
@@ -33,35 +33,35 @@ impl std::fmt::Display for Epoch {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[repr(u8)]
 pub enum MessageType {
-    /// "Are you there?", with gossip.
+    /// A heartbeat with a gossip section.
     Ping = 0,
-    /// The answer to PING and MEET, or a broadcast of news about oneself.
+    /// The reply to PING or MEET, also broadcast to announce a configuration change.
     Pong = 1,
     /// A PING that asks the receiver to add the sender.
     Meet = 2,
-    /// "This node is in FAIL."
+    /// Announces that a node has been marked as FAIL.
     Fail = 3,
-    /// A published message for subscribers elsewhere.
+    /// Forwards a pub/sub message.
     Publish = 4,
-    /// A replica asks for a vote.
+    /// A replica's request for a failover vote.
     AuthRequest = 5,
-    /// A master gives its vote.
+    /// A master's vote.
     AuthAck = 6,
-    /// "You are out of date about this node's slots."
+    /// Corrects the receiver's stale view of a node's slots.
     Update = 7,
-    /// A replica asks its master to pause for a manual failover.
+    /// Asks a master to pause writes for a manual failover.
     MfStart = 8,
-    /// A module's own message. There are no modules here. With [`Body::Publish`] it is a message for subscribers to a channel
-    /// of the shard, which came with Redis 7.0 and has the next number on the wire: programs outside name all types, so
-    /// there can be no more of them.
+    /// A module message, which the simulator never sends as such. With [`Body::Publish`], it stands
+    /// for PUBLISHSHARD (Redis 7.0), because adding a variant would break downstream code that
+    /// matches on this enum.
     Module = 9,
 }
 
 impl MessageType {
-    /// How many types there are.
+    /// The number of message types.
     pub const COUNT: usize = 10;
 
-    /// Every type, in the order of its number.
+    /// All message types, in numeric order.
     pub const ALL: [MessageType; MessageType::COUNT] = [
         MessageType::Ping,
         MessageType::Pong,
@@ -75,7 +75,7 @@ impl MessageType {
         MessageType::Module,
     ];
 
-    /// The name in CLUSTER INFO's counters (§4.1).
+    /// Returns the name used in the `CLUSTER INFO` counters (§4.1).
     #[must_use]
     pub const fn counter_name(self) -> &'static str {
         match self {
@@ -93,7 +93,7 @@ impl MessageType {
     }
 }
 
-/// The names of what CLUSTER INFO counts: each type, and published messages of a shard apart from others.
+/// The message counter names in `CLUSTER INFO`: one per type, plus `publishshard`.
 pub const COUNTERS: [&str; MessageType::COUNT + 1] = {
     let mut names = ["publishshard"; MessageType::COUNT + 1];
     let mut at = 0;
@@ -104,73 +104,66 @@ pub const COUNTERS: [&str; MessageType::COUNT + 1] = {
     names
 };
 
-/// What follows the header, other than gossip.
+/// The payload of a message, apart from gossip.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub enum Body {
-    /// Nothing.
     #[default]
     Empty,
-    /// The node that failed.
+    /// The node that was marked as FAIL.
     Fail(NodeIx),
-    /// A published message.
+    /// A pub/sub message.
     Publish {
-        /// The channel.
         channel: Vec<u8>,
-        /// The message.
         message: Vec<u8>,
     },
-    /// What a node owns, at which epoch.
+    /// A node's slots and config epoch.
     Update {
-        /// The owner.
         node: NodeIx,
-        /// Its configEpoch.
         config_epoch: Epoch,
-        /// Its slots.
         slots: Arc<SlotSet>,
     },
 }
 
-/// A message of the cluster bus (§4.2).
+/// A cluster bus message (§4.2).
 #[derive(Debug, Clone)]
 pub struct Packet {
-    /// Its type.
     pub kind: MessageType,
-    /// The sender's id.
+    /// The sender's node ID.
     pub sender: NodeIx,
-    /// The sender's announced address; its `ip` is `None` where the receiver shall use the address
-    /// that the connection comes from.
+    /// The sender's announced address. If its `ip` is `None`, the receiver uses the connection's
+    /// peer address.
     pub endpoint: EndpointIx,
     /// The sender's own flags.
     pub flags: Flags,
-    /// The sender's currentEpoch.
     pub current_epoch: Epoch,
-    /// The sender's configEpoch, or its master's if it is a replica.
+    /// The sender's config epoch, or its master's if the sender is a replica.
     pub config_epoch: Epoch,
     /// The sender's replication offset.
     pub offset: u64,
     /// The slots of the sender, or of its master if it is a replica.
     pub slots: Arc<SlotSet>,
-    /// The sender's master.
+    /// The sender's master, or `None` if the sender is a master.
     pub replica_of: Option<NodeIx>,
-    /// Whether the sender sees the cluster as ok.
+    /// True if the sender's cluster state is `ok`.
     pub state_ok: bool,
-    /// `mflags` bit PAUSED: a master in a manual failover.
+    /// The PAUSED bit of `mflags`, set by a master during a manual failover.
     pub paused: bool,
-    /// `mflags` bit FORCEACK: vote although the master is not in FAIL.
+    /// The FORCEACK bit of `mflags`, which requests a vote even though the master is not marked as
+    /// FAIL.
     pub force_ack: bool,
     /// The gossip section of PING, PONG and MEET.
     pub gossip: Section,
-    /// Everything else behind the header.
+    /// The type-specific payload.
     pub body: Body,
 }
 
-/// Bytes of a header (§4.2).
+/// The size of the message header in bytes (§4.2).
 pub const HEADER_BYTES: u32 = 2_256;
-/// Bytes of a gossip entry (§4.2.1).
+/// The size of a gossip entry in bytes (§4.2.1).
 pub const GOSSIP_BYTES: u32 = 104;
 
 impl Packet {
-    /// Its place in [`COUNTERS`], which is also the number of its type on the wire.
+    /// Returns the type number on the wire, which is also the index into [`COUNTERS`].
     #[must_use]
     pub fn number(&self) -> usize {
         match (self.kind, &self.body) {
@@ -179,7 +172,7 @@ impl Packet {
         }
     }
 
-    /// The exact length on the wire, in bytes (§4.2.2).
+    /// Returns the length on the wire in bytes (§4.2.2).
     #[must_use]
     pub fn wire_bytes(&self) -> u32 {
         let body = match &self.body {
@@ -192,10 +185,10 @@ impl Packet {
     }
 }
 
-/// Packets at rest, to be used again.
+/// A pool of reusable packets.
 #[derive(Debug)]
 pub struct PacketPool {
-    // Boxes, because that is how packets travel; reusing the box is the pool's purpose.
+    // Packets are passed around boxed, and the point of the pool is to reuse those allocations.
     #[allow(clippy::vec_box)]
     free: Vec<Box<Packet>>,
     no_slots: Arc<SlotSet>,
@@ -208,7 +201,8 @@ impl Default for PacketPool {
 }
 
 impl PacketPool {
-    /// A packet of this type and sender, everything else blank.
+    /// Returns a packet with the given type and sender. The caller must fill in the other header
+    /// fields, which may be stale.
     #[inline(always)]
     pub fn take(&mut self, kind: MessageType, sender: NodeIx) -> Box<Packet> {
         let mut packet = self.free.pop().unwrap_or_else(|| {
@@ -234,8 +228,8 @@ impl PacketPool {
         packet
     }
 
-    /// Takes a packet back. Its fields are left as they are, except for what could be large; the next user fills the
-    /// whole header.
+    /// Returns a packet to the pool. Only the gossip and the body are cleared, because the next
+    /// user overwrites the header.
     pub fn give(&mut self, mut packet: Box<Packet>) {
         packet.gossip.clear();
         packet.body = Body::Empty;
@@ -243,7 +237,7 @@ impl PacketPool {
     }
 }
 
-/// Gossip does not count: like the node tables, it grows only with the number of nodes.
+/// Gossip is not counted because, like the node tables, it grows only with the number of nodes.
 impl Footprint for Packet {
     fn tally(&self, tally: &mut MemoryTally) {
         if let Body::Publish { channel, message } = &self.body {

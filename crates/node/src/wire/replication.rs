@@ -1,9 +1,8 @@
-//! What a replica and its master say to each other (Appendix A), as typed values that know their
-//! exact length on the wire.
+//! The messages exchanged between a replica and its master (Appendix A).
 //!
-//! The first half of the conversation is the handshake: PING, two REPLCONFs and PSYNC, each answered by one line.
-//! Then comes, if the replica must start anew, a whole data set, and after it the stream of commands, for ever.
-//! Offsets count the bytes of that stream, so lengths matter: a wrong one would change the winner of an election.
+//! A connection starts with the handshake (PING, REPLCONF and PSYNC), continues with an RDB if a
+//! full resync is needed, and then carries the replication stream. Offsets count the bytes of that
+//! stream and determine replica ranks, so the lengths must match Redis exactly.
 
 use std::sync::Arc;
 
@@ -20,59 +19,58 @@ pub use sim_store::keys::position::Position;
 /// A message on a replication link.
 #[derive(Debug, Clone)]
 pub enum ReplMessage {
-    /// Replica: are you there?
+    /// The replica's `PING`, which starts the handshake.
     Ping,
-    /// Replica: `AUTH`, with the name of a user if there is one, and the password.
+    /// The replica's `AUTH`, with an optional user name and a password.
     Login(Option<Arc<str>>, Arc<str>),
-    /// Replica: `REPLCONF listening-port`, so that the master can name it.
+    /// The replica's `REPLCONF listening-port`.
     ListeningPort(u16),
-    /// Replica: `REPLCONF ip-address`, what it wants to be called.
+    /// The replica's `REPLCONF ip-address`.
     Address(Arc<str>),
-    /// Replica: `REPLCONF capa eof capa psync2`.
+    /// The replica's `REPLCONF capa eof capa psync2`.
     Capabilities,
-    /// Replica: the same, for the node of this id alone (`replicas-know-their-master`).
+    /// Like `Capabilities`, but also names the master that the replica expects
+    /// (`replicas-know-their-master`).
     CapabilitiesFor(NodeIx),
-    /// Replica: let me continue from here, or give me everything.
+    /// The replica's `PSYNC`. `None` requests a full resync.
     Psync(Option<Position>),
-    /// Replica: `REPLCONF ACK`, how far it has come.
+    /// The replica's `REPLCONF ACK`, with its offset.
     Ack(u64),
-    /// An empty line, either way: "I am still here". It counts in no offset.
+    /// A keepalive newline from either side, which does not count towards the offset.
     Newline,
-    /// Master: a plain answer of the handshake, `+PONG` or `+OK`.
+    /// A status reply from the master, such as `+PONG` or `+OK`.
     Fine(&'static str),
-    /// Master: an error, with its code, without the dash.
+    /// An error reply from the master, including its code but not the leading `-`.
     Refused(&'static str),
-    /// Master: everything follows; the data set is that of this position.
+    /// The master's `+FULLRESYNC`, with the position of the RDB that follows.
     FullResync(Position),
-    /// Master: the stream goes on from where you asked, in the history of this name.
+    /// The master's `+CONTINUE`, with its current replication ID.
     Continue(ReplicationId),
-    /// Master: the data set that follows has this many bytes.
+    /// The length of the RDB that follows, in bytes.
     DumpSize(u64),
-    /// Master: a data set follows whose end will be marked, and its first bytes.
+    /// The start of a diskless RDB transfer, which ends with an EOF mark.
     DumpBegins(Arc<Dump>),
-    /// Master: this part of the data set.
+    /// One part of the RDB, by index.
     DumpPart(Arc<Dump>, usize),
-    /// Master: one command of the stream.
+    /// A command of the replication stream.
     Command(StreamCommand),
-    /// Between two masters: a word about slots that go from one to the other.
+    /// An atomic slot migration message between two masters.
     Slots(Box<SlotMessage>),
 }
 
-/// A command in the stream from a master.
+/// A command in the replication stream.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum StreamCommand {
     /// `PING`, which keeps the link alive.
     Ping,
-    /// `SELECT 0`, said before the first write after the stream began anew.
+    /// `SELECT 0`, sent before the first write after a full resync or a promotion.
     Select,
-    /// `REPLCONF GETACK *`, which asks for an acknowledgement at once.
+    /// `REPLCONF GETACK *`, which requests an immediate acknowledgement.
     GetAck,
-    /// A write.
     Write(Write),
 }
 
-/// A write in the stream. What every stage of its way asks for is found out once: its length, and the
-/// slot of its keys.
+/// A propagated write command, with its encoded length and slot cached.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Write {
     args: Arc<Args>,
@@ -81,7 +79,7 @@ pub struct Write {
 }
 
 impl Write {
-    /// A write of these words, all keys among which are in this slot, if that is known.
+    /// Creates a write. `slot` is the slot of all its keys, if known.
     #[must_use]
     pub fn new(args: impl Into<Arc<Args>>, slot: Option<Slot>) -> Write {
         let args = args.into();
@@ -89,19 +87,18 @@ impl Write {
         Write { args, wire_bytes, slot }
     }
 
-    /// The words of the command.
     #[must_use]
     pub fn args(&self) -> &Arc<Args> {
         &self.args
     }
 
-    /// The exact length in the stream and in an append-only file.
+    /// Returns the encoded length in the replication stream and the append-only file.
     #[must_use]
     pub fn wire_bytes(&self) -> u64 {
         self.wire_bytes
     }
 
-    /// The slot of all its keys, if that is known.
+    /// Returns the slot of the command's keys, if known.
     #[must_use]
     pub fn slot(&self) -> Option<Slot> {
         self.slot
@@ -109,7 +106,7 @@ impl Write {
 }
 
 impl ReplMessage {
-    /// The name of the command, if it is one that a replica sends.
+    /// Returns the command name if this is a command from a replica.
     #[must_use]
     pub fn command(&self) -> Option<&'static str> {
         match self {
@@ -125,7 +122,7 @@ impl ReplMessage {
         }
     }
 
-    /// The exact length on the wire, in bytes.
+    /// Returns the length on the wire in bytes.
     #[must_use]
     pub fn wire_bytes(&self) -> u64 {
         match self {
@@ -167,19 +164,19 @@ impl ReplMessage {
 }
 
 impl StreamCommand {
-    /// A write of these words.
+    /// Creates a write whose slot is unknown.
     #[must_use]
     pub fn write(args: impl Into<Arc<Args>>) -> StreamCommand {
         StreamCommand::Write(Write::new(args, None))
     }
 
-    /// Whether it is a command of one word, this one.
+    /// Returns true if this is the command `word` without arguments.
     #[must_use]
     pub fn is(&self, word: &str) -> bool {
         matches!(self, StreamCommand::Write(write) if *write.args.as_slice() == [word.as_bytes()])
     }
 
-    /// The exact length in the stream, by which offsets grow (A.3).
+    /// Returns the number of bytes by which the command advances the replication offset (A.3).
     #[must_use]
     pub fn wire_bytes(&self) -> u64 {
         match self {
@@ -191,7 +188,7 @@ impl StreamCommand {
     }
 }
 
-/// The length of an array of bulk strings of these lengths.
+/// Returns the encoded length of a RESP array of bulk strings with the given lengths.
 pub(crate) fn command_bytes<I>(lengths: I) -> u64
 where
     I: IntoIterator<Item = usize>,
@@ -202,12 +199,12 @@ where
     head + lengths.map(|len| line_bytes(digits(len as u64)) + len as u64 + 2).sum::<u64>()
 }
 
-/// The length of a line with one type character before it and the line end after it.
+/// Returns the encoded length of a RESP line, including its type byte and CRLF.
 pub(crate) const fn line_bytes(text: usize) -> u64 {
     text as u64 + 3
 }
 
-/// How many digits a number has.
+/// Returns the number of decimal digits in `number`.
 pub(crate) fn digits(number: u64) -> usize {
     match number {
         0..10 => 1,
@@ -231,7 +228,7 @@ impl Footprint for StreamCommand {
     }
 }
 
-/// A data set in transit counts at the node that saves or loads it.
+/// An RDB in transit is counted by the node that saves or loads it.
 impl Footprint for ReplMessage {
     fn tally(&self, tally: &mut MemoryTally) {
         match self {
@@ -248,7 +245,7 @@ mod tests {
     use sim_store::resp::args;
     use sim_store::rng::{Purpose, Seed};
 
-    /// The bytes themselves, the slow way.
+    /// Encodes a command as RESP, as a reference for the computed lengths.
     fn encoded(words: &[Vec<u8>]) -> Vec<u8> {
         let mut bytes = format!("*{}\r\n", words.len()).into_bytes();
         for word in words {

@@ -1,10 +1,10 @@
-//! The gossip section of a packet: what it says of other nodes (§4.2.1).
+//! The gossip section of a packet (§4.2.1).
 //!
-//! Most of what nodes tell each other is that a node answered at some second. A sender whose [`Names`] are those of
-//! the cluster's start says that *briefly*: by the node's index, and with the second as a byte in a list of all
-//! nodes. A receiver with the same names then merges whole lists, sixteen nodes at a time, which is what lets a
-//! thousand nodes run. All others read the same entries one by one; what a section says does not depend on how it
-//! says it.
+//! Most gossip only reports when a node last replied. A sender that still has the cluster's initial
+//! [`Names`] encodes such entries compactly, as one byte per node in an array indexed like the
+//! table. A receiver with the same names merges the array 16 nodes at a time, which is what makes
+//! 1,000-node clusters practical. Any other receiver decodes the entries one by one, with the same
+//! result.
 
 use std::sync::Arc;
 
@@ -15,109 +15,107 @@ use sim_store::id::{EndpointIx, NodeIx};
 /// One entry of a gossip section (§4.2.1).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Gossip {
-    /// The node that is spoken of.
+    /// The node that the entry describes.
     pub node: NodeIx,
-    /// Its address as the sender knows it.
+    /// The node's address in the sender's view.
     pub endpoint: EndpointIx,
-    /// When the sender pinged it without an answer yet, in whole seconds (§0.3.3).
+    /// The time of the sender's pending ping to the node, in whole seconds, or 0 if there is none
+    /// (§0.3.3).
     pub ping_sent: u32,
-    /// When it last answered the sender, in whole seconds (§0.3.3).
+    /// The time of the node's last pong in the sender's view, in whole seconds (§0.3.3).
     pub pong_received: u32,
-    /// Its flags as the sender sees them.
+    /// The node's flags in the sender's view.
     pub flags: Flags,
 }
 
 /// The gossip section of a packet.
 #[derive(Debug, Clone, Default)]
 pub struct Section {
-    /// The entries that are told in full.
+    /// The entries that are not in compact form.
     full: Vec<Gossip>,
     pub(crate) brief: Briefs,
     /// The ping extensions that follow the gossip entries.
     pub extensions: Extensions,
 }
 
-/// What later versions say of themselves behind the gossip (since Redis 7.2).
+/// The ping extensions that Redis 7.0 and later append to the gossip section.
 #[derive(Debug, Clone, Default)]
 pub struct Extensions {
-    /// The founder of the sender's shard.
+    /// The sender's shard, identified by the node that created it.
     pub shard: Option<NodeIx>,
-    /// Nodes that the sender has forgotten, and for how many more seconds.
+    /// The nodes on the sender's blacklist, each with its remaining TTL in seconds.
     pub forgotten: Vec<(NodeIx, i64)>,
-    /// What the sender's operator calls it, if it has any name.
+    /// The sender's announced names, if it has any.
     pub names: Option<Arc<GivenNames>>,
 }
 
-/// Names of a node that an operator has given to it. Either may be empty.
+/// A node's announced hostname and human-readable name. Either may be empty.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct GivenNames {
-    /// `cluster-announce-hostname`
+    /// The value of `cluster-announce-hostname`.
     pub host: String,
-    /// `cluster-announce-human-nodename`
+    /// The value of `cluster-announce-human-nodename`.
     pub human: String,
 }
 
-/// The entries that are told briefly.
+/// The compact entries of a gossip section.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Briefs {
-    /// What the indices mean. The nodes that are spoken of have the flags they began with.
+    /// The mapping that the indices refer to. All included nodes still have their initial flags.
     names: Arc<Names>,
-    /// The second that pulses count from.
+    /// The Unix time, in seconds, that the pong offsets are relative to.
     pub(crate) base: u32,
-    /// No pulse is later.
+    /// The highest pong offset.
     pub(crate) newest: u8,
-    /// How many nodes are spoken of.
+    /// The number of nodes included.
     pub(crate) count: usize,
-    /// When each node last answered, by index, in seconds after the base.
+    /// Each node's last pong in seconds after `base`, indexed by `PeerIx`.
     pub(crate) pulses: Vec<u8>,
 }
 
-/// The pulse of a node that is not spoken of.
+/// The pong offset of a node that is not included.
 pub(crate) const NOT_TOLD: u8 = 0;
 
-/// The pulse of a node that is said never to have answered.
+/// The pong offset of a node that has never replied.
 pub(crate) const NEVER_SEEN: u8 = 1;
 
 impl Section {
-    /// How many entries there are.
     #[must_use]
     pub fn len(&self) -> usize {
         self.brief.count + self.full.len()
     }
 
-    /// Whether no node is spoken of.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }
 
-    /// Makes room for entries, so that a section that is used again needs none later.
+    /// Reserves capacity, so that a reused section does not have to allocate later.
     #[inline]
     pub(crate) fn reserve(&mut self, entries: usize) {
         self.full.reserve(entries);
     }
 
-    /// Adds an entry.
     pub fn push(&mut self, entry: Gossip) {
         self.full.push(entry);
     }
 
-    /// All entries.
+    /// Iterates over the compact entries and then the full ones.
     pub fn iter(&self) -> impl Iterator<Item = Gossip> + '_ {
         self.brief.iter().chain(self.full.iter().copied())
     }
 
-    /// The entries that are told in full.
+    /// Returns the entries that are not in compact form.
     pub fn full(&self) -> &[Gossip] {
         &self.full
     }
 
-    /// Leaves out the nodes that the sender suspects.
+    /// Removes the entries that are flagged as PFAIL.
     pub(crate) fn hide_suspicions(&mut self) {
         self.full.retain(|gossip| !gossip.flags.any(Flags::PFAIL));
     }
 
-    /// Forgets all entries.
+    /// Removes all entries, along with the shard and forgotten-node extensions.
     #[inline]
     pub fn clear(&mut self) {
         self.full.clear();
@@ -128,7 +126,7 @@ impl Section {
 }
 
 impl Briefs {
-    /// Makes room for speaking of nodes with these names; none is spoken of yet.
+    /// Starts an empty set of entries for the given names and base time.
     #[inline]
     pub(crate) fn open(&mut self, names: &Arc<Names>, base: u32) {
         if !Arc::ptr_eq(&self.names, names) {
@@ -139,14 +137,14 @@ impl Briefs {
         self.close();
     }
 
-    /// Speaks of no node.
+    /// Removes all entries.
     #[inline]
     pub(crate) fn close(&mut self) {
         (self.newest, self.count) = (0, 0);
         self.pulses.fill(NOT_TOLD);
     }
 
-    /// Speaks of a node that was not spoken of yet.
+    /// Adds a node that is not included yet.
     #[inline]
     pub(crate) fn tell(&mut self, ix: PeerIx, pulse: u8) {
         let pulse = pulse.max(NEVER_SEEN);
@@ -155,13 +153,13 @@ impl Briefs {
         self.count += 1;
     }
 
-    /// Whether indices mean the same as in these names.
+    /// Returns true if the indices refer to `names`.
     #[inline]
     pub(crate) fn speaks_of(&self, names: &Arc<Names>) -> bool {
         Arc::ptr_eq(&self.names, names)
     }
 
-    /// What is said of a node, if it is spoken of.
+    /// Decodes the entry for a node, or returns `None` if it is not included.
     pub(crate) fn entry(&self, ix: PeerIx) -> Option<Gossip> {
         let pulse = *self.pulses.get(ix.index()).filter(|_| self.count > 0)?;
         let flags = self.names.first_flags(ix).filter(|_| pulse != NOT_TOLD)?;
@@ -174,7 +172,7 @@ impl Briefs {
         })
     }
 
-    /// All entries.
+    /// Iterates over the decoded entries.
     pub(crate) fn iter(&self) -> impl Iterator<Item = Gossip> + '_ {
         let nodes = if self.count > 0 { self.pulses.len() } else { 0 };
         (0..nodes).filter_map(|at| self.entry(PeerIx(at as u16)))

@@ -1,4 +1,4 @@
-//! A link to the master that is lost before the stream runs (A.7, A.10).
+//! Tests for losing the link to the master during the handshake (A.7, A.10).
 
 use crate::effect::{Input, LinkEnd, LinkLoss};
 use crate::lab::{Lab, endpoint, ip};
@@ -8,17 +8,18 @@ use sim_store::rules::Version;
 
 use super::{masked, told};
 
-/// What a replica says whose link is lost in this way while it awaits this answer.
+/// Drops the link at handshake step `awaits`, and returns the replica's log lines and resulting
+/// state.
 fn cut(awaits: HandshakeStep, loss: LinkLoss) -> (Vec<String>, Upstream) {
     cut_in(Version::default(), awaits, loss)
 }
 
-/// The same with a replica of this version.
+/// Like `cut`, with a replica that runs `version`.
 fn cut_in(version: Version, awaits: HandshakeStep, loss: LinkLoss) -> (Vec<String>, Upstream) {
     let mut lab = Lab::formed(3, 0, 2_000);
     lab.follow_version(version);
     lab.run(3_000);
-    // The master is out of reach, so that nothing but what is said by hand is heard.
+    // Isolate the replica, so that it receives only the messages injected below.
     lab.isolate(1);
     if awaits == HandshakeStep::Address {
         lab.ask(1, "CONFIG SET replica-announce-ip 10.0.0.99");
@@ -91,7 +92,7 @@ fn a_request_is_still_written_to_a_link_that_was_closed_in_good_order_a7() {
             "S I/O error writing to MASTER: Broken pipe".to_owned(),
         ]
     );
-    assert_eq!(upstream, Upstream::Waiting, "the next replication cron tries again");
+    assert_eq!(upstream, Upstream::Waiting, "the next replication cron should retry");
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! Full resynchronizations without a file, on either side (A.9).
+//! Tests for diskless full resyncs, on the master and on the replica (A.9).
 
 use crate::lab::{Lab, endpoint};
 use crate::replication::downstream::ReplicaStage;
@@ -7,7 +7,7 @@ use sim_store::text::log::Level;
 
 use super::{masked, offsets, told, write};
 
-/// Three masters; the first has five megabytes and hands them on without a file.
+/// Returns three masters, of which node 0 has 5 MB of data and diskless sync enabled.
 fn streaming(delay: &str) -> Lab {
     let mut lab = Lab::formed(3, 0, 60_000);
     lab.run(3_000);
@@ -60,7 +60,7 @@ fn a_child_writes_to_a_replica_which_gets_the_stream_when_it_has_all_a9() {
     assert_eq!(lab.node(1).keys.len(), 1_001);
     let all = offsets(&mut lab, &[0, 1]);
     assert_eq!(all[0], all[1]);
-    assert!(lab.node(0).server.storage.file.is_none(), "no file was written");
+    assert!(lab.node(0).server.storage.file.is_none(), "no file should be written");
 }
 
 #[test]
@@ -108,7 +108,7 @@ fn a_replica_that_loads_from_the_connection_refuses_commands_meanwhile_9_0_2() {
     let persistence = info(&mut lab, 1, "persistence");
     assert!(persistence.contains("loading:1\r\n"), "{persistence}");
     assert!(persistence.contains("loading_total_bytes:0\r\n"), "{persistence}");
-    assert!(info(&mut lab, 1, "keyspace").contains("db0:keys=418,"), "one part is loaded");
+    assert!(info(&mut lab, 1, "keyspace").contains("db0:keys=418,"), "one part should be loaded");
     assert_eq!(lab.ask(1, "MULTI"), Reply::ok());
     assert_eq!(lab.ask(1, "PING"), refusal);
     assert!(lab.ask(1, "EXEC").error().unwrap().starts_with("EXECABORT"));
@@ -116,10 +116,10 @@ fn a_replica_that_loads_from_the_connection_refuses_commands_meanwhile_9_0_2() {
     assert!(lab.logged(1, "MASTER <-> REPLICA sync: Finished with success"));
     assert!(info(&mut lab, 1, "persistence").starts_with("# Persistence\r\nloading:0\r\n"));
     assert_eq!(lab.node(1).keys.len(), 1_000);
-    assert!(lab.node(1).server.storage.file.is_none(), "no file was written");
+    assert!(lab.node(1).server.storage.file.is_none(), "no file should be written");
 }
 
-/// The second node loads from the first one, which dies amid that.
+/// Kills node 0 while node 1 is in the middle of a diskless load from it.
 fn cut_off(load: &str) -> Lab {
     let mut lab = streaming("0");
     lab.act(1, |node, _| node.keys.insert_string(b"old", b"v"));
@@ -180,7 +180,7 @@ fn a_replica_with_keys_loads_from_a_file_unless_it_may_swap_a9() {
     lab.ask(1, "CONFIG SET repl-diskless-load on-empty-db");
     follow(&mut lab, 1);
     lab.run(800);
-    assert!(!lab.node(1).is_loading(), "not before all has arrived");
+    assert!(!lab.node(1).is_loading(), "loading should wait for the whole file");
     assert_eq!(lab.node(1).keys.len(), 1);
     lab.run(2_000);
     assert_eq!(lab.node(1).keys.len(), 1_000);
@@ -209,7 +209,7 @@ fn what_follows_the_data_set_waits_until_it_is_loaded_a9() {
     write(&mut lab, 0, "SET {b}:last v");
     assert!(lab.node(1).is_loading());
     let file = lab.node(1).server.storage.file.as_ref().map(|file| file.keys.len());
-    assert_eq!(file, Some(1_000), "the file is there already");
+    assert_eq!(file, Some(1_000), "the file should already exist");
     lab.run(3_000);
     assert_eq!(lab.node(1).keys.len(), 1_001);
     let all = offsets(&mut lab, &[0, 1]);

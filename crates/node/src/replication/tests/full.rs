@@ -1,4 +1,4 @@
-//! Full resynchronizations: the child that writes the data set, and the replicas that get it (A.9).
+//! Tests for disk-based full resyncs (A.9).
 
 use crate::Node;
 use crate::effect::Input;
@@ -59,14 +59,14 @@ fn a_brand_new_replica_tries_a_partial_resync_and_gets_everything_15_28() {
     );
     let (one, other) = (&lab.nodes[0], &lab.nodes[3]);
     let position = |node: &Option<Node>| node.as_ref().unwrap().replication.history.position();
-    assert_eq!(position(one), position(other), "both follow one history now");
+    assert_eq!(position(one), position(other), "both nodes should have the same position");
 }
 
 #[test]
 fn the_child_writes_with_its_own_process_id_13_1() {
     let lab = calm();
     let line = lab.lines.iter().find(|line| line.text == "DB saved on disk").unwrap();
-    let Role::Fork(pid) = line.role else { panic!("a child writes it") };
+    let Role::Fork(pid) = line.role else { panic!("the line should come from a child") };
     assert!(lab.logged(line.node, &format!("Background saving started by pid {pid}")));
 }
 
@@ -116,7 +116,7 @@ fn a_replica_with_an_append_only_file_rewrites_it_after_a_full_resync_a9() {
     );
 }
 
-/// Three masters; the second has begun to follow the first, whose child is writing for it.
+/// Returns three masters, with node 0 running a background save for node 1's full resync.
 fn saving() -> Lab {
     let mut lab = Lab::formed(3, 0, 2_000);
     lab.run(3_000);
@@ -131,7 +131,7 @@ fn a_replica_whose_child_is_killed_is_dropped_and_asks_anew_a9() {
     let mut lab = saving();
     let from = lab.lines.len();
     lab.ask(0, "FLUSHALL");
-    assert!(!lab.logged(0, "Background saving terminated by signal 10"), "not noticed yet");
+    assert!(!lab.logged(0, "Background saving terminated by signal 10"), "the child should not be reaped yet");
     assert!(lab.node(0).server.storage.is_saving());
     lab.run(300);
     let lines = masked(&told(&lab, 0, from));
@@ -177,9 +177,9 @@ fn a_large_data_set_takes_a_while_to_send_a2() {
     assert!(!lab.logged(0, online));
     assert!(lab.node(1).replication_info().contains("master_sync_in_progress:1"));
     write(&mut lab, 0, "SET {b}:last v");
-    assert!(lab.node(1).keys.is_empty(), "it comes behind the data set");
+    assert!(lab.node(1).keys.is_empty(), "the write should be queued behind the RDB");
     lab.run(2);
-    assert!(!lab.logged(0, online), "300 kB take three milliseconds");
+    assert!(!lab.logged(0, online), "300 kB should take three milliseconds");
     lab.run(2);
     assert!(lab.logged(0, online));
     assert!(state(&mut lab).contains(",state=online,"));
@@ -218,8 +218,8 @@ fn a_child_is_told_from_its_successor_whatever_the_statistics_say() {
     assert_eq!(by_children.count(), 1);
 }
 
-/// The second node was loading from the first one when it was told to follow the third one, and has
-/// begun to load from that.
+/// Interrupts node 1's load from node 0 by making it sync from node 2, and returns during the
+/// second load.
 fn cut_short() -> Lab {
     let mut lab = Lab::formed(3, 0, 60_000);
     lab.run(3_000);
@@ -233,7 +233,7 @@ fn cut_short() -> Lab {
     });
     lab.run_until(3_000, |lab| lab.node(1).is_loading());
     let first = lab.node(1).keys.iter().next().map(|(key, _)| key.to_vec());
-    assert!(first.unwrap().starts_with(b"{b}"), "a part is loaded at once");
+    assert!(first.unwrap().starts_with(b"{b}"), "the first part should load immediately");
     lab.act(1, |node, ctx| node.follow(ctx, endpoint(2)));
     let loads = |lab: &Lab| {
         let begins = "MASTER <-> REPLICA sync: Loading DB in memory";
@@ -269,7 +269,7 @@ fn a_client_that_says_sync_gets_the_data_set_and_counts_as_a_replica_meanwhile_a
     lab.replies.clear();
     lab.input(0, Input::Command(CLIENT, args(["SYNC"]).into()));
     lab.input(0, Input::Command(CLIENT, args(["SYNC"]).into()));
-    assert!(lab.replies.is_empty(), "a child has to write it first");
+    assert!(lab.replies.is_empty(), "the reply should wait for the background save");
     lab.run(1_000);
     let answers: Vec<_> =
         lab.replies.iter().filter(|(by, to, _)| (*by, *to) == (0, CLIENT)).collect();
@@ -277,7 +277,7 @@ fn a_client_that_says_sync_gets_the_data_set_and_counts_as_a_replica_meanwhile_a
     assert!(file.starts_with(b"REDIS0009") && file.windows(10).any(|it| it == b"foo2\x05Hello"));
     assert_eq!(lab.node(0).replication.replicas.len(), 2);
     lab.run(70_000);
-    assert_eq!(lab.node(0).replication.replicas.len(), 2, "it need not acknowledge anything");
+    assert_eq!(lab.node(0).replication.replicas.len(), 2, "a SYNC client should not time out");
     lab.input(0, Input::ClientGone(CLIENT));
     assert_eq!(lab.node(0).replication.replicas.len(), 1);
     assert_eq!(

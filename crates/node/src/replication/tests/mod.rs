@@ -1,4 +1,4 @@
-//! Replication between a few nodes, rule by rule.
+//! Tests for replication between a few nodes.
 
 mod cut;
 mod diskless;
@@ -14,7 +14,7 @@ use crate::wire::replication::StreamCommand;
 use sim_store::resp::{Reply, args};
 use sim_store::text::log::Level;
 
-/// One master with slots and a replica of it, 3, among three masters; in sync.
+/// Returns three masters with one synced replica each. Node 3 replicates node 0.
 fn calm() -> Lab {
     let mut lab = Lab::formed(3, 3, 2_000);
     lab.run(4_000);
@@ -22,7 +22,8 @@ fn calm() -> Lab {
     lab
 }
 
-/// What a node told people since some line, with its role letter.
+/// Returns a node's log lines at `notice` level or above since line `from`, prefixed with the role
+/// character.
 fn told(lab: &Lab, node: usize, from: usize) -> Vec<String> {
     lab.lines[from..]
         .iter()
@@ -39,7 +40,7 @@ fn offsets(lab: &mut Lab, nodes: &[usize]) -> Vec<u64> {
     nodes.iter().map(|&node| lab.node(node).replication.history.offset).collect()
 }
 
-/// Replaces ids of histories and of children, which are random.
+/// Masks replication IDs and child PIDs, which vary between runs.
 fn masked(lines: &[String]) -> Vec<String> {
     let mask_word = |word: &str| {
         let hex = word.trim_matches(|c: char| !c.is_ascii_alphanumeric());
@@ -66,7 +67,7 @@ fn a_write_reaches_the_replica_after_a_select_and_counts_its_bytes_a3() {
     let set = "*3\r\n$3\r\nSET\r\n$3\r\nkey\r\n$5\r\nHello\r\n".len() as u64;
     assert_eq!(offsets(&mut lab, &[0, 3]), [23 + set, 23 + set]);
     write(&mut lab, 0, "SET key Hello");
-    assert_eq!(offsets(&mut lab, &[0, 3]), [23 + 2 * set, 23 + 2 * set], "SELECT only once");
+    assert_eq!(offsets(&mut lab, &[0, 3]), [23 + 2 * set, 23 + 2 * set], "SELECT should be sent only once");
     assert_eq!(lab.node(3).replication.processed_offset(), 23 + 2 * set);
 }
 
@@ -145,7 +146,8 @@ fn an_old_master_may_continue_if_it_got_no_further_than_its_successor_15_26() {
 fn an_old_master_that_went_on_alone_must_start_anew_15_26() {
     let mut lab = calm();
     lab.isolate(0);
-    // Its replica is still attached as far as it knows, so PINGs are fed.
+    // The isolated master still considers its replica connected, so it keeps adding PINGs to the
+    // stream.
     lab.run(8_000);
     assert!(lab.node(3).bus.is_master());
     assert_eq!(offsets(&mut lab, &[0]), [14]);
@@ -211,7 +213,7 @@ fn a_replica_without_a_link_to_its_master_takes_no_replicas_a8() {
     let text = "Master is currently unable to PSYNC but should be in the future: -NOMASTERLINK \
                 Can't SYNC while not connected with my master";
     assert!(lab.logged(4, text));
-    assert_eq!(lab.node(4).replication.upstream, Upstream::Waiting, "it tries again in a second");
+    assert_eq!(lab.node(4).replication.upstream, Upstream::Waiting, "the replica should retry in a second");
     assert_eq!(lab.node(3).replication.master, Some(master));
 }
 
@@ -282,7 +284,7 @@ fn a_replica_that_changes_masters_drops_the_old_link_as_a_master_13_1() {
         ]
     );
     let text = "S Trying a partial resynchronization (request ID:1).";
-    assert!(lines.contains(&text.to_owned()), "with what it knew of the old master: {lines:#?}");
+    assert!(lines.contains(&text.to_owned()), "PSYNC should use the old master's position: {lines:#?}");
 }
 
 #[test]
@@ -321,13 +323,13 @@ fn info_has_its_fields_in_order_a2() {
 #[test]
 fn role_tells_how_far_the_link_has_come_a1() {
     let mut lab = calm();
-    let Reply::Array(role) = lab.node(3).role_reply().into_resp2() else { panic!("an array") };
+    let Reply::Array(role) = lab.node(3).role_reply().into_resp2() else { panic!("expected an array") };
     assert_eq!(role[0], Reply::bulk("slave"));
     assert_eq!(role[3..], [Reply::bulk("connected"), Reply::Int(0)]);
     lab.kill(0);
-    let Reply::Array(role) = lab.node(3).role_reply().into_resp2() else { panic!("an array") };
+    let Reply::Array(role) = lab.node(3).role_reply().into_resp2() else { panic!("expected an array") };
     assert_eq!(role[3..], [Reply::bulk("connect"), Reply::Int(-1)]);
-    let Reply::Array(role) = lab.node(1).role_reply().into_resp2() else { panic!("an array") };
+    let Reply::Array(role) = lab.node(1).role_reply().into_resp2() else { panic!("expected an array") };
     assert_eq!(role[0], Reply::bulk("master"));
 }
 
@@ -345,7 +347,7 @@ fn a_replica_that_is_promoted_begins_a_history_of_its_own_a6() {
     let before = offsets(&mut lab, &[3])[0];
     write(&mut lab, 3, "SET key 2");
     let set = StreamCommand::write(args(["SET", "key", "2"])).wire_bytes();
-    assert_eq!(offsets(&mut lab, &[3])[0] - before, 23 + set, "SELECT is said again");
+    assert_eq!(offsets(&mut lab, &[3])[0] - before, 23 + set, "SELECT should be sent again");
 }
 
 #[test]
@@ -359,7 +361,7 @@ fn a_replica_that_is_told_its_master_again_drops_its_own_replicas_a5() {
     lab.act(3, |node, ctx| node.follow(ctx, master));
     let lines = told(&lab, 3, from);
     assert!(lines.contains(&"S Connection with replica 10.0.0.5:7000 lost.".to_owned()));
-    assert!(lab.node(3).replication.upstream.is_connected(), "it went on where it was");
+    assert!(lab.node(3).replication.upstream.is_connected(), "the replica should have reconnected");
 }
 
 #[test]
@@ -392,12 +394,12 @@ fn the_age_of_data_is_that_of_the_last_word_or_of_the_loss_a11() {
     };
     let before = silence(&mut lab);
     lab.run(5_000);
-    assert_eq!(silence(&mut lab) - before, 5, "nothing came since");
+    assert_eq!(silence(&mut lab) - before, 5, "the age should grow while the master is silent");
     lab.kill(0);
     lab.run(100);
     lab.act(3, Node::drop_master);
     lab.run(3_000);
-    assert_eq!(silence(&mut lab), 3, "counted from the loss");
+    assert_eq!(silence(&mut lab), 3, "the age should count from the disconnection");
 }
 
 #[test]
@@ -412,9 +414,9 @@ fn replication_links_can_be_killed_by_their_type_a10() {
         assert!(
             told(&lab, 3, from).iter().any(|line| line.ends_with("Connection with master lost."))
         );
-        assert_eq!(lab.node(0).replication.replicas.len(), 1, "it has come back");
+        assert_eq!(lab.node(0).replication.replicas.len(), 1, "the replica should have reconnected");
     }
-    assert_eq!(lab.ask(0, "CLIENT KILL TYPE master"), Reply::Int(0), "it has none");
+    assert_eq!(lab.ask(0, "CLIENT KILL TYPE master"), Reply::Int(0), "a master has no master link");
     assert_eq!(lab.ask(0, "CLIENT KILL TYPE replica ID 99"), Reply::Int(0));
 }
 
@@ -429,8 +431,8 @@ fn a_master_calls_its_replica_as_that_wants_to_be_called_a7() {
     let info = lab.ask(0, "INFO replication");
     let line = "\r\nslave0:ip=replica.example,port=7777,state=online,";
     assert!(info.text().unwrap().contains(line), "{info:?}");
-    let Reply::Array(role) = lab.ask(0, "ROLE") else { panic!("a list") };
-    let Reply::Array(replicas) = &role[2] else { panic!("a list") };
-    let Reply::Array(replica) = &replicas[0] else { panic!("a list") };
+    let Reply::Array(role) = lab.ask(0, "ROLE") else { panic!("expected an array") };
+    let Reply::Array(replicas) = &role[2] else { panic!("expected an array") };
+    let Reply::Array(replica) = &replicas[0] else { panic!("expected an array") };
     assert_eq!(replica[..2], [Reply::bulk("replica.example"), Reply::bulk("7777")]);
 }

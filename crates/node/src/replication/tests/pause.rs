@@ -1,4 +1,5 @@
-//! A pause of the clients holds back what comes on replication links (§8.5.3), as seen on servers of 6.2.3.
+//! Tests for the effect of a client pause on replication links (§8.5.3), as observed on Redis
+//! 6.2.3.
 
 use super::{calm, masked, offsets, told};
 use crate::bus::manual_failover::FailoverMode;
@@ -8,17 +9,17 @@ use crate::replication::upstream::Upstream;
 use crate::wire::replication::StreamCommand;
 use sim_store::resp::{Reply, args};
 
-/// What INFO says of one thing.
+/// Returns the value of one `INFO` field.
 fn info(lab: &mut Lab, node: usize, name: &str) -> String {
-    let Reply::Bulk(text) = lab.ask(node, "INFO everything") else { panic!("a text") };
+    let Reply::Bulk(text) = lab.ask(node, "INFO everything") else { panic!("expected a bulk string") };
     let text = String::from_utf8(text).unwrap();
     let mut values = text.lines().filter_map(|line| line.strip_prefix(name)?.strip_prefix(':'));
     values.next().unwrap_or_default().to_owned()
 }
 
-/// The flags of a replica's master in its list of clients, and its last command.
+/// Returns the flags and last command of the master's entry in a replica's `CLIENT LIST`.
 fn master_seen(lab: &mut Lab, node: usize) -> (String, String) {
-    let Reply::Bulk(text) = lab.ask(node, "CLIENT LIST TYPE master") else { panic!("a text") };
+    let Reply::Bulk(text) = lab.ask(node, "CLIENT LIST TYPE master") else { panic!("expected a bulk string") };
     let text = String::from_utf8(text).unwrap();
     let word = |name| text.split(' ').find_map(|word| word.strip_prefix(name)).unwrap_or_default();
     (word("flags=").to_owned(), word("cmd=").to_owned())
@@ -29,7 +30,7 @@ fn bytes_of(commands: &[&str]) -> u64 {
     commands.iter().map(bytes).sum()
 }
 
-/// The first master and its replica, 3, which has got `SET {b}0 v` and is paused.
+/// Returns a cluster in which node 3 has replicated `SET {b}0 v` from node 0 and is then paused.
 fn paused(how: &str) -> Lab {
     let mut lab = calm();
     lab.ask(0, "SET {b}0 v");
@@ -50,7 +51,7 @@ fn a_paused_replica_counts_the_first_write_and_carries_out_none_8_5_3() {
     assert_eq!(info(&mut lab, 3, "blocked_clients"), "1");
     assert_eq!(master_seen(&mut lab, 3), ("Mb".to_owned(), "set".to_owned()));
     lab.run(3_800);
-    assert_eq!(lab.ask(3, "DBSIZE"), Reply::Int(1), "the pause lasts 4 s");
+    assert_eq!(lab.ask(3, "DBSIZE"), Reply::Int(1), "the pause should last 4 s");
     lab.run(400);
     assert_eq!(lab.ask(3, "DBSIZE"), Reply::Int(3));
     let ends = offsets(&mut lab, &[0, 3]);
@@ -97,7 +98,7 @@ fn a_pause_of_writes_lets_pings_through_and_one_of_all_does_not_8_5_3() {
             lab.act(0, |node, ctx| node.feed(ctx, StreamCommand::Ping));
         }
         let after = offsets(&mut lab, &[3])[0];
-        assert_eq!(after - before, gone_through * 14, "{how}: the first one counts in any case");
+        assert_eq!(after - before, gone_through * 14, "{how}: the first PING should always count");
     }
 }
 
@@ -108,7 +109,7 @@ fn a_link_that_ends_while_a_write_is_held_back_leaves_nothing_to_go_on_from_8_5_
     lab.ask(0, "SET {b}2 v");
     let (from, offset) = (lab.lines.len(), offsets(&mut lab, &[3]));
     lab.kill(0);
-    assert_eq!(lab.node(3).replication.processed_offset(), 0, "by which replicas are ranked");
+    assert_eq!(lab.node(3).replication.processed_offset(), 0, "the offset used for ranking should be 0");
     assert_eq!(info(&mut lab, 3, "slave_repl_offset"), "1");
     assert_eq!(offsets(&mut lab, &[3]), offset);
     assert_eq!(
@@ -117,7 +118,7 @@ fn a_link_that_ends_while_a_write_is_held_back_leaves_nothing_to_go_on_from_8_5_
     );
     lab.run(9_000);
     assert!(lab.node(3).is_master());
-    assert_eq!(lab.ask(3, "DBSIZE"), Reply::Int(1), "what was held back is lost");
+    assert_eq!(lab.ask(3, "DBSIZE"), Reply::Int(1), "the blocked writes should be lost");
 }
 
 #[test]
@@ -128,7 +129,7 @@ fn after_that_only_a_full_synchronization_helps_8_5_3b() {
     assert_eq!(lab.ask(3, "CLIENT KILL TYPE master"), Reply::Int(1));
     lab.run(1_500);
     assert!(lab.logged(3, "Partial resynchronization not possible (no cached master)"));
-    assert_eq!(lab.ask(3, "DBSIZE"), Reply::Int(3), "also while the pause lasts");
+    assert_eq!(lab.ask(3, "DBSIZE"), Reply::Int(3), "the resync should complete during the pause");
     assert_eq!(master_seen(&mut lab, 3).0, "M");
 }
 
@@ -142,7 +143,7 @@ fn who_wants_to_become_a_replica_waits_for_the_end_of_a_pause_of_all_8_5_3() {
         let upstream = &lab.node(4).replication.upstream;
         assert_eq!(matches!(upstream, Upstream::Handshake { .. }), waits, "{how}: {upstream:?}");
         assert_eq!(upstream.is_connected(), !waits);
-        assert!(lab.node(3).replication.upstream.is_connected(), "replicas are exempt");
+        assert!(lab.node(3).replication.upstream.is_connected(), "connected replicas should be exempt");
         lab.run(2_500);
         assert!(lab.node(4).replication.upstream.is_connected());
     }
@@ -190,7 +191,7 @@ fn an_old_master_still_counts_keys_whose_time_has_come_8_5_4() {
     lab.ask(0, "SET {b}1 v PX 900");
     lab.on_bus(3, |bus, ctx| bus.start_manual_failover(ctx, FailoverMode::Agreed, ""));
     lab.run(5_000);
-    assert_eq!([0, 3].map(|node| lab.node(node).keys.len()), [1, 0], "its DEL is held back");
+    assert_eq!([0, 3].map(|node| lab.node(node).keys.len()), [1, 0], "the DEL should be blocked by the pause");
     lab.ask(0, "READONLY");
     assert_eq!(lab.ask(0, "GET {b}1"), Reply::Nil);
     lab.run(5_500);

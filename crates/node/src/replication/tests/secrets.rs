@@ -1,12 +1,12 @@
-//! A master that wants a password: what its replicas say, and what comes of it.
+//! Tests for replication from a master that requires a password.
 
 use crate::config::Config;
 use crate::lab::{Lab, endpoint};
 use crate::process::Disk;
 use crate::replication::tests::{masked, told};
 
-/// What a replica with this password logs when it is told to follow a master whose password is `sesame`, and whether it
-/// follows the stream then.
+/// Syncs a replica that has `masterauth` set to `password` with a master whose password is
+/// `sesame`. Returns the replica's log lines and whether it connected.
 fn follow(password: &str) -> (Vec<String>, bool) {
     let mut lab = Lab::start(2, |_| Disk::default(), Config::default());
     lab.ask(1, &format!("CONFIG SET masterauth {password}"));

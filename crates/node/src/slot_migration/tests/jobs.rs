@@ -1,4 +1,4 @@
-//! Jobs of Valkey 9.1. What they log and answer was recorded from Valkey 9.1.2.
+//! Tests for Valkey migration jobs. The expected logs and replies were recorded from Valkey 9.1.2.
 
 use super::{KEYS, cluster, keys_at, listed, slow_down};
 use crate::lab::{Lab, id};
@@ -8,7 +8,7 @@ fn give(lab: &mut Lab) -> Reply {
     lab.ask(0, &format!("CLUSTER MIGRATESLOTS SLOTSRANGE 3300 3300 NODE {}", id(1)))
 }
 
-/// A job that needs a tenth of a second for each key, and has begun.
+/// Returns a cluster in the middle of a slow snapshot transfer.
 fn slow() -> Lab {
     let mut lab = cluster("valkey-9.1");
     slow_down(&mut lab);
@@ -28,7 +28,7 @@ fn states(lab: &mut Lab, node: usize) -> Vec<String> {
     fields(lab, node, "state")
 }
 
-/// What a node logged about the job, without its description.
+/// Returns a node's log lines about the job, with the job description elided.
 fn logged(lab: &Lab, node: usize) -> Vec<String> {
     let own = lab.lines.iter().filter(|line| line.node == node);
     let about = own.filter(|line| {
@@ -69,7 +69,7 @@ fn a_slot_is_given_away_with_all_its_keys() {
         ]
     );
     let mut source = logged(&lab, 0);
-    // The number of the child, and when its end is noticed.
+    // Ignore the lines that depend on the child's PID and on when it is reaped.
     source.retain(|line| !line.contains("child") && !line.contains("transfer terminated"));
     assert_eq!(
         source[1..],
@@ -103,7 +103,7 @@ fn writes_during_a_job_are_not_lost() {
         assert!(lab.ask(0, words).error().is_none(), "{words}");
     }
     for node in [1, 4] {
-        assert_eq!(lab.ask(node, "DBSIZE"), Reply::Int(0), "clients do not see them yet");
+        assert_eq!(lab.ask(node, "DBSIZE"), Reply::Int(0), "importing keys should be hidden from clients");
         assert_eq!(lab.ask(node, "KEYS *"), Reply::Array(Vec::new()));
     }
     lab.run(1_500);
@@ -121,7 +121,7 @@ fn nothing_is_tried_again_if_the_target_dies() {
     assert_eq!(states(&mut lab, 0), ["failed"]);
     assert!(fields(&mut lab, 0, "message")[0].starts_with("Connection lost to target."));
     assert_eq!(keys_at(&mut lab, [0, 3, 4, 4]), [KEYS, KEYS, 0, 0]);
-    assert_eq!(states(&mut lab, 4), ["failed"], "it has taken the place of the target");
+    assert_eq!(states(&mut lab, 4), ["failed"], "the promoted replica should fail the job");
 }
 
 #[test]

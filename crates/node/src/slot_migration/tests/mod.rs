@@ -1,4 +1,4 @@
-//! Whole migrations between a few nodes.
+//! End-to-end tests for atomic slot migration.
 
 mod jobs;
 mod tasks;
@@ -11,10 +11,10 @@ use sim_store::rules::Version;
 const SLOT: usize = 3_300;
 const KEYS: i64 = 10;
 
-/// Masters 0, 1 and 2 with replicas 3, 4 and 5. There are ten keys in the slot.
+/// Returns masters 0, 1 and 2 with replicas 3, 4 and 5, and ten keys in `SLOT`.
 fn cluster(version: &str) -> Lab {
     let mut lab = Lab::formed(3, 3, 3_000);
-    lab.follow_version(Version::named(version).expect("a version"));
+    lab.follow_version(Version::named(version).expect("the version should be known"));
     (0..6).for_each(|node| lab.node(node).bus.found_shards());
     lab.run(4_000);
     for key in 0..KEYS {
@@ -25,23 +25,23 @@ fn cluster(version: &str) -> Lab {
     lab
 }
 
-/// Lets a source need a tenth of a second for each key.
+/// Makes every node take 100 ms to save each key.
 fn slow_down(lab: &mut Lab) {
     (0..6).for_each(|node| lab.node(node).config.rdb_key_save_delay = 100_000);
 }
 
-/// A field of all migrations that a command lists.
+/// Returns one field of every migration that `command` lists.
 fn listed(lab: &mut Lab, node: usize, command: &str, name: &str) -> Vec<String> {
-    let Reply::Array(all) = lab.ask(node, command) else { panic!("a list") };
+    let Reply::Array(all) = lab.ask(node, command) else { panic!("expected an array") };
     all.iter().map(|one| field(one, name)).collect()
 }
 
 fn field(migration: &Reply, name: &str) -> String {
     let Reply::Array(fields) = migration else { panic!("{migration:?}") };
-    let at = fields.iter().position(|field| field.text() == Some(name)).expect("a field");
+    let at = fields.iter().position(|field| field.text() == Some(name)).expect("the field should exist");
     match &fields[at + 1] {
         Reply::Int(number) => number.to_string(),
-        value => value.text().expect("a text").to_owned(),
+        value => value.text().expect("the value should be a string").to_owned(),
     }
 }
 

@@ -1,4 +1,4 @@
-//! Tasks of Redis 8.10. What they log and answer was recorded from Redis 8.10.2.
+//! Tests for Redis migration tasks. The expected logs and replies were recorded from Redis 8.10.2.
 
 use super::{KEYS, cluster, keys_at, listed, slow_down};
 use crate::lab::{Lab, id};
@@ -6,7 +6,7 @@ use sim_store::resp::Reply;
 
 const IMPORT: &str = "CLUSTER MIGRATION IMPORT 3300 3300";
 
-/// An import that needs a tenth of a second for each key, and has begun.
+/// Returns a cluster in the middle of a slow snapshot transfer.
 fn slow() -> Lab {
     let mut lab = cluster("redis-8.10");
     slow_down(&mut lab);
@@ -17,7 +17,7 @@ fn slow() -> Lab {
     lab
 }
 
-/// A field of all tasks of a node.
+/// Returns one field of every task on a node.
 fn fields(lab: &mut Lab, node: usize, name: &str) -> Vec<String> {
     listed(lab, node, "CLUSTER MIGRATION STATUS ALL", name)
 }
@@ -26,7 +26,7 @@ fn states(lab: &mut Lab, node: usize) -> Vec<String> {
     fields(lab, node, "state")
 }
 
-/// What a node logged about the migration, without its name.
+/// Returns a node's log lines about the migration, with the task ID masked.
 fn logged(lab: &Lab, node: usize, task: &str) -> Vec<String> {
     let own = lab.lines.iter().filter(|line| line.node == node);
     let words =
@@ -38,7 +38,7 @@ fn logged(lab: &Lab, node: usize, task: &str) -> Vec<String> {
 #[test]
 fn an_import_gets_a_slot_with_all_its_keys() {
     let mut lab = cluster("redis-8.10");
-    let task = lab.ask(1, IMPORT).text().expect("a name").to_owned();
+    let task = lab.ask(1, IMPORT).text().expect("the reply should be a task ID").to_owned();
     lab.run(500);
     assert_eq!(keys_at(&mut lab, [0, 3, 1, 4]), [0, 0, KEYS, KEYS]);
     let there = lab.ask(0, "GET {b}1");
@@ -73,7 +73,7 @@ fn an_import_gets_a_slot_with_all_its_keys() {
         ]
     );
     let mut source = logged(&lab, 0, &task);
-    // The child is noticed sooner or later.
+    // Ignore the lines that depend on the child's PID and on when it is reaped.
     source.retain(|line| !line.contains("terminated") && !line.contains("started by pid"));
     assert_eq!(
         source,
@@ -101,7 +101,7 @@ fn writes_during_an_import_are_not_lost() {
     }
     assert_eq!(lab.ask(1, "GET {b}1").error(), Some("MOVED 3300 10.0.0.1:7000"));
     for node in [1, 4] {
-        assert_eq!(lab.ask(node, "DBSIZE"), Reply::Int(0), "clients do not see them yet");
+        assert_eq!(lab.ask(node, "DBSIZE"), Reply::Int(0), "importing keys should be hidden from clients");
         assert_eq!(lab.ask(node, "KEYS *"), Reply::Array(Vec::new()));
     }
     lab.run(1_500);
@@ -123,7 +123,7 @@ fn a_slot_stays_with_the_source_if_the_destination_dies() {
     assert_eq!(keys_at(&mut lab, [0, 3, 4, 4]), [KEYS, KEYS, 0, 0]);
     let left = "Detected keys in slots that do not belong to this node. Scheduling trim for 2 keys in \
                 slots: 3300-3300";
-    assert!(lab.logged(4, left), "its successor has cleaned up");
+    assert!(lab.logged(4, left), "the promoted replica should trim the keys");
 }
 
 #[test]
@@ -167,11 +167,11 @@ fn a_source_goes_on_if_the_destination_does_not_take_the_slots_in_time() {
     let mut lab = slow();
     lab.run(200);
     lab.cut.extend([(0, 1), (1, 0)]);
-    let main = lab.node(0).slot_migration.task.as_ref().and_then(|task| task.main).expect("a link");
+    let main = lab.node(0).slot_migration.task.as_ref().and_then(|task| task.main).expect("the task should have a link");
     lab.act(0, |node, ctx| node.destination_applied(ctx, main, 0));
     lab.forget_records();
     lab.run(9_900);
-    assert!(lab.node(0).clients.hands_over, "writes wait");
+    assert!(lab.node(0).clients.hands_over, "writes should be paused");
     lab.run(300);
     assert!(!lab.node(0).clients.hands_over);
     let error = &fields(&mut lab, 0, "last_error")[0];

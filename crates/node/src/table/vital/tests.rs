@@ -59,7 +59,7 @@ fn fields_do_not_touch_each_other() {
     vitals.set_bucket_len(ix, 3);
     vitals.set_flags(ix, Flags::REPLICA, true);
     vitals.set_calm(ix, true);
-    assert_eq!(vitals.odd, [ix], "it is not fit");
+    assert_eq!(vitals.odd, [ix], "an ineligible peer should be on the slow path");
     vitals.set_fit(ix, true);
     assert_eq!((vitals.pulse(ix), vitals.traits[0].bucket_len()), (255, 3));
     assert!(vitals.traits[0].is_plain() && vitals.odd.is_empty());
@@ -69,7 +69,7 @@ fn fields_do_not_touch_each_other() {
     vitals.set_calm(ix, false);
     assert!(!vitals.traits[0].is_plain() && vitals.is_fit(ix));
     vitals.set_bucket_len(ix, 0);
-    assert!(vitals.odd.is_empty(), "it stands in the table no more");
+    assert!(vitals.odd.is_empty(), "a removed peer should leave the slow-path list");
     vitals.set_calm(ix, true);
     assert!(!vitals.traits[0].is_plain());
     assert_eq!((vitals.pulse(ix), vitals.traits[0].bucket_len()), (255, 0));
