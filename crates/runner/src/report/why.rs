@@ -179,7 +179,7 @@ impl WhyReport<'_> {
 
     fn line(&self, reason: &Reason) -> String {
         let by = match reason.until.since(reason.at) >= Span::millis(10) {
-            true => format!(", by {}", seconds(reason.until, self.answer.zero)),
+            true => format!("(last at {})", seconds(reason.until, self.answer.zero)),
             false => String::new(),
         };
         let end = if reason.text.starts_with("redis-cli") { "" } else { "." };

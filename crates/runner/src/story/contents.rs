@@ -1,41 +1,39 @@
-//! What each node has under the keys that commands at the terminal name, and when that changes. A page shows it, so it
-//! is kept together with what becomes of messages.
+//! Tracks each node's value of the keys that the script's commands mention.
+//!
+//! Only the HTML page shows these values, so they are recorded together with message deliveries.
 
 use sim_engine::network::NodeNo;
 use sim_engine::world::World;
 use sim_store::keys::value::Value;
 use sim_store::time::{Span, Time};
 
-/// How often nodes are looked at.
+/// The interval between samples.
 const PERIOD: Span = Span::millis(20);
-/// In a larger cluster no page has room for keys.
+/// Keys are not tracked in larger clusters, because the page has no room for them.
 const NODES_MAX: usize = 20;
-/// A longer text is cut.
+/// Longer values are truncated to this many characters.
 const LENGTH_MAX: usize = 24;
 
-/// What a node has under a key since a time.
+/// The value of a key on one node, starting at a given time.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Content {
-    /// Since when.
     pub at: Time,
-    /// The node.
     pub node: NodeNo,
-    /// The key.
     pub key: String,
-    /// Its text, or what it is if it is no text. None if there is no such key.
+    /// The string value, or the type name for other types. `None` if the key does not exist.
     pub value: Option<String>,
 }
 
-/// A word of a command that may be a key, and what each node has under it, by the node's number.
+/// A command argument that may be a key, with its last value on each node.
 #[derive(Debug)]
 struct PossibleKey {
     text: String,
     values: Vec<Option<String>>,
-    /// Whether any node has ever had such a key.
+    /// True once any node has had a key with this name.
     is_key: bool,
 }
 
-/// Looks at the keys that were named.
+/// Samples the values of candidate keys.
 #[derive(Debug, Default)]
 pub(super) struct KeyWatch {
     words: Vec<PossibleKey>,
@@ -44,7 +42,8 @@ pub(super) struct KeyWatch {
 }
 
 impl KeyWatch {
-    /// A command was typed. Words that have never been keys by then are none.
+    /// Adds a command's arguments as candidate keys, and drops earlier candidates that never
+    /// existed as keys.
     pub(super) fn typed(&mut self, command: &str) {
         let Some(command) = command.strip_prefix("redis-cli") else { return };
         self.words.retain(|word| word.is_key);
@@ -60,12 +59,11 @@ impl KeyWatch {
         }
     }
 
-    /// Whether there is anything to look at.
     pub(super) fn is_needed(&self) -> bool {
         !self.words.is_empty()
     }
 
-    /// Takes down what has changed. A node that does not run keeps what it had.
+    /// Records the values that have changed. A node that is down keeps its last values.
     pub(super) fn look(&mut self, world: &World) {
         let now = world.now();
         if self.looked.is_some_and(|last| now < last + PERIOD) || world.node_count() > NODES_MAX {
@@ -90,7 +88,8 @@ impl KeyWatch {
     }
 }
 
-/// Whether a value reads as it did when it was looked at last. This is asked very often, and mostly it does.
+/// Returns true if a value is unchanged since the last sample. The common case avoids an
+/// allocation, since this runs very often.
 fn is_same(value: Option<&Value>, last: Option<&str>) -> bool {
     match (value, last) {
         (None, None) => true,
@@ -100,7 +99,7 @@ fn is_same(value: Option<&Value>, last: Option<&str>) -> bool {
     }
 }
 
-/// The beginning of a text, or the type of what is no text.
+/// Formats a value as its truncated string, or as its type name if it is not a string.
 fn text(value: &Value) -> String {
     let Value::String(bytes) = value else { return format!("({})", value.type_name()) };
     let text = String::from_utf8_lossy(bytes);

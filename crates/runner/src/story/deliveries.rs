@@ -1,6 +1,7 @@
-//! What became of the messages of the bus: which came late, which did not come at all, and which nodes the broadcasts
-//! reached that matter.
-//! It stands beside the turns, and is kept only if it is asked for.
+//! Tracks the delivery of bus messages: which were late, which were lost, and which nodes received
+//! each FAIL message, vote request and vote.
+//!
+//! Deliveries are recorded separately from events, and only on request.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -15,82 +16,80 @@ use sim_scenario::plan::Plan;
 use sim_store::id::{Ids, NodeIx};
 use sim_store::time::{EventId, Span, Time};
 
-/// What takes so much longer than usual was held back: a lost segment is sent again after 200 ms.
+/// A message counts as late if it exceeds the normal latency by this much. TCP retransmits a lost
+/// segment after 200 ms.
 const LATE: Span = Span::millis(150);
 
-/// What a node has sent and what it tells of it belong together if they are no further apart: one of both may wait
-/// for its disk.
+/// The maximum gap between a message and the notice about it. Either may be delayed by a write to
+/// disk.
 const SAVING: Span = Span::millis(100);
 
-/// A node that waits for longer than this for the answer to a ping finds the other one silent.
+/// A ping that is unanswered for longer than this is recorded as [`Unanswered`].
 const SILENCE: Span = Span::millis(500);
 
-/// What became of messages.
+/// The delivery record of a run's bus messages.
 #[derive(Debug, Default)]
 pub struct Deliveries {
-    /// What takes longer is late.
+    /// The latency above which a message counts as late.
     patience: Span,
-    /// When the run was over.
+    /// The time at which the run ended.
     ended: Time,
-    /// Messages that were not read yet, by the sender's end of their link and the event that sent them.
+    /// Messages that have not been read yet, keyed by the sender's end of the link and the sending
+    /// event.
     under_way: BTreeMap<(LinkId, EventId), Vec<SentMessage>>,
-    /// When those were sent that came late, by the event during which they were read.
+    /// The send times of late messages, keyed by the event in which they were read.
     late: BTreeMap<EventId, Time>,
-    /// The nodes that messages reached in time that are more than gossip.
+    /// The send times and receivers of FAIL messages, vote requests and votes that arrived on time.
     prompt: BTreeMap<(NodeNo, MessageType), Vec<(Time, NodeNo)>>,
-    /// Pings without an answer, by sender and receiver.
+    /// Unanswered pings, keyed by sender and receiver.
     pings: BTreeMap<(NodeNo, NodeNo), PendingPings>,
-    /// When answers were long in coming.
+    /// The periods in which pings went unanswered for a long time.
     silences: Vec<Unanswered>,
-    /// What nodes call each other.
+    /// Maps interned node IDs to nodes.
     names: BTreeMap<NodeIx, NodeNo>,
-    /// Which half of an exchange failed when a node came to be suspected.
+    /// For each PFAIL, whether the ping or the pong was lost.
     broken: BTreeMap<(EventId, NodeNo, NodeIx), Half>,
-    /// Reports that did not come in time.
+    /// Failure reports that were late or lost.
     missed: Vec<MissedReport>,
 }
 
-/// Half of an exchange.
+/// One direction of a ping-pong exchange.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Half {
-    /// The question does not get there.
+    /// The ping did not arrive.
     Ping,
-    /// It does, but no answer comes back.
+    /// The ping arrived, but the pong did not.
     Pong,
 }
 
-/// Pings that wait for an answer.
+/// The outstanding pings from one node to another.
 #[derive(Debug, Clone, Copy)]
 struct PendingPings {
-    /// When the first one was sent.
+    /// The send time of the oldest ping.
     since: Time,
-    /// Whether one of them was read.
+    /// True if the peer has read at least one of the pings.
     is_read: bool,
 }
 
-/// A time in which a node waited for an answer to its pings.
+/// A period in which a node's pings to a peer went unanswered.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Unanswered {
-    /// The node that waited.
     pub node: NodeNo,
-    /// For whose answer.
+    /// The peer that did not reply.
     pub about: NodeNo,
-    /// Since when.
     pub from: Time,
-    /// When the answer came, if it did.
+    /// The time at which the pong arrived, if it did.
     pub to: Option<Time>,
 }
 
-/// A node would have told another one that a third one fails, but the message did not come in time.
+/// A failure report in a gossip message that was late or lost.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct MissedReport {
-    /// When it was sent.
+    /// The time at which the message was sent.
     pub sent: Time,
-    /// The sender.
     pub by: NodeNo,
-    /// The receiver.
     pub to: NodeNo,
-    /// The node that fails.
+    /// The node that was reported as failing.
     pub about: NodeIx,
 }
 
@@ -100,25 +99,24 @@ struct SentMessage {
     sent: Time,
     from: NodeNo,
     to: Option<NodeNo>,
-    /// The nodes that fail, as it says.
+    /// The nodes that the message's gossip section flags as PFAIL or FAIL.
     failing: Vec<NodeIx>,
 }
 
 impl Deliveries {
-    /// Nothing has been sent yet.
     pub(super) fn of(plan: &Plan) -> Deliveries {
         let usual = plan.header.network.latency_high;
         Deliveries { patience: usual + LATE, ..Deliveries::default() }
     }
 
-    /// When the message was sent that a node read during an event, if it came late.
+    /// Returns the send time of the message that was read during `event`, if it was late.
     #[must_use]
     pub fn late(&self, event: EventId) -> Option<Time> {
         self.late.get(&event).copied()
     }
 
-    /// The nodes that messages of a kind reached in time that a node has sent at about this time. Nothing is known of
-    /// those that were on their way when the run ended.
+    /// Returns the nodes that received, on time, the messages of this kind that `from` sent at
+    /// about `at`. Returns `None` if they may still have been in flight when the run ended.
     #[must_use]
     pub fn reached(&self, from: NodeNo, kind: MessageType, at: Time) -> Option<BTreeSet<NodeNo>> {
         let is_now = |sent: Time| sent <= at + SAVING && at <= sent + SAVING;
@@ -127,25 +125,26 @@ impl Deliveries {
         (at + self.patience < self.ended).then(|| reached.collect())
     }
 
-    /// Which half of the exchange failed that made a node suspect another one during an event.
+    /// Returns whether the ping or the pong was lost when `node` flagged `about` as PFAIL during
+    /// `event`.
     #[must_use]
     pub fn broken(&self, event: EventId, node: NodeNo, about: NodeIx) -> Option<Half> {
         self.broken.get(&(event, node, about)).copied()
     }
 
-    /// Reports that did not come in time, in the order in which they were sent.
+    /// Returns the late or lost failure reports, ordered by send time.
     #[must_use]
     pub fn missed(&self) -> &[MissedReport] {
         &self.missed
     }
 
-    /// When nodes waited long for an answer, in the order in which it came.
+    /// Returns the periods of unanswered pings, ordered by their end.
     #[must_use]
     pub fn silences(&self) -> &[Unanswered] {
         &self.silences
     }
 
-    /// A node has its answer, or does not wait for it any more.
+    /// Ends the wait for a pong, and records it if it was long.
     fn answered(&mut self, (node, about): (NodeNo, NodeNo), to: Option<Time>, now: Time) {
         let Some(PendingPings { since: from, .. }) = self.pings.remove(&(node, about)) else {
             return;
@@ -163,7 +162,8 @@ impl Deliveries {
         self.under_way.entry((link, event)).or_default().push(message);
     }
 
-    /// The first message of a kind that is under way, of one event or of any.
+    /// Removes the oldest in-flight message of a kind on a link, optionally restricted to one
+    /// sending event.
     fn take(
         &mut self,
         link: LinkId,
@@ -216,7 +216,7 @@ impl Deliveries {
         self.missed.extend(failing.into_iter().map(report));
     }
 
-    /// The run is over: what should have come by now will not.
+    /// Finishes the record at the end of the run, counting overdue messages as lost.
     pub(super) fn end(&mut self, now: Time) {
         self.ended = now;
         let rest = std::mem::take(&mut self.under_way).into_values().flatten();
@@ -228,7 +228,7 @@ impl Deliveries {
     }
 }
 
-/// The nodes in PFAIL or FAIL for the sender of a packet.
+/// Returns the nodes that a packet's gossip section flags as PFAIL or FAIL.
 fn failing(packet: &Packet) -> Vec<NodeIx> {
     let all = packet.gossip.full().iter();
     all.filter(|entry| entry.flags.is_failing()).map(|entry| entry.node).collect()
@@ -260,7 +260,7 @@ impl Observer for Deliveries {
             }
             What::Notice { node, notice: Notice::Myself(name) } => {
                 self.names.insert(name, node);
-                // A new process has sent no ping yet.
+                // A restarted process has no outstanding pings.
                 self.pings.retain(|&(from, _), _| from != node);
             }
             What::Notice {
@@ -274,7 +274,7 @@ impl Observer for Deliveries {
     }
 }
 
-/// An observer and what became of messages, side by side: a run has room for one.
+/// Combines an observer with delivery tracking, because a run accepts only one observer.
 pub(super) struct WithDeliveries<T>(pub(super) T, pub(super) Rc<RefCell<Deliveries>>);
 
 impl<T: Observer> Observer for WithDeliveries<T> {

@@ -1,7 +1,7 @@
-//! The moments of a run, for those that look at it while time passes.
+//! Splits a timeline into moments for animated playback.
 //!
-//! A line of a time line tells at once what several nodes do one after the other. A moment tells as much of it as has
-//! happened by then, in the same words.
+//! A timeline row summarises what several nodes do in succession. A moment uses the same wording,
+//! but covers only the part of the row that has happened so far.
 
 use crate::story::telling::{Names, count, verb};
 use crate::story::timeline::foresight::Foresight;
@@ -13,29 +13,29 @@ use crate::story::{Causes, Story};
 use sim_engine::world::Fault;
 use sim_store::time::{Span, Time};
 
-/// What several nodes do is one moment if it is no further apart.
+/// Events of the same row that are at most this far apart form one moment.
 const TOGETHER: Span = Span::millis(50);
-/// The same in a cluster with more than [`FEW`] nodes, of which many do the same all the time.
+/// The merge window for clusters with more than [`FEW`] nodes, where similar events are much more
+/// frequent.
 const TOGETHER_IN_A_CROWD: Span = Span::secs(1);
 const FEW: usize = 15;
 
-/// A moment of a run.
+/// A group of related events that playback shows as one caption.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Moment {
-    /// When the last of it happened.
+    /// The time of the last event in the group.
     pub at: Time,
-    /// What has happened.
     pub text: String,
-    /// What has led to it directly: when, and what. Nothing has led to what is done from outside.
+    /// The time and description of the direct cause. `None` for external actions.
     pub because: Option<(Time, String)>,
-    /// What it is called, if a reader may look for it.
+    /// A short label, if this is a key event.
     pub name: Option<&'static str>,
-    /// The same while it went on: when, and what had happened by then.
+    /// The earlier versions of the description while the group was still growing, with their times.
     pub before: Vec<(Time, String)>,
 }
 
 impl Moment {
-    /// What of it has happened by a time, if it has begun.
+    /// Returns the description as of `now`, or `None` if the moment has not started.
     #[must_use]
     pub fn text_by(&self, now: Time) -> Option<&str> {
         if self.at <= now {
@@ -46,16 +46,16 @@ impl Moment {
     }
 }
 
-/// A moment while more may still belong to it.
+/// A moment that may still absorb further events.
 struct OpenMoment {
     moment: Moment,
-    /// The line of the time line that it is a part of.
+    /// The index of the timeline row that the moment belongs to.
     line: usize,
-    /// The turns that it tells.
+    /// The indices of the events that it describes.
     told: Vec<usize>,
 }
 
-/// The moments of a run from the first thing that was done to the cluster on, in order.
+/// Returns the moments of a run in order, starting with the first fault or command.
 #[must_use]
 pub fn moments(story: &Story<'_>) -> Vec<Moment> {
     let known = Foresight::of(story);
@@ -67,7 +67,7 @@ pub fn moments(story: &Story<'_>) -> Vec<Moment> {
     let mut found: Vec<OpenMoment> = Vec::new();
     for (number, turn) in story.turns.iter().enumerate() {
         teller.tell(number, turn);
-        // A turn that is not told is kept with the last line, as one that happens meanwhile.
+        // An event that is not described is attached to the last row as a background event.
         let is_meanwhile = teller.drafts.last().is_none_or(|last| {
             last.turns.last() == Some(&number) && last.told.last() != Some(&number)
         });
@@ -102,7 +102,7 @@ pub fn moments(story: &Story<'_>) -> Vec<Moment> {
     moments
 }
 
-/// Says of each moment what has led to it.
+/// Fills in the direct cause of each moment.
 fn link(story: &Story<'_>, found: &mut [OpenMoment]) {
     let told: Vec<&[usize]> = found.iter().map(|open| open.told.as_slice()).collect();
     let links = Causes::of(story).links(&told);
@@ -114,7 +114,7 @@ fn link(story: &Story<'_>, found: &mut [OpenMoment]) {
     }
 }
 
-/// What a moment is called with which a line begins.
+/// Returns the label for the first moment of a row, if it is a key event.
 fn name(plot: &Plot) -> Option<&'static str> {
     Some(match plot {
         Plot::Typed(_) => "command",
@@ -147,7 +147,8 @@ fn name(plot: &Plot) -> Option<&'static str> {
 const FIRST_SUSPICION: &str = "first suspicion";
 const SLOTS_MOVE: &str = "slots move";
 
-/// Suspicions follow each other, and so do slots that move: only the first since something was done has a name.
+/// Keeps only the first PFAIL label and the first slot-move label after each external action,
+/// because both come in long series.
 fn only_first_suspicions(moments: &mut [Moment]) {
     let mut seen: Vec<&str> = Vec::new();
     for moment in moments {
@@ -165,15 +166,15 @@ fn only_first_suspicions(moments: &mut [Moment]) {
     }
 }
 
-/// The moments with which acknowledged writes are lost.
+/// Returns a moment for each event that lost acknowledged writes.
 fn losses(story: &Story<'_>, names: &Names, zero: Time) -> Vec<Moment> {
     let events = story.workloads.iter().flat_map(|its| &its.events);
     let lost = events.filter(|event| event.lost > 0 && event.at >= zero);
     let moment = |event: &sim_engine::workload::Event| {
         let number = usize::try_from(event.lost).unwrap_or(usize::MAX);
-        let what = verb(number, "write that was", "writes that were");
+        let what = verb(number, "write", "writes");
         let (are, it) = (verb(number, "is", "are"), verb(number, "it", "them"));
-        let text = format!("{} {what} answered with OK {are} lost", count(event.lost));
+        let text = format!("{} acknowledged {what} {are} lost", count(event.lost));
         let because = Some((event.at, taker(names, event.cause, it)));
         Moment { at: event.at, text, because, name: Some("writes lost"), before: Vec::new() }
     };

@@ -1,4 +1,5 @@
-//! Goes to any time of a run that is over, and says what is so then: which processes run, and what their nodes believe.
+//! Reconstructs the state of a finished run at any point in time: which processes are running, and
+//! each node's view of the cluster.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,7 +18,7 @@ use sim_store::rules::majority;
 use sim_store::slot::SlotSet;
 use sim_store::time::{Millis, Span, Time};
 
-/// How a process has ended, in a word or a few.
+/// Describes how a process exited.
 #[must_use]
 pub fn how_ended(exit: Option<Exit>) -> &'static str {
     match exit {
@@ -28,11 +29,11 @@ pub fn how_ended(exit: Option<Exit>) -> &'static str {
     }
 }
 
-/// A run that is over, at some time.
+/// A cursor over a recorded run.
 pub struct Playback<'s> {
     story: &'s Story<'s>,
     now: Time,
-    /// How many turns are over.
+    /// The number of events applied so far.
     passed: usize,
     view: View,
     holding: Holding,
@@ -41,48 +42,47 @@ pub struct Playback<'s> {
     gone: BTreeMap<NodeNo, &'static str>,
 }
 
-/// How far a replica is that wants to take over.
+/// The progress of a replica's election.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ElectionBid {
-    /// It asks for votes at this time.
+    /// The replica will request votes at this time.
     Waits(Time),
-    /// It has asked. So many masters have voted for it, and so many are enough.
+    /// The replica has requested votes.
     Asks {
-        /// The votes that have arrived.
+        /// The number of votes received.
         votes: u32,
-        /// How many it takes.
+        /// The number of votes needed to win.
         needed: u32,
     },
 }
 
-/// What a node believes of another one that is not well, worse things last.
+/// A node's view of an unhealthy peer, in order of increasing severity.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Doubt {
-    /// It waits for an answer.
+    /// A ping to the peer is unanswered.
     Silent,
-    /// It suspects it (PFAIL).
+    /// The peer is flagged as PFAIL.
     Suspected,
-    /// The other one has failed (FAIL).
+    /// The peer is marked as FAIL.
     Failed,
 }
 
-/// What clients get from the master of a shard, worse things last.
+/// The availability of a shard to clients, in order of increasing severity.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum ShardService {
-    /// It has no slots.
+    /// The shard owns no slots.
     NoSlots,
-    /// Its slots are served.
+    /// The shard's slots are served.
     Served,
-    /// Its master holds back writes until a replica has all data.
+    /// The master has paused writes for a manual failover.
     Held,
-    /// Its master refuses clients.
+    /// The master replies with CLUSTERDOWN.
     Refused,
-    /// Its master does not answer.
+    /// The master is down or paused.
     NoAnswer,
 }
 
 impl<'s> Playback<'s> {
-    /// A run at its beginning.
     #[must_use]
     pub fn of(story: &'s Story<'s>) -> Playback<'s> {
         Playback {
@@ -97,7 +97,7 @@ impl<'s> Playback<'s> {
         }
     }
 
-    /// Goes to a time: all that has happened by then is over.
+    /// Moves the cursor to `at`, applying all events up to and including that time.
     pub fn go_to(&mut self, at: Time) {
         if at < self.now {
             *self = Playback::of(self.story);
@@ -111,13 +111,12 @@ impl<'s> Playback<'s> {
         }
     }
 
-    /// The time.
     #[must_use]
     pub fn now(&self) -> Time {
         self.now
     }
 
-    /// Takes note of what a view does not keep.
+    /// Tracks the state that a `View` does not store.
     fn pass(&mut self, act: &Act, at: Time) {
         match *act {
             Act::Fault(Fault::PowerOff(node)) => self.ends(node, "without power"),
@@ -138,7 +137,8 @@ impl<'s> Playback<'s> {
         }
     }
 
-    /// A process does not answer any more. What came first has ended it.
+    /// Records why a process stopped responding. The first reason is kept, unless it was only a
+    /// pause.
     fn ends(&mut self, node: NodeNo, how: &'static str) {
         match self.gone.get_mut(&node) {
             Some(before) if *before == "paused" => *before = how,
@@ -173,32 +173,31 @@ impl<'s> Playback<'s> {
         }
     }
 
-    /// What a node is and believes.
     #[must_use]
     pub fn node(&self, node: NodeNo) -> &NodeView {
         self.view.node(node)
     }
 
-    /// Why a node does not answer, if it does not.
+    /// Returns why a node is not responding, or `None` if it is.
     #[must_use]
     pub fn gone(&self, node: NodeNo) -> Option<&'static str> {
         let is_there = self.node(node).answers();
         (!is_there).then(|| self.gone.get(&node).copied().unwrap_or("not started"))
     }
 
-    /// How far a node is that wants to take over.
+    /// Returns the progress of a node's election, if one is under way.
     #[must_use]
     pub fn candidacy(&self, node: NodeNo) -> Option<&ElectionBid> {
         self.candidates.get(&node)
     }
 
-    /// Whether a node cannot reach some of the others, or they cannot reach it.
+    /// Returns true if any path to or from the node is cut.
     #[must_use]
     pub fn is_cut_off(&self, node: NodeNo) -> bool {
         self.cuts.is_cut_off(node)
     }
 
-    /// The other nodes of which a node believes something bad, in order.
+    /// Returns the peers that a node considers unhealthy.
     #[must_use]
     pub fn doubts(&self, node: NodeNo) -> BTreeMap<NodeNo, Doubt> {
         let its = self.node(node);
@@ -228,7 +227,8 @@ impl<'s> Playback<'s> {
         doubts
     }
 
-    /// The masters of which a node knows that they suspect another one, and how many it takes to declare that one failed.
+    /// Returns the number of masters that `node` knows to consider `about` failing, and the quorum
+    /// needed to mark it as FAIL.
     #[must_use]
     pub fn accusers(&self, node: NodeNo, about: NodeNo) -> (u32, u32) {
         let its = self.node(node);
@@ -241,7 +241,8 @@ impl<'s> Playback<'s> {
         (all.len() as u32, majority(voters.len() as u32))
     }
 
-    /// How long a node has waited for an answer that none suspects yet: the node, the silent one, since when.
+    /// Returns the oldest unanswered ping that has not yet led to PFAIL, as its sender, receiver
+    /// and send time.
     #[must_use]
     pub fn longest_wait(&self) -> Option<(NodeNo, NodeNo, Time)> {
         let silences = self.story.deliveries.silences().iter();
@@ -258,7 +259,8 @@ impl<'s> Playback<'s> {
         Some((first.node, first.about, first.from))
     }
 
-    /// The slots that a node has by its own word, if it is a master.
+    /// Returns the slots that a node owns in its own view. The set is empty unless the node is a
+    /// master.
     #[must_use]
     pub fn own_slots(&self, node: NodeNo) -> SlotSet {
         let its = self.node(node);
@@ -266,7 +268,8 @@ impl<'s> Playback<'s> {
         name.map(|name| slots_of(its, name)).unwrap_or_default()
     }
 
-    /// The node of a shard that has its slots. Of two that claim the same ones, it is the one with the greater epoch.
+    /// Returns the node that owns a shard's slots. If two nodes claim the same slots, the higher
+    /// config epoch wins.
     #[must_use]
     pub fn holder(&self, shard: &Shard) -> Option<NodeNo> {
         let nodes = [shard.master].into_iter().chain(shard.replicas.iter().copied());
@@ -283,7 +286,8 @@ impl<'s> Playback<'s> {
         Some(most.0)
     }
 
-    /// Whether a living node of another shard has the slots of one that is gone.
+    /// Returns true if a running node with a higher config epoch has taken over the slots of
+    /// `gone`.
     fn is_replaced(&self, gone: NodeNo) -> bool {
         let slots = self.own_slots(gone);
         let Some(first) = slots.iter().next() else { return false };
@@ -295,7 +299,8 @@ impl<'s> Playback<'s> {
         })
     }
 
-    /// Whether two nodes of a shard serve the same slots, so that what clients write to one of them will be lost.
+    /// Returns true if two nodes of a shard serve the same slots. In such a split brain, the writes
+    /// to one of them will be lost.
     #[must_use]
     pub fn is_served_twice(&self, shard: &Shard) -> bool {
         let nodes = [shard.master].into_iter().chain(shard.replicas.iter().copied());
@@ -311,7 +316,7 @@ impl<'s> Playback<'s> {
         false
     }
 
-    /// What clients of a shard get.
+    /// Returns the availability of a shard to clients.
     #[must_use]
     pub fn service(&self, shard: &Shard) -> ShardService {
         let Some(holder) = self.holder(shard) else { return ShardService::NoSlots };

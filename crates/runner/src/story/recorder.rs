@@ -1,4 +1,4 @@
-//! Takes down what happens while a run goes on.
+//! Records the events of a run as it executes.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -20,10 +20,10 @@ use sim_scenario::plan::Plan;
 use sim_store::id::{GroupIx, Ids, NodeId, NodeIx};
 use sim_store::time::{EventId, Span, Time};
 
-/// How often a node is asked something: as often as by `wait until`.
+/// The polling interval for a watched inquiry, which matches that of `wait until`.
 const PERIOD: Span = Span::millis(100);
 
-/// Takes down what happens.
+/// An observer that collects the events of a run.
 #[derive(Debug, Default)]
 pub(super) struct Recorder {
     pub(super) opening: View,
@@ -32,19 +32,19 @@ pub(super) struct Recorder {
     pub(super) names: BTreeMap<NodeIx, NodeNo>,
     pub(super) ids: BTreeMap<NodeNo, NodeId>,
     pub(super) groups: BTreeMap<GroupIx, Vec<NodeIx>>,
-    /// How many nodes have to be up and well before the story begins. What they tell until then is
-    /// how a cluster that exists from the beginning is, and of that there is a lot.
+    /// The number of nodes that must be healthy before recording starts. Until then, the many
+    /// startup notices of a pre-formed cluster only update the initial view.
     awaited: usize,
-    /// The message of the bus that was read last: during which event, and its sender.
+    /// The event in which the most recent bus message was read, and its sender.
     message: Option<(EventId, NodeNo)>,
-    /// The nodes that have just started and tell what they have found on their disks.
+    /// Nodes that have just started and are still reporting the state that they loaded from disk.
     fresh: BTreeSet<NodeNo>,
-    /// Whether it keeps which commands nodes refuse, and the last that each client has sent.
+    /// Whether to record rejected commands. This requires keeping each client's last command.
     refusals: bool,
     commands: BTreeMap<LinkId, String>,
-    /// The command at the terminal that has not ended yet.
+    /// The index of the event for the command that is currently running.
     typed: Option<usize>,
-    /// Looks for nodes that have lost each other because they were moved.
+    /// Detects stale addresses after nodes have moved.
     watch: AddressWatch,
 }
 
@@ -56,7 +56,8 @@ impl Recorder {
         Recorder { awaited, refusals, watch, ..Recorder::default() }
     }
 
-    /// Whether the story has begun: the cluster that exists from the beginning is there, or something was done to it.
+    /// Returns true once recording has started: the pre-formed cluster is healthy, or a fault or
+    /// command has occurred.
     fn has_begun(&mut self, act: &Act) -> bool {
         if self.awaited > 0 && matches!(act, Act::Fault(_) | Act::Typed(_)) {
             self.awaited = 0;
@@ -77,7 +78,7 @@ impl Recorder {
         }
     }
 
-    /// Something that no event of the run tells of.
+    /// Records an event that does not originate in the simulation's event queue.
     fn keep_from_outside(&mut self, at: Time, act: Act) {
         self.keep(Turn {
             at,
@@ -90,14 +91,15 @@ impl Recorder {
         });
     }
 
-    /// A command was typed at the terminal. Only redis-cli does anything to nodes.
+    /// Records a command. Later events are attributed to it only if it is a redis-cli, since no
+    /// other command affects nodes.
     fn typed(&mut self, at: Time, text: &str) {
         self.keep_from_outside(at, Act::Typed(text.to_owned()));
         let last = self.turns.len().checked_sub(1);
         self.typed = last.filter(|_| text.starts_with("redis-cli"));
     }
 
-    /// A line was typed into a redis-cli: a command, or an answer to a question of `--cluster`.
+    /// Records a line typed into redis-cli, unless it answers a `--cluster` prompt.
     fn typed_into_session(&mut self, at: Time, line: &str) {
         let Some(Act::Typed(text)) = self.typed.map(|typed| &self.turns[typed].act) else { return };
         let program = text.split("> ").next().unwrap_or_default();
@@ -107,7 +109,7 @@ impl Recorder {
         }
     }
 
-    /// What a node refuses. To be sent to another node is no refusal.
+    /// Returns an event if a node replied with an error. MOVED and ASK redirections do not count.
     fn refusal(&mut self, what: &What<'_>) -> Option<Act> {
         match *what {
             What::Command { client, args, .. } => {
@@ -125,7 +127,7 @@ impl Recorder {
         }
     }
 
-    /// Remembers what the indices in a notice stand for.
+    /// Stores the IDs and node lists that a notice refers to by index.
     fn learn(&mut self, node: NodeNo, notice: Notice, ids: &Ids) {
         match notice {
             Notice::Myself(name) => {
@@ -185,18 +187,18 @@ impl Observer for Recorder {
     }
 }
 
-/// Takes down what the script says, and passes it on.
+/// A sink that records the script's commands and forwards every record.
 pub(super) struct ScriptRecorder<'s> {
     pub(super) recorder: Rc<RefCell<Recorder>>,
     pub(super) sink: &'s mut dyn Sink,
     pub(super) plan: &'s Plan,
-    /// What is asked while things happen.
+    /// The condition or inquiry to watch.
     pub(super) attention: &'s Attention,
-    /// When a node was asked last.
+    /// The time at which the inquiry was last polled.
     pub(super) asked: Option<Time>,
-    /// When the answer was another one.
+    /// The changes in the watched condition or inquiry.
     pub(super) changes: Vec<Change>,
-    /// Looks at the keys that are named at the terminal, if that was asked for.
+    /// Samples the keys that commands mention, if enabled.
     pub(super) keys: Option<KeyWatch>,
 }
 
@@ -210,7 +212,7 @@ impl Sink for ScriptRecorder<'_> {
         let mut recorder = self.recorder.borrow_mut();
         match &record.what {
             record::What::Command(text) => recorder.typed(record.at, text),
-            // One behind `after` is typed while the script goes on.
+            // A redis-cli delayed by `after` is reported as a step rather than a command.
             record::What::Step(text, _) if text.starts_with("redis-cli") => {
                 recorder.typed(record.at, text);
             }

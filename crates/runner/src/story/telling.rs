@@ -1,4 +1,4 @@
-//! How numbers, names and times read in a sentence.
+//! Formats node names, slots, numbers and durations for use in sentences.
 
 use std::fmt::Write as _;
 
@@ -7,21 +7,21 @@ use sim_scenario::roster::Roster;
 use sim_store::slot::{SLOTS, SlotSet};
 use sim_store::time::{Millis, Span};
 
-/// More nodes than this are counted, not named.
+/// Longer lists of nodes are replaced by a count.
 const NAMED_MAX: usize = 4;
-/// More runs of slots than this are counted, not listed.
+/// Slot sets with more ranges than this are replaced by a count.
 const RUNS_MAX: usize = 3;
 
-/// What nodes are called: what all their names begin with is left out.
+/// Display names for nodes, with their common address prefix removed.
 #[derive(Debug, Clone)]
 pub struct Names {
     names: Vec<String>,
-    /// What is left out, if that is anything.
+    /// The removed prefix, which may be empty.
     pub shared: String,
 }
 
 impl Names {
-    /// The names of all nodes of a scenario.
+    /// Computes the display names of a scenario's nodes.
     #[must_use]
     pub fn of(roster: &Roster) -> Names {
         let names = roster.names();
@@ -34,13 +34,13 @@ impl Names {
         Names { names, shared }
     }
 
-    /// What a node is called.
     #[must_use]
     pub fn of_node(&self, node: NodeNo) -> &str {
         self.names.get(node.index()).map_or("?", String::as_str)
     }
 
-    /// `7000, 7001 and 7002`, or `27 nodes`.
+    /// Formats a list such as `7000, 7001 and 7002`, or a count such as `27 nodes` if the list is
+    /// long.
     #[must_use]
     pub fn list(&self, nodes: &[NodeNo]) -> String {
         if nodes.len() > NAMED_MAX {
@@ -49,7 +49,7 @@ impl Names {
         self.all(nodes, "and")
     }
 
-    /// Every name, however many there are, with a word before the last.
+    /// Lists every node, with `word` as the conjunction before the last one.
     #[must_use]
     pub fn all(&self, nodes: &[NodeNo], word: &str) -> String {
         let mut text = String::new();
@@ -66,7 +66,7 @@ impl Names {
     }
 }
 
-/// `is` or `are`, `votes` or `vote`.
+/// Selects the singular or plural form for `count`.
 #[must_use]
 pub(in crate::story) fn verb(
     count: usize,
@@ -76,7 +76,7 @@ pub(in crate::story) fn verb(
     if count == 1 { one } else { several }
 }
 
-/// `1.8 ms`, `907 ms`, `4.42 s`, `5 min 6 s`
+/// Formats a duration, such as `1.8 ms`, `907 ms`, `4.42 s` or `5 min 6 s`.
 #[must_use]
 pub fn duration(span: Span) -> String {
     const SECOND: u64 = 1_000_000;
@@ -90,7 +90,7 @@ pub fn duration(span: Span) -> String {
     }
 }
 
-/// A number of tenths or hundredths, without zeros at its end.
+/// Formats a count of tenths or hundredths as a decimal without trailing zeros.
 fn decimal(number: u64, scale: u64, unit: &str) -> String {
     let digits = if scale == 10 { 1 } else { 2 };
     let text = format!("{}.{:0digits$}", number / scale, number % scale);
@@ -104,13 +104,14 @@ fn whole(number: u64, scale: u64, large: &str, small: &str) -> String {
     }
 }
 
-/// The same of the protocol's milliseconds.
+/// Like [`duration`], for a value in milliseconds.
 #[must_use]
 pub(super) fn millis(millis: Millis) -> String {
     duration(Span::millis(u64::try_from(millis.0).unwrap_or(0)))
 }
 
-/// `0-5461`, `5 and 7-9`, or `312 slots` where they are scattered.
+/// Formats slot ranges, such as `0-5461` or `5 and 7-9`. Scattered slots are counted instead, as in
+/// `312 slots`.
 #[must_use]
 pub fn slots(slots: &SlotSet) -> String {
     let runs: Vec<String> = slots
@@ -128,7 +129,7 @@ pub fn slots(slots: &SlotSet) -> String {
     }
 }
 
-/// `slot 5`, `slots 0-5461`, or `312 slots`
+/// Formats slots as a noun phrase, such as `slot 5`, `slots 0-5461` or `312 slots`.
 #[must_use]
 pub fn the_slots(set: &SlotSet) -> String {
     match (slots(set), set.len()) {
@@ -139,7 +140,7 @@ pub fn the_slots(set: &SlotSet) -> String {
     }
 }
 
-/// A number with commas between its thousands: `4,096`.
+/// Formats a number with thousands separators, such as `4,096`.
 #[must_use]
 pub fn count(number: impl ToString) -> String {
     let digits = number.to_string();

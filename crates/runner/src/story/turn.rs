@@ -1,4 +1,4 @@
-//! A turn: one thing that has happened, in a form that outlives the run.
+//! The events of a story, in an owned form that outlives the run.
 
 use sim_engine::network::NodeNo;
 use sim_engine::world::{Fault, View, What, served};
@@ -6,55 +6,51 @@ use sim_node::config::Mode;
 use sim_node::effect::{Exit, Notice};
 use sim_store::time::{EventId, Time};
 
-/// One thing that has happened.
+/// A recorded event.
 #[derive(Debug, Clone)]
 pub struct Turn {
-    /// When.
     pub at: Time,
-    /// The event during which it happened.
+    /// The simulation event during which this happened.
     pub event: EventId,
-    /// The event that led to that one; [`EventId::OUTSIDE`] if nothing in the run did.
+    /// The simulation event that caused it, or [`EventId::OUTSIDE`] for an external cause.
     pub cause: EventId,
-    /// The sender of the message of the bus that the node was handling, if it was handling one.
+    /// The sender of the bus message that the node was handling, if any.
     pub heard_from: Option<NodeNo>,
-    /// The node has just started, and this is what it has found on its disk.
+    /// True if the node has just started and is reporting state that it loaded from disk.
     pub is_found: bool,
-    /// The turn that stands for the command at the terminal of which this came, if it came of one.
+    /// The index of the command event that caused this event, if any.
     pub typed: Option<usize>,
-    /// What has happened.
     pub act: Act,
 }
 
-/// What has happened.
+/// The payload of a recorded event.
 #[derive(Debug, Clone)]
 pub enum Act {
-    /// A command was typed at the terminal.
+    /// A command was entered at the terminal.
     Typed(String),
-    /// A fault came or went.
+    /// A fault was injected or reverted.
     Fault(Fault),
     /// A process was started.
     Started(NodeNo, Mode),
-    /// A process got a SIGSEGV: it answers nothing any more.
+    /// A process received SIGSEGV and stopped responding.
     Crashed(NodeNo),
-    /// A process ended, by this doing of its own or from outside.
+    /// A process exited. The reason is `None` if it was killed from outside.
     Ended(NodeNo, Option<Exit>),
-    /// A node refused this command, with this error.
+    /// A node rejected a command. Contains the command and the error.
     Refused(NodeNo, String, String),
-    /// A node looks for others at addresses that they do not have any more.
+    /// A node has stale addresses for some peers.
     Astray {
-        /// The node.
         node: NodeNo,
-        /// The others.
         about: Vec<NodeNo>,
-        /// The node that has that address now, if one has; it may be the node itself.
+        /// The node that now has the stale address, if any. This can be the node itself.
         there: Option<NodeNo>,
     },
-    /// A node has decided something, or has come to believe it.
+    /// A node made a decision or updated its view.
     Notice(NodeNo, Notice),
 }
 
 impl Turn {
-    /// Whether it is more than a belief of what others are and have.
+    /// Returns true unless the event only updates a node's view of the cluster.
     #[must_use]
     pub fn matters(&self) -> bool {
         !matches!(self.act, Act::Notice(_, notice) if notice.is_belief())
@@ -62,7 +58,7 @@ impl Turn {
 }
 
 impl Act {
-    /// What is kept of what the world tells.
+    /// Converts an observer record into an event, if it is of a kind that stories keep.
     pub(crate) fn of(what: &What<'_>) -> Option<Act> {
         Some(match *what {
             What::Fault(fault) => Act::Fault(fault.clone()),
@@ -75,19 +71,19 @@ impl Act {
         })
     }
 
-    /// Whether a process ends, stops, begins or goes on.
+    /// Returns true if a process starts, crashes or exits.
     #[must_use]
     pub fn ends_or_begins(&self) -> bool {
         matches!(self, Act::Started(..) | Act::Crashed(_) | Act::Ended(..))
     }
 
-    /// Whether a process ends.
+    /// Returns true if a process crashes or exits.
     #[must_use]
     pub fn ends(&self) -> bool {
         self.ends_or_begins() && !matches!(self, Act::Started(..))
     }
 
-    /// Whose doing it is, if it is a node's.
+    /// Returns the node on which the event occurred, if any.
     #[must_use]
     pub fn node(&self) -> Option<NodeNo> {
         match *self {
@@ -101,19 +97,20 @@ impl Act {
         }
     }
 
-    /// Whether other slots may be served after it.
+    /// Returns true if the event may change the set of served slots.
     pub(crate) fn may_change_service(&self) -> bool {
         self.what().is_some_and(|what| served::may_change(&what))
     }
 
-    /// Lets a view take note of it.
+    /// Applies the event to a view.
     pub fn show_to(&self, view: &mut View) {
         if let Some(what) = self.what() {
             view.absorb(&what);
         }
     }
 
-    /// What the world has told, as far as it is known.
+    /// Reconstructs the observer record. Process IDs and incarnations are not stored and come back
+    /// as zero.
     fn what(&self) -> Option<What<'_>> {
         let (pid, incarnation) = (0, 0);
         Some(match *self {

@@ -1,4 +1,4 @@
-//! What a record amounts to in the words of measures.
+//! Translates observer records into the changes that measures react to.
 
 use smallvec::{SmallVec, smallvec};
 
@@ -10,24 +10,23 @@ use sim_node::effect::Notice;
 use sim_store::id::NodeIx;
 use sim_store::resp::Args;
 
-/// Something has changed.
+/// A change that may start or stop a measurement.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Measurable {
-    /// Something was done to the cluster, and perhaps to one node.
+    /// An external action, with its target node if it has one.
     Deed(Deed, Option<NodeNo>),
-    /// A node took a turn, with regard to another one if it is of that kind.
+    /// A state change on a node, with the peer that it concerns, if any.
     Turn(NodeChange, NodeNo, Option<NodeIx>),
-    /// Something that has no name, but may make true what is asked of all.
+    /// An unnamed change that may still complete a condition over all nodes.
     Other,
 }
 
-/// What a record amounts to.
 pub(super) type Changes = SmallVec<[Measurable; 2]>;
 
-/// What a record amounts to, where this was the view of the cluster before.
+/// Returns the changes that a record represents, given the view before it.
 pub(super) fn changes(before: &View, what: &What<'_>) -> Changes {
     match *what {
-        // A machine that is shut down in order has no process any more when it loses its power.
+        // After a clean shutdown there is no process left, so the power-off is not a crash.
         What::Fault(&Fault::PowerOff(node)) if !before.node(node).runs() => Changes::new(),
         What::Fault(fault) => of_fault(fault),
         What::Started { node, .. } => smallvec![Measurable::Deed(Deed::Restart, Some(node))],
@@ -54,7 +53,8 @@ fn of_fault(fault: &Fault) -> Changes {
         Fault::Resume(node) => smallvec![deed(Deed::Resume, node)],
         Fault::Partition(_) | Fault::Cut(..) => smallvec![Measurable::Deed(Deed::Partition, None)],
         Fault::Heal => smallvec![Measurable::Deed(Deed::Heal, None)],
-        // What happens then is told by `Crashed`.
+        // These faults are either not measured or are seen through a later record, such as
+        // `Crashed`.
         Fault::Start(_)
         | Fault::Crash(_)
         | Fault::Clock(..)
@@ -81,7 +81,7 @@ fn of_notice(before: &View, node: NodeNo, notice: Notice) -> Changes {
     let turn = |turn, about| Measurable::Turn(turn, node, about);
     match notice {
         Notice::Pfail { about, .. } => smallvec![turn(NodeChange::Pfail, Some(about))],
-        // A node that hears of a failure before it suspects anything begins to do both.
+        // A FAIL without an earlier PFAIL counts as both.
         Notice::Fail { about, .. } if !before.node(node).suspects(about) => {
             smallvec![turn(NodeChange::Pfail, Some(about)), turn(NodeChange::Fail, Some(about))]
         }
@@ -98,8 +98,8 @@ fn of_notice(before: &View, node: NodeNo, notice: Notice) -> Changes {
     }
 }
 
-/// Whether a node has taken this turn and nothing has undone it; one that does not answer does not
-/// count, nor does the victim where others are asked about it.
+/// Returns true if the change is currently in effect on a node. Nodes that are down are exempt, and
+/// so is the victim for changes that concern it.
 pub(super) fn stands(view: &View, turn: NodeChange, node: NodeNo, victim: Option<NodeNo>) -> bool {
     let its = view.node(node);
     if !its.answers() || turn.is_about_victim() && victim == Some(node) {
@@ -114,12 +114,12 @@ pub(super) fn stands(view: &View, turn: NodeChange, node: NodeNo, victim: Option
         NodeChange::Cleared => !about.is_some_and(|about| its.holds_failed(about)),
         NodeChange::Ok => its.state_ok(),
         NodeChange::Down => !its.state_ok(),
-        // These are of one node, and no measure asks whether all have taken them.
+        // These happen on a single node, so no measure can require them of all nodes.
         NodeChange::Election | NodeChange::Promotion => false,
     }
 }
 
-/// Whether a node, if it answers, knows all others that do, and is in no handshake.
+/// Returns true if a node is down, or knows every running node and has no handshake in progress.
 pub(super) fn knows_all(view: &View, node: NodeNo) -> bool {
     !view.node(node).answers() || view.knows_all(node)
 }

@@ -1,7 +1,7 @@
-//! The clocks of a run: one for each measure, started and stopped by what happens.
+//! The stopwatches of a run, one per time measure.
 //!
-//! This is the only definition of when an event happens. It sees what the world tells its observers
-//! and nothing else.
+//! This module alone defines when a measured event occurs. It relies only on the records that the
+//! world sends to observers.
 
 use crate::sweep::change::{Measurable, changes, knows_all, stands};
 use crate::sweep::event::{Deed, Event, Who};
@@ -11,7 +11,7 @@ use sim_engine::world::{Observer, Record, View, Wants};
 use sim_store::id::Ids;
 use sim_store::time::{Span, Time};
 
-/// All clocks of a run.
+/// An observer that drives the stopwatches of all time measures.
 #[derive(Debug)]
 pub(super) struct Clocks {
     view: View,
@@ -41,7 +41,7 @@ impl Clocks {
         Clocks { view: View::default(), clocks: courses.map(Clock::new).collect() }
     }
 
-    /// What each clock shows, if it was stopped.
+    /// Returns each stopwatch's duration, or `None` if it was not both started and stopped.
     pub(super) fn read(&self) -> Vec<Option<Span>> {
         self.clocks.iter().map(Clock::read).collect()
     }
@@ -74,7 +74,7 @@ impl Clock {
         }
     }
 
-    /// Learns whose failure is meant.
+    /// Determines the victim from a change, unless it is already known.
     fn look_for_victim(&mut self, change: Measurable, view: &View) {
         let found = match (self.course.victim, change) {
             (Victim::First(deed), Measurable::Deed(done, Some(node))) if deed == done => Some(node),
@@ -87,7 +87,8 @@ impl Clock {
         self.victim = self.victim.or(found);
     }
 
-    /// Whether a change can be the first event, if only one node is meant.
+    /// Returns false if the measure names a victim and the change is an action on a different
+    /// target.
     fn is_meant(&self, change: Measurable) -> bool {
         match (self.course.victim, change) {
             (Victim::Node(node), Measurable::Deed(_, done)) => done == Some(node),
@@ -116,13 +117,13 @@ impl Clock {
     }
 }
 
-/// Waits for an event.
+/// Detects one event in a stream of changes.
 #[derive(Debug)]
 struct EventWatch {
     event: Event,
-    /// Some node has taken the turn: now it can be so for all of them.
+    /// True once any node has made the change. Only then can the event hold for all nodes.
     turned: bool,
-    /// The node for which it was not so the last time: it is asked first the next time.
+    /// The node that failed the previous check, which is checked first next time.
     suspect: NodeNo,
 }
 
@@ -131,7 +132,7 @@ impl EventWatch {
         EventWatch { event, turned: false, suspect: NodeNo(0) }
     }
 
-    /// Whether the change is the event.
+    /// Returns true if the change completes the event.
     fn sees(&mut self, change: Measurable, view: &View, victim: Option<NodeNo>) -> bool {
         match self.event {
             Event::Deed(deed) => match change {

@@ -1,4 +1,5 @@
-//! Numbers that a run comes to: lost writes, failovers, packets, how long slots were not served.
+//! Measures that are counts rather than durations, such as lost writes, failovers, packets and slot
+//! downtime.
 
 use crate::runner::record::{Record, Sink, What};
 use crate::sweep::measure::BadMeasure;
@@ -10,33 +11,33 @@ use sim_scenario::suggest;
 
 use std::ops::ControlFlow;
 
-/// A number that a run comes to.
+/// A count that is measured over a whole run.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Count {
-    /// One of those that every run has.
+    /// A cluster-wide total.
     Total(Total),
-    /// What became of a workload.
+    /// A figure from the named workload's summary.
     Workload(String, Figure),
 }
 
-/// A number that every run has.
+/// A cluster-wide total.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Total {
-    /// Acknowledged writes that are lost, of all workloads.
+    /// The number of acknowledged writes lost, across all workloads.
     LostWrites,
-    /// Replicas that took over.
+    /// The number of replica promotions.
     Failovers,
-    /// For how many seconds slots were not served, added up over all slots.
+    /// The downtime in seconds, summed over all slots.
     SlotSeconds,
-    /// The share of time in which all slots were served.
+    /// The fraction of time during which all slots were served.
     Up,
-    /// Packets of the bus that were sent.
+    /// The number of bus packets sent.
     Packets,
-    /// Their bytes.
+    /// The number of bus bytes sent.
     Bytes,
 }
 
-/// Every total and its name.
+/// The name of each total.
 pub const TOTALS: [(&str, Total); 6] = [
     ("lost-writes", Total::LostWrites),
     ("failovers", Total::Failovers),
@@ -46,19 +47,18 @@ pub const TOTALS: [(&str, Total); 6] = [
     ("bytes", Total::Bytes),
 ];
 
-/// In what something is measured.
+/// The unit of a measure.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Unit {
     /// Microseconds.
     Time,
-    /// A number.
     Number,
-    /// Millionths of the whole.
+    /// Parts per million.
     Share,
 }
 
 impl Unit {
-    /// What it is called in JSON.
+    /// Returns the unit's name in JSON output.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -69,18 +69,19 @@ impl Unit {
     }
 }
 
-/// The names of numbers.
+/// Returns the names of all totals.
 pub(super) fn names() -> impl Iterator<Item = &'static str> + Clone {
     TOTALS.iter().map(|(name, _)| *name)
 }
 
 impl Count {
-    /// Reads `lost-writes` or `workload shop lost`; none if it begins like no number.
+    /// Parses a count such as `lost-writes` or `workload shop lost`. Returns `None` if the text is
+    /// not a count.
     pub(super) fn parse(text: &str, plan: &Plan) -> Result<Option<Count>, BadMeasure> {
         if let Some(&(_, total)) = TOTALS.iter().find(|(name, _)| *name == text) {
             if total == Total::LostWrites && plan.workloads.is_empty() {
-                let message = format!("`{text}`: no client writes anything in this scenario");
-                let hint = "only the clients of a `[[workload]]` know what is lost".to_owned();
+                let message = format!("`{text}`: this scenario has no workload");
+                let hint = "add a `[[workload]]`; lost writes are only tracked for workloads".to_owned();
                 return Err(BadMeasure { message, hint });
             }
             return Ok(Some(Count::Total(total)));
@@ -97,14 +98,14 @@ impl Count {
         match found {
             Some(&(_, figure)) if is_known => Ok(Some(Count::Workload(name.to_owned(), figure))),
             Some(_) => {
-                let message = format!("`{text}`: no workload is called `{name}`");
+                let message = format!("`{text}`: unknown workload `{name}`");
                 Err(BadMeasure { message, hint: suggest::hint(name, names).unwrap_or_default() })
             }
             None => {
                 let figures = Figure::ALL.map(|(known, _)| known);
                 let hint =
-                    format!("for example `workload shop lost`; known are {}", figures.join(", "));
-                Err(BadMeasure { message: format!("`{text}`: which number of it?"), hint })
+                    format!("for example `workload shop lost`; available figures: {}", figures.join(", "));
+                Err(BadMeasure { message: format!("`{text}`: expected a workload figure"), hint })
             }
         }
     }
@@ -116,12 +117,12 @@ impl Count {
         }
     }
 
-    /// Whether the slots that are served have to be looked at all the time.
+    /// Returns true if this count requires tracking the served slots throughout the run.
     pub(super) fn needs_service(&self) -> bool {
         matches!(self, Count::Total(Total::SlotSeconds | Total::Up))
     }
 
-    /// What it comes to.
+    /// Returns the count's value at the end of a run.
     pub(super) fn read(
         &self,
         books: &WriteCounts,
@@ -144,7 +145,7 @@ impl Count {
     }
 }
 
-/// What became of what clients wrote.
+/// A sink that collects the summaries of a run's workloads.
 #[derive(Debug, Default)]
 pub struct WriteCounts(Vec<Summary>);
 

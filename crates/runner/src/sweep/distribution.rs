@@ -1,8 +1,8 @@
-//! How long something took in many runs.
+//! The distribution of a measure across the runs of a sweep.
 
 use sim_store::time::Span;
 
-/// Values in their order.
+/// A sorted sample of values.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Distribution {
     sorted: Vec<Span>,
@@ -17,46 +17,42 @@ impl FromIterator<Span> for Distribution {
 }
 
 impl Distribution {
-    /// How many values there are.
     #[must_use]
     pub fn count(&self) -> usize {
         self.sorted.len()
     }
 
-    /// All of them, the smallest first.
+    /// Returns the values in ascending order.
     #[must_use]
     pub fn values(&self) -> &[Span] {
         &self.sorted
     }
 
-    /// The smallest.
     #[must_use]
     pub fn min(&self) -> Option<Span> {
         self.percentile(0)
     }
 
-    /// The one in the middle.
     #[must_use]
     pub fn median(&self) -> Option<Span> {
         self.percentile(50)
     }
 
-    /// The greatest.
     #[must_use]
     pub fn max(&self) -> Option<Span> {
         self.percentile(100)
     }
 
-    /// The value at this per cent of the way from the smallest to the greatest: one that has
-    /// occurred, the smaller one if it lies between two.
+    /// Returns the value at a percentile, rounding down to an observed value instead of
+    /// interpolating.
     ///
     /// # Panics
-    /// If there is no such way to go: above 100.
+    /// Panics if `per_cent` is greater than 100.
     #[must_use]
     pub fn percentile(&self, per_cent: usize) -> Option<Span> {
-        assert!(per_cent <= 100, "a hundred per cent are all");
+        assert!(per_cent <= 100, "percentile must be at most 100");
         let last = self.sorted.len().checked_sub(1)?;
-        // Split so that no number of values is too great.
+        // Split the multiplication to avoid overflow.
         let at = last / 100 * per_cent + last % 100 * per_cent / 100;
         Some(self.sorted[at])
     }

@@ -1,80 +1,82 @@
-//! What can be observed in a run, and how people call it: `crash`, `fail last`, `ok by 7001`.
+//! The events that a measure can start or end at, and their syntax, such as `crash`, `fail last` or
+//! `ok by 7001`.
 
 use crate::sweep::measure::BadMeasure;
 use sim_engine::network::NodeNo;
 use sim_scenario::roster::Roster;
 
-/// Something that happens at one point in time.
+/// An event that starts or ends a time measure.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Event {
-    /// Something is done to the cluster.
+    /// An external action on the cluster.
     Deed(Deed),
-    /// A node changes its mind or its role.
+    /// A state change on one or all nodes.
     Turn(NodeChange, Who),
-    /// Every live node knows every other one, and none is in a handshake any more.
+    /// Every running node knows every other, and no handshake is in progress.
     Known,
 }
 
-/// What is done to a cluster. Those that end or stop a process choose the victim.
+/// An external action on the cluster. Actions that end or pause a process also determine the
+/// victim.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Deed {
-    /// A process dies without a word: by SIGKILL, SIGSEGV or for want of power.
+    /// A process dies abruptly from SIGKILL, SIGSEGV or a power failure.
     Crash,
-    /// SIGKILL.
+    /// A process receives SIGKILL.
     Kill,
-    /// SIGSEGV, or DEBUG SEGFAULT.
+    /// A process receives SIGSEGV or executes DEBUG SEGFAULT.
     Segfault,
-    /// SIGTERM.
+    /// A process receives SIGTERM.
     Stop,
-    /// SIGSTOP.
+    /// A process receives SIGSTOP.
     Pause,
-    /// SIGCONT for the victim.
+    /// The victim receives SIGCONT.
     Resume,
-    /// The victim's next process is started.
+    /// The victim is started again.
     Restart,
     /// The network is partitioned, or one direction is cut.
     Partition,
-    /// The network is mended.
+    /// The network is healed.
     Heal,
-    /// A node is told to change the cluster.
+    /// A node receives an admin command that changes the cluster.
     Command,
-    /// A node reads a CLUSTER MEET: the latest one counts.
+    /// A node receives CLUSTER MEET. Measurement starts at the most recent one.
     Meet,
 }
 
-/// A turn in the life of a node.
+/// A state change on a node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum NodeChange {
-    /// It begins to doubt the victim: PFAIL, or at once FAIL if it hears of that first.
+    /// The node flags the victim as PFAIL, or marks it as FAIL without a prior PFAIL.
     Pfail,
-    /// It has the victim in FAIL.
+    /// The node marks the victim as FAIL.
     Fail,
-    /// It has the victim in FAIL no more.
+    /// The node clears the victim's FAIL flag.
     Cleared,
-    /// Its cluster state becomes ok.
+    /// The node's cluster state becomes ok.
     Ok,
-    /// Its cluster state becomes fail.
+    /// The node's cluster state becomes fail.
     Down,
-    /// It asks for votes.
+    /// The node requests votes.
     Election,
-    /// It was a replica and becomes a master.
+    /// The node is promoted from replica to master.
     Promotion,
 }
 
-/// Whose turn.
+/// Selects the node on which a state change is observed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Who {
-    /// The first node's.
+    /// The first node to make the change.
     First,
-    /// The last live node's: now it is so for all of them.
+    /// The last running node to make the change.
     Last,
-    /// The victim's own.
+    /// The victim itself.
     Victim,
-    /// This node's.
+    /// A specific node.
     Node(NodeNo),
 }
 
-/// Every deed and its word.
+/// The keyword for each action.
 pub const DEEDS: [(&str, Deed); 11] = [
     ("crash", Deed::Crash),
     ("kill", Deed::Kill),
@@ -89,7 +91,7 @@ pub const DEEDS: [(&str, Deed); 11] = [
     ("meet", Deed::Meet),
 ];
 
-/// Every turn, its word, and whose is meant if that is not said.
+/// The keyword for each state change, with its default node selector.
 pub const TURNS: [(&str, NodeChange, Who); 7] = [
     ("pfail", NodeChange::Pfail, Who::First),
     ("fail", NodeChange::Fail, Who::First),
@@ -100,17 +102,17 @@ pub const TURNS: [(&str, NodeChange, Who); 7] = [
     ("promotion", NodeChange::Promotion, Who::First),
 ];
 
-/// The word for [`Event::Known`].
+/// The keyword for [`Event::Known`].
 pub const KNOWN: &str = "known";
 
-/// The words that an event can begin with.
+/// Returns all keywords that an event can start with.
 pub fn words() -> impl Iterator<Item = &'static str> + Clone {
     let turns = TURNS.iter().map(|(word, ..)| *word);
     DEEDS.iter().map(|(word, _)| *word).chain(turns).chain([KNOWN])
 }
 
 impl Event {
-    /// Reads `crash`, `fail last` or `ok by 7001`.
+    /// Parses an event such as `crash`, `fail last` or `ok by 7001`.
     pub(crate) fn parse(text: &str, roster: &Roster) -> Result<Event, BadMeasure> {
         let mut words = text.split_whitespace();
         let first = words.next().unwrap_or_default();
@@ -118,7 +120,7 @@ impl Event {
         if let Some(&(_, turn, usual)) = TURNS.iter().find(|(word, ..)| *word == first) {
             let who = if rest.is_empty() { usual } else { who(text, &rest, roster)? };
             return turn.allows(who).then_some(Event::Turn(turn, who)).ok_or_else(|| {
-                let message = format!("`{text}`: `{first}` is not seen that way");
+                let message = format!("`{text}`: invalid node selector for `{first}`");
                 BadMeasure { message, hint: turn.choices(first) }
             });
         }
@@ -131,22 +133,23 @@ impl Event {
         if rest.is_empty() {
             return Ok(event);
         }
-        let message = format!("`{text}`: nothing can stand behind `{first}`");
-        Err(BadMeasure { message, hint: format!("only `{first}`") })
+        let message = format!("`{text}`: `{first}` takes no arguments");
+        Err(BadMeasure { message, hint: format!("write just `{first}`") })
     }
 }
 
-/// What ends or stops a process, if this is its word: its victim can be named.
+/// Returns the action for a keyword if it ends or pauses a process, and can therefore name a
+/// victim.
 pub(super) fn victims_deed(word: &str) -> Option<Deed> {
     let deed = DEEDS.iter().find(|(known, _)| *known == word)?.1;
     let ends = [Deed::Crash, Deed::Kill, Deed::Segfault, Deed::Stop, Deed::Pause];
     ends.contains(&deed).then_some(deed)
 }
 
-/// The node of this name.
+/// Looks up a node by name.
 pub(super) fn node(text: &str, name: &str, roster: &Roster) -> Result<NodeNo, BadMeasure> {
     roster.find(name).map_err(|_| {
-        let message = format!("`{text}`: no node is called `{name}`");
+        let message = format!("`{text}`: unknown node `{name}`");
         let names = roster.names();
         let names = names.iter().map(String::as_str).collect::<Vec<_>>();
         let hint = sim_scenario::suggest::hint(name, names).unwrap_or_default();
@@ -154,7 +157,7 @@ pub(super) fn node(text: &str, name: &str, roster: &Roster) -> Result<NodeNo, Ba
     })
 }
 
-/// `first`, `last`, `self`, `by 7001`
+/// Parses a node selector: `first`, `last`, `self` or `by NODE`.
 fn who(text: &str, words: &[&str], roster: &Roster) -> Result<Who, BadMeasure> {
     match words {
         ["first"] => Ok(Who::First),
@@ -162,7 +165,7 @@ fn who(text: &str, words: &[&str], roster: &Roster) -> Result<Who, BadMeasure> {
         ["self"] => Ok(Who::Victim),
         ["by", name] => node(text, name, roster).map(Who::Node),
         _ => {
-            let message = format!("`{text}`: of which node?");
+            let message = format!("`{text}`: invalid node selector");
             let hint = "one of: `first`, `last`, `self`, `by NODE`".to_owned();
             Err(BadMeasure { message, hint })
         }
@@ -170,8 +173,8 @@ fn who(text: &str, words: &[&str], roster: &Roster) -> Result<Who, BadMeasure> {
 }
 
 impl NodeChange {
-    /// Whether it can be asked of such a node. Only one node asks for votes or wins; the victim thinks nothing of
-    /// itself.
+    /// Returns true if the selector makes sense for this change. Elections and promotions involve a
+    /// single node, and the victim never flags itself.
     fn allows(self, who: Who) -> bool {
         match who {
             Who::First | Who::Node(_) => true,
@@ -187,7 +190,7 @@ impl NodeChange {
         format!("one of: {}, `{word} by NODE`", listed.join(", "))
     }
 
-    /// Whether it is about the victim.
+    /// Returns true if the change concerns a node's view of the victim.
     pub(crate) fn is_about_victim(self) -> bool {
         matches!(self, NodeChange::Pfail | NodeChange::Fail | NodeChange::Cleared)
     }

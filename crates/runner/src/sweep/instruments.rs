@@ -1,4 +1,4 @@
-//! Everything that is held against a run to measure it.
+//! Combines the observers that take the measurements of a run.
 
 use crate::sweep::clock::Clocks;
 use crate::sweep::count::{Count, WriteCounts};
@@ -9,11 +9,11 @@ use sim_engine::world::{Observer, Record, Wants};
 use sim_store::id::Ids;
 use sim_store::time::Span;
 
-/// The clocks and counters of a run.
+/// The stopwatches and counters of a run.
 #[derive(Debug)]
 pub struct Instruments {
     clocks: Clocks,
-    /// There are no counters where only times are asked for.
+    /// `None` if all measures are durations.
     service: Option<ServedTime>,
 }
 
@@ -35,7 +35,7 @@ impl Instruments {
         }
     }
 
-    /// What each measure has come to when the run is over.
+    /// Returns the value of each measure at the end of the run.
     pub fn read(
         &mut self,
         measures: &[Measure],

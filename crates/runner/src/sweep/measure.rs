@@ -1,5 +1,5 @@
-//! What is measured: the time from one event to another, by a name or spelled out as `FROM -> TO`, or a number
-//! that a run comes to.
+//! Parses measures. A measure is a count, or the time between two events given by name or as
+//! `FROM -> TO`.
 
 use crate::sweep::count::{self, Count, Unit};
 use crate::sweep::event::{self, Deed, Event, Who};
@@ -8,47 +8,47 @@ use sim_engine::network::NodeNo;
 use sim_scenario::plan::Plan;
 use sim_scenario::suggest;
 
-/// Something that is measured in a run.
+/// A quantity that is measured in each run of a sweep.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Measure {
-    /// As it was asked for, with single blanks.
+    /// The measure as the user wrote it, with whitespace normalised.
     pub name: String,
-    /// What it is.
+    /// The quantity to measure.
     pub quantity: Quantity,
 }
 
-/// What can be measured.
+/// The kinds of quantity that can be measured.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Quantity {
-    /// The time from an event to another.
+    /// The time between two events.
     Time(Course),
-    /// A number that a run comes to.
+    /// A count over the whole run.
     Count(Count),
 }
 
-/// From one event to another.
+/// The two events that delimit a time measure.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Course {
-    /// Where the time begins.
+    /// The event that starts the measurement.
     pub from: Event,
-    /// Where it ends.
+    /// The event that ends the measurement.
     pub to: Event,
-    /// Whose failure is meant.
+    /// The node whose failure is being measured.
     pub victim: Victim,
 }
 
-/// The node that others suspect, have in FAIL, and clear.
+/// Selects the node that `pfail`, `fail` and `cleared` events refer to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Victim {
-    /// The first to which this happens.
+    /// The first node that this action targets.
     First(Deed),
-    /// This node.
+    /// A specific node.
     Node(NodeNo),
-    /// The first node that is in that state for another one after the first event.
+    /// The first node that a peer flags or clears after the start event.
     Suspect,
 }
 
-/// Measures that have names of their own, and what they are short for.
+/// The predefined measures and their expansions.
 pub const NAMED: [(&str, &str); 9] = [
     ("pfail", "crash -> pfail first"),
     ("fail-first", "crash -> fail first"),
@@ -61,13 +61,12 @@ pub const NAMED: [(&str, &str); 9] = [
     ("known", "meet -> known"),
 ];
 
-/// Why something cannot be measured.
+/// The error for an invalid measure.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{message}")]
 pub struct BadMeasure {
-    /// What is wrong.
     pub message: String,
-    /// What would do.
+    /// A suggested fix.
     pub hint: String,
 }
 
@@ -75,7 +74,7 @@ impl BadMeasure {
     fn unknown(name: &str) -> BadMeasure {
         let names = NAMED.iter().map(|(name, _)| *name).chain(count::names());
         let mut bad = BadMeasure::none_of("measure", name, &names.collect::<Vec<_>>());
-        bad.hint += ", and `FROM -> TO`";
+        bad.hint += ", or `FROM -> TO`";
         bad
     }
 
@@ -86,16 +85,16 @@ impl BadMeasure {
     fn none_of(what: &str, word: &str, all: &[&str]) -> BadMeasure {
         let near = suggest::nearest(word, all.iter().copied());
         let near = near.map_or_else(String::new, |near| format!("did you mean `{near}`? "));
-        let hint = format!("{near}known are {}", all.join(", "));
-        BadMeasure { message: format!("there is no {what} `{word}`"), hint }
+        let hint = format!("{near}expected one of: {}", all.join(", "));
+        BadMeasure { message: format!("unknown {what} `{word}`"), hint }
     }
 }
 
 impl Measure {
-    /// Reads a measure of a scenario: `fail-last`, `kill -> fail by 7001`.
+    /// Parses a measure such as `fail-last` or `kill -> fail by 7001`.
     ///
     /// # Errors
-    /// If there is none of this name, or it can never occur in the scenario.
+    /// Returns an error if the measure is unknown or can never occur in the scenario.
     pub fn parse(text: &str, plan: &Plan) -> Result<Measure, BadMeasure> {
         let name = text.split_whitespace().collect::<Vec<_>>().join(" ");
         let named = NAMED.iter().find(|(known, _)| *known == name);
@@ -111,10 +110,11 @@ impl Measure {
         Ok(Measure { name, quantity: Quantity::Time(course) })
     }
 
-    /// The same, and `each kill -> fail`: a measure for each node that a step kills.
+    /// Like [`Measure::parse`], but also accepts `each kill -> fail`, which expands to one measure
+    /// per killed node.
     ///
     /// # Errors
-    /// As [`Measure::parse`], and if there is no such node.
+    /// Fails like [`Measure::parse`], or if no step targets a node with that action.
     pub fn parse_all(text: &str, plan: &Plan) -> Result<Vec<Measure>, BadMeasure> {
         let Some(rest) = text.trim_start().strip_prefix("each ") else {
             return Ok(vec![Measure::parse(text, plan)?]);
@@ -122,13 +122,13 @@ impl Measure {
         let rest = rest.trim_start();
         let (word, to) = rest.split_once("->").unwrap_or((rest, ""));
         let deed = event::victims_deed(word.trim()).ok_or_else(|| BadMeasure {
-            message: format!("`{}`: each of what?", text.trim()),
+            message: format!("`{}`: expected a process fault after `each`", text.trim()),
             hint: "for example `each kill -> fail last`".to_owned(),
         })?;
         let victims = MeasuredScript { plan }.victims(deed);
         if victims.is_empty() {
             let (problem, hint) = absence(deed);
-            let message = format!("`{}`: {problem} in this scenario, by name", text.trim());
+            let message = format!("`{}`: {problem} in this scenario (only explicitly named nodes count)", text.trim());
             return Err(BadMeasure { message, hint: hint.to_owned() });
         }
         let one = |node| {
@@ -137,13 +137,13 @@ impl Measure {
         victims.into_iter().map(one).collect()
     }
 
-    /// Every named measure that can occur in a scenario.
+    /// Returns all predefined measures that can occur in a scenario.
     #[must_use]
     pub fn all_of(plan: &Plan) -> Vec<Measure> {
         NAMED.iter().filter_map(|(name, _)| Measure::parse(name, plan).ok()).collect()
     }
 
-    /// Whether it is a length of time.
+    /// Returns the unit of the measure's values.
     #[must_use]
     pub fn unit(&self) -> Unit {
         match &self.quantity {
@@ -156,7 +156,7 @@ impl Measure {
 impl Course {
     fn parse(from: &str, to: &str, plan: &Plan) -> Result<Course, BadMeasure> {
         let to = Event::parse(to, &plan.roster)?;
-        // `kill 7000`
+        // The start event may name its victim, as in `kill 7000`.
         if let Some((word, node)) = from.split_once(' ')
             && event::victims_deed(word).is_some()
             && node.starts_with(|c: char| c.is_ascii_digit() || c == '[')

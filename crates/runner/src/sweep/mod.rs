@@ -1,10 +1,11 @@
-//! Sweeps: one scenario under many seeds, and how long things took or how often they happened in all of them.
-//! A [`Measure`] is the time from one [`Event`] to another, or a [`Count`]. What an event is and which node sees it
-//! is defined here once, by an observer of the world; `docs/sweep.md` says it in words. A run of a sweep is the run
-//! that `sim run --seed` would make: nothing that is measured changes it.
+//! Sweeps: running one scenario with many seeds and collecting measurements.
 //!
-//! *Architecture invariant:* the result depends on the plan, the measures and the seeds only, never on
-//! how many threads there are or which of them was faster. Nothing here knows how results look.
+//! A [`Measure`] is either the time between two [`Event`]s or a [`Count`]. Events are defined once,
+//! by an observer of the world, and documented in `docs/analysis.md`. Measuring does not affect a
+//! run, so each run matches `sim run --seed`.
+//!
+//! *Architecture invariant:* the results depend only on the plan, the measures and the seeds, never
+//! on the number of threads or their scheduling. Formatting belongs to the reports.
 
 mod change;
 mod clock;
@@ -39,43 +40,44 @@ use sim_scenario::plan::Plan;
 use sim_store::rng::Seed;
 use sim_store::time::{Span, Time};
 
-/// A scenario that is to run under many seeds.
+/// A scenario to run with a range of seeds.
 #[derive(Debug, Clone, Copy)]
 pub struct Sweep<'a> {
-    /// The scenario. Its own seed does not count.
+    /// The scenario to run. Its own seed is ignored.
     pub plan: &'a Plan,
-    /// What is measured.
+    /// The quantities to measure in each run.
     pub measures: &'a [Measure],
-    /// The seeds.
+    /// The seeds to run.
     pub seeds: Seeds,
 }
 
-/// One run of a sweep.
+/// The result of one run in a sweep.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Run {
-    /// Its seed.
+    /// The seed of the run.
     pub seed: Seed,
-    /// How it ended.
+    /// How the run ended.
     pub ending: Ending,
-    /// What was wrong, if anything was.
+    /// The error that ended the run, if any.
     pub failure: Option<Box<Diagnostic>>,
-    /// What each measure came to, if it occurred, in its [unit](Measure::unit).
+    /// The value of each measure in its [unit](Measure::unit), or `None` if the measured event did
+    /// not occur.
     pub values: Vec<Option<u64>>,
 }
 
-/// What a sweep has come to.
+/// The results of a sweep.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Results {
-    /// What was measured.
+    /// The measures, in the same order as each run's values.
     pub measures: Vec<Measure>,
-    /// The runs, in the order of their seeds.
+    /// The runs, ordered by seed.
     pub runs: Vec<Run>,
 }
 
-/// The virtual time between two checks whether a run is to be cancelled.
+/// The virtual time between checks for cancellation.
 const CANCEL_CHECK: Span = Span::secs(10);
 
-/// Threads could not be started.
+/// The error returned when the thread pool cannot be created.
 #[derive(Debug, thiserror::Error)]
 #[error("cannot start {threads} threads: {cause}")]
 pub struct NoThreads {
@@ -90,12 +92,14 @@ impl Sweep<'_> {
         self.run_until(seed, true)
     }
 
-    /// Runs the scenario to its end, or until the cluster is at rest and nothing could come out otherwise.
+    /// Runs the scenario with one seed. With `ends_at_rest`, the run may stop early once the
+    /// cluster is quiescent.
     fn run_until(&self, seed: Seed, ends_at_rest: bool) -> Run {
         self.run_paced(seed, ends_at_rest, None)
     }
 
-    /// Runs the scenario with one seed. Returns `None` if it is not over shortly after `goes_on` has turned false.
+    /// Runs the scenario with one seed. Returns `None` if `goes_on` returns false before the run
+    /// ends.
     fn run_unless_cancelled(&self, seed: Seed, goes_on: &dyn Fn() -> bool) -> Option<Run> {
         let mut next_check = Time::ZERO + CANCEL_CHECK;
         let mut pacer = |stage: &mut Stage| {
@@ -123,10 +127,10 @@ impl Sweep<'_> {
         Run { seed, ending: summary.ending, failure: summary.failure.map(Box::new), values }
     }
 
-    /// Runs the scenario with all seeds on so many threads; `done` is called after each run.
+    /// Runs all seeds on the given number of threads, calling `done` after each run.
     ///
     /// # Errors
-    /// If the threads cannot be started.
+    /// Returns an error if the threads cannot be started.
     pub fn run(
         &self,
         threads: NonZeroUsize,
@@ -135,10 +139,11 @@ impl Sweep<'_> {
         self.run_while(threads, &|| true, done)
     }
 
-    /// The same for as long as `goes_on` says. Then the results are those of the first seeds, without a gap.
+    /// Like [`Sweep::run`], but stops early once `goes_on` returns false. The results then cover a
+    /// contiguous prefix of the seeds.
     ///
     /// # Errors
-    /// If the threads cannot be started.
+    /// Returns an error if the threads cannot be started.
     pub fn run_while(
         &self,
         threads: NonZeroUsize,
@@ -149,7 +154,7 @@ impl Sweep<'_> {
             .num_threads(threads.get())
             .build()
             .map_err(|cause| NoThreads { threads, cause })?;
-        // The thread that takes a place makes its run.
+        // Each thread repeatedly claims the next unclaimed seed.
         let next = AtomicUsize::new(0);
         let place = || goes_on().then(|| next.fetch_add(1, Ordering::Relaxed));
         let some = |_: rayon::BroadcastContext<'_>| {
@@ -170,23 +175,23 @@ impl Sweep<'_> {
 }
 
 impl Results {
-    /// How long a measure took, in the runs in which it occurred.
+    /// Returns the durations of a measure, for the runs in which it occurred.
     pub fn times(&self, measure: usize) -> impl Iterator<Item = Span> {
         self.values(measure).map(Span)
     }
 
-    /// What a measure came to in its unit, in the runs in which it occurred.
+    /// Returns the values of a measure in its unit, for the runs in which it occurred.
     pub fn values(&self, measure: usize) -> impl Iterator<Item = u64> {
         self.runs.iter().filter_map(move |run| run.values[measure])
     }
 
-    /// The distribution of a measure.
+    /// Returns the distribution of a measure's values.
     #[must_use]
     pub fn distribution(&self, measure: usize) -> Distribution {
         self.times(measure).collect()
     }
 
-    /// The runs that did not go well.
+    /// Returns the runs that did not complete all their steps.
     pub fn failures(&self) -> impl Iterator<Item = &Run> {
         self.runs.iter().filter(|run| run.ending != Ending::Done)
     }
@@ -199,7 +204,7 @@ mod tests {
     #[test]
     fn a_sweep_that_is_interrupted_has_the_first_seeds() {
         let text = "[cluster]\nmasters = 1\nformed = true\n[script]\nsteps = ['wait 1s']";
-        let plan = sim_scenario::load("short", text.as_bytes(), &[]).expect("it is right");
+        let plan = sim_scenario::load("short", text.as_bytes(), &[]).expect("valid scenario");
         let sweep = Sweep { plan: &plan, measures: &[], seeds: "5..99".parse().expect("seeds") };
         let (done, threads) = (AtomicUsize::new(0), NonZeroUsize::new(3).expect("not 0"));
         let count = || {
@@ -227,7 +232,7 @@ mod tests {
                 "[config]\ncluster-node-timeout = 2000\n[cluster]\nmasters = 3\n\
                  replicas-per-master = 1\nformed = true\n[script]\nsteps = {script}"
             );
-            let plan = sim_scenario::load("rest", text.as_bytes(), &[]).expect("it is right");
+            let plan = sim_scenario::load("rest", text.as_bytes(), &[]).expect("valid scenario");
             let measures = Measure::all_of(&plan);
             let seeds = "0..9".parse().expect("seeds");
             let sweep = Sweep { plan: &plan, measures: &measures, seeds };

@@ -1,4 +1,4 @@
-//! What the steps of a scenario do, as far as measures need to know.
+//! Inspects a scenario's steps to determine which measured actions can occur.
 
 use crate::sweep::event::Deed;
 use sim_engine::network::NodeNo;
@@ -7,7 +7,7 @@ use sim_engine::world::points::DeathKind;
 use sim_scenario::plan::{Plan, PlannedStep};
 use sim_scenario::step::{Command, ProcessAction, Step};
 
-/// What is missing where a deed never happens, and what would be one.
+/// Returns the error message and hint for an action that never occurs in a scenario.
 pub(super) fn absence(deed: Deed) -> (&'static str, &'static str) {
     match deed {
         Deed::Crash => ("nothing crashes", "a crash is a `kill` or a `segfault` step"),
@@ -20,20 +20,20 @@ pub(super) fn absence(deed: Deed) -> (&'static str, &'static str) {
         Deed::Resume => ("nothing is resumed", "add a `resume` step"),
         Deed::Restart => ("no crashed node is started again", "add a `restart` step"),
         Deed::Partition => ("the network is never cut", "add a `partition` or a `cut` step"),
-        Deed::Heal => ("the network is never mended", "add a `heal` step"),
+        Deed::Heal => ("the network is never healed", "add a `heal` step"),
         Deed::Command => {
             ("no command changes the cluster", "add one, such as `redis-cli … cluster failover`")
         }
-        Deed::Meet => ("no node meets another", "a `redis-cli … cluster meet …` step makes them"),
+        Deed::Meet => ("no node meets another", "add a `redis-cli … cluster meet …` step"),
     }
 }
 
-/// The steps of a plan, looked at for what they do.
+/// A view of a plan's steps in terms of measured actions.
 pub(super) struct MeasuredScript<'a> {
     pub(super) plan: &'a Plan,
 }
 
-/// The words that commands have which change a cluster.
+/// Words that identify a command that changes the cluster.
 const CHANGES: [&str; 20] = [
     "meet",
     "create",
@@ -58,7 +58,7 @@ const CHANGES: [&str; 20] = [
 ];
 
 impl MeasuredScript<'_> {
-    /// The nodes to which steps do this, in their order, as far as steps name them.
+    /// Returns the nodes that steps explicitly target with this action, in script order.
     pub(super) fn victims(&self, deed: Deed) -> Vec<NodeNo> {
         let mut victims = Vec::new();
         for step in self.plan.steps.iter().filter(|step| does(step, deed)) {
@@ -75,7 +75,7 @@ impl MeasuredScript<'_> {
         victims
     }
 
-    /// Whether some step does this, as far as can be told.
+    /// Returns true if some step appears to perform this action.
     pub(super) fn holds(&self, deed: Deed) -> bool {
         let steps = &self.plan.steps;
         if deed == Deed::Restart {
@@ -127,7 +127,7 @@ fn is(fault: &Fault, deed: Deed) -> bool {
     }
 }
 
-/// Whether one of these words is in the commands of a step.
+/// Returns true if a step's commands contain any of the words.
 fn says(step: &PlannedStep, words: &[&str]) -> bool {
     let (sent, typed) = match &step.step {
         Step::Command(Command::RedisCli(cli)) => (cli.words.clone(), &cli.typed[..]),

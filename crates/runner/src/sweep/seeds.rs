@@ -1,17 +1,17 @@
-//! Which seeds: `0..999`, both included, or a single one.
+//! Parses seed ranges, written as an inclusive range such as `0..999` or as a single seed.
 
 use std::str::FromStr;
 
 use sim_store::rng::Seed;
 
-/// Consecutive seeds.
+/// A non-empty, inclusive range of seeds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Seeds {
     first: u64,
     last: u64,
 }
 
-/// Why a text says no seeds.
+/// The error for an invalid seed range.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{problem}; {hint}")]
 pub struct BadSeeds {
@@ -20,41 +20,41 @@ pub struct BadSeeds {
 }
 
 impl Seeds {
-    /// Those from 0 to this one.
+    /// Returns the seeds from 0 to `last`, inclusive.
     #[must_use]
     pub const fn up_to(last: Seed) -> Seeds {
         Seeds { first: 0, last: last.0 }
     }
 
-    /// More than these would take days, and their results more memory than there is.
+    /// The maximum number of seeds in a range. A larger sweep would take days and exhaust memory.
     pub const COUNT_MAX: u64 = 10_000_000;
 
-    /// The first one.
+    /// Returns the first seed.
     #[must_use]
     pub fn first(self) -> Seed {
         Seed(self.first)
     }
 
-    /// The first so many of them; none, if that is 0.
+    /// Returns at most the first `count` seeds, or `None` if `count` is 0.
     #[must_use]
     pub fn first_few(self, count: usize) -> Option<Seeds> {
         let last = count.min(self.count()).checked_sub(1)?;
         Some(Seeds { last: self.at(last).0, ..self })
     }
 
-    /// The last one.
+    /// Returns the last seed.
     #[must_use]
     pub fn last(self) -> Seed {
         Seed(self.last)
     }
 
-    /// How many there are: at least one.
+    /// Returns the number of seeds, which is at least one.
     #[must_use]
     pub fn count(self) -> usize {
         (self.last - self.first) as usize + 1
     }
 
-    /// The one at a place, counted from 0.
+    /// Returns the seed at a zero-based index.
     #[must_use]
     pub fn at(self, place: usize) -> Seed {
         Seed(self.first + place as u64)
@@ -72,8 +72,8 @@ fn number(text: &str) -> Result<u64, BadSeeds> {
         _ if is_number => {
             bad(format!("`{text}` is too large"), format!("the largest seed is {}", u64::MAX))
         }
-        _ if text.is_empty() => bad("a seed is missing", "for example `0..999`, both included"),
-        _ => bad(format!("`{text}` is not a seed"), "for example `0..999`, both included"),
+        _ if text.is_empty() => bad("a seed is missing", "expected an inclusive range such as `0..999`"),
+        _ => bad(format!("`{text}` is not a seed"), "expected an inclusive range such as `0..999`"),
     }
 }
 
@@ -116,12 +116,12 @@ mod tests {
     #[test]
     fn what_is_no_range_says_why() {
         let said = |text: &str| text.parse::<Seeds>().unwrap_err().to_string();
-        assert_eq!(said(""), "a seed is missing; for example `0..999`, both included");
+        assert_eq!(said(""), "a seed is missing; expected an inclusive range such as `0..999`");
         assert_eq!(said("3.."), said(".."));
         assert_eq!(said("..3"), said(""));
         assert_eq!(said("9..3"), "9 is greater than 3; did you mean `3..9`?");
-        assert_eq!(said("0..=9"), "`=9` is not a seed; for example `0..999`, both included");
-        assert_eq!(said("-1..3"), "`-1` is not a seed; for example `0..999`, both included");
+        assert_eq!(said("0..=9"), "`=9` is not a seed; expected an inclusive range such as `0..999`");
+        assert_eq!(said("-1..3"), "`-1` is not a seed; expected an inclusive range such as `0..999`");
         assert_eq!(
             said("0..18446744073709551616"),
             "`18446744073709551616` is too large; the largest seed is 18446744073709551615"

@@ -1,4 +1,4 @@
-//! How long slots were not served, and how often replicas took over.
+//! Measures slot downtime and counts failovers.
 
 use sim_engine::world::served::{may_change, served_by};
 use sim_engine::world::{Observer, Record, View, Wants, What};
@@ -7,20 +7,21 @@ use sim_store::id::Ids;
 use sim_store::slot::SLOTS;
 use sim_store::time::{Span, Time};
 
-/// Looks which slots have a master that takes requests, from the moment on at which all have one.
+/// Tracks slot availability, starting from the first moment at which all slots are served.
 #[derive(Debug, Default)]
 pub(super) struct ServedTime {
-    /// Whether more is asked for than how often replicas took over.
+    /// Whether to track slot availability in addition to counting failovers.
     looks: bool,
     view: View,
     failovers: u64,
     begun: Option<Time>,
-    /// Until when it has counted, and how many slots are not served since then.
+    /// The time up to which the totals have been accumulated.
     since: Time,
+    /// The number of slots that are currently not served.
     out: u16,
-    /// For how long which were not, added up over all slots.
+    /// The downtime in microseconds, summed over all slots.
     missing: u128,
-    /// For how long all were.
+    /// The total time during which all slots were served.
     whole: Span,
 }
 
@@ -45,13 +46,14 @@ impl ServedTime {
         self.failovers
     }
 
-    /// Rounded to whole seconds; nothing if the slots were never served.
+    /// Returns the total slot downtime, rounded to whole seconds, or `None` if the cluster never
+    /// served all slots.
     pub(super) fn slot_seconds(&self) -> Option<u64> {
         self.begun?;
         u64::try_from((self.missing + 500_000) / 1_000_000).ok()
     }
 
-    /// The share of time in which all slots were served, in millionths.
+    /// Returns the fraction of time during which all slots were served, in parts per million.
     pub(super) fn up(&self) -> Option<u64> {
         let all = u128::from(self.since.since(self.begun?).as_micros());
         let whole = u128::from(self.whole.as_micros());

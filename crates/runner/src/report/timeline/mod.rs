@@ -122,7 +122,7 @@ impl TimelineReport<'_> {
             [] => "All slots were served throughout.".to_owned(),
             [first, ..] if *only_held => {
                 let time = duration(first.time);
-                format!("Writes to {} were delayed for {time}; none were rejected.", slots(&out))
+                format!("Writes to {} were delayed for {time}; none were refused.", slots(&out))
             }
             [first, ..] if first.time < BLINK && !first.lasts => {
                 format!("No slot was unavailable for more than {}.", duration(first.time))
@@ -157,7 +157,7 @@ impl TimelineReport<'_> {
     ) -> io::Result<()> {
         let zero = self.timeline.zero;
         let until = (line.until.since(line.at) >= Span::millis(10)).then_some(line.until);
-        let until = until.map_or(String::new(), |until| format!(", by {}", seconds(until, zero)));
+        let until = until.map_or(String::new(), |until| format!(" (last at {})", seconds(until, zero)));
         let text = Visible(&format!("{}{until}", line.text)).to_string();
         let room = width.behind(TIME + taken(columns) + SHARE);
         for (at, part) in room.lines(&text).into_iter().enumerate() {
@@ -201,7 +201,7 @@ fn legend(width: Width, columns: &[TimelineColumn], lines: &[&Line]) -> String {
         (has_replicas, "r its replica"),
         (occurs(Sign::Suspects), "? flags a master as PFAIL"),
         (occurs(Sign::HasFailed), "F has marked one as FAIL"),
-        (occurs(Sign::Refuses), "! rejects clients (state fail)"),
+        (occurs(Sign::Refuses), "! refuses clients (state fail)"),
     ];
     let signs: Vec<&str> =
         signs.into_iter().filter_map(|(occurs, text)| occurs.then_some(text)).collect();
@@ -221,7 +221,7 @@ fn written(clients: &workload::Summary) -> String {
     let longest = clients.outages.iter().map(|outage| outage.to.since(outage.from)).max();
     let silence = longest.map_or(String::new(), |it| format!(" Longest write outage: {}.", duration(it)));
     format!(
-        "Workload \"{}\": {} writes acknowledged, {} lost, {} rejected.{silence}",
+        "Workload \"{}\": {} writes acknowledged, {} lost, {} refused.{silence}",
         Visible(&clients.name),
         count(clients.acknowledged),
         count(clients.losses.len() as u64),

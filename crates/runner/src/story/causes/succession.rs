@@ -1,4 +1,4 @@
-//! Why a replica takes its master's place, or does not.
+//! Finds the causes of elections, promotions and replica migration.
 
 use crate::story::Act;
 use crate::story::causes::Tracer;
@@ -9,7 +9,7 @@ use sim_node::effect::notice::{Mandate, NodeRole, Order};
 use sim_store::id::NodeIx;
 
 impl Tracer<'_> {
-    /// What has led to a turn on the way from one master to the next.
+    /// Returns the causes of a failover or replica migration event.
     pub(super) fn of_succession(&self, node: NodeNo, notice: Notice) -> Vec<usize> {
         let (its, memory) = (self.view.node(node), &self.memory);
         match notice {
@@ -49,7 +49,8 @@ impl Tracer<'_> {
         }
     }
 
-    /// Why a replica wants its master's place: the master has failed, or an administrator has told it to.
+    /// Returns why a replica started a failover: its master is marked as FAIL, or it received
+    /// CLUSTER FAILOVER.
     fn candidacy(&self, node: NodeNo) -> Vec<usize> {
         let its = self.view.node(node);
         let failed = self.master(node).filter(|&master| its.holds_failed(master));
@@ -63,7 +64,8 @@ impl Tracer<'_> {
         self.memory.last(Fact::Order(node)).filter(is_meant).into_iter().collect()
     }
 
-    /// Why a master has no replica left, or has slots and never had one.
+    /// Returns why a master is orphaned: it lost its last replica, or it has slots but never had
+    /// one.
     fn migration(&self, orphan: NodeIx) -> Vec<usize> {
         let lost = self.view.nodes().filter_map(|(other, its)| match its.role() {
             NodeRole::Replica(Some(master)) if master == orphan => Some(Fact::Gone(other)),

@@ -1,4 +1,5 @@
-//! What stands in the column of a node: a word where it does something, else a sign for what it believes.
+//! The cells of a timeline row: a word if the node acts in that row, otherwise a symbol for its
+//! status.
 
 use std::collections::BTreeSet;
 
@@ -8,94 +9,85 @@ use sim_engine::world::view::NodeView;
 use sim_node::wire::packet::Epoch;
 use sim_store::id::NodeIx;
 
-/// What a node does.
+/// A node's action in a row, in order of increasing significance.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Activity {
-    /// It is told something.
+    /// Receives an admin command.
     Told,
-    /// It comes to know another node, or forgets one.
+    /// Adds a peer to its node table.
     Meets,
-    /// It forgets another one.
+    /// Removes a peer from its node table.
     Forgets,
-    /// It takes another one out of FAIL.
+    /// Clears a peer's FAIL flag.
     Clear,
-    /// It hears a node again that it had suspected.
+    /// Clears a peer's PFAIL flag.
     Hears,
-    /// It suspects another one.
+    /// Flags a peer as PFAIL.
     Pfail,
-    /// It has heard so much of what it takes.
+    /// Receives a failure report. Contains the count so far and the quorum.
     Reports(u32, u32),
-    /// It has another one in FAIL.
+    /// Marks a peer as FAIL.
     Fail,
-    /// It refuses clients.
+    /// Enters `cluster_state:fail`.
     Down,
-    /// It serves clients.
+    /// Enters `cluster_state:ok`.
     Ok,
-    /// It does not vote for a replica, or may not ask for votes.
+    /// Refuses a vote or a command, is ineligible for failover, or fails to import slots.
     No,
-    /// It votes for a replica.
     Votes,
-    /// It follows another master.
+    /// Starts replicating a different master.
     Replica,
-    /// It has a new epoch.
+    /// Gets a new config epoch.
     Epoch(Epoch),
-    /// It holds back writes.
+    /// Pauses writes for a manual failover.
     Holds,
-    /// It loses slots.
     Gives,
-    /// It gets slots.
     Gets,
-    /// It will ask for votes.
+    /// Schedules an election.
     Waits,
-    /// It asks for votes.
     Asks,
-    /// It was not elected.
+    /// Loses an election.
     Lost,
-    /// It takes over.
+    /// Is promoted to master.
     Wins,
-    /// It deletes its keys.
     Flush,
-    /// Its process runs again.
+    /// Starts or resumes.
     Up,
-    /// Its process is stopped.
+    /// Is paused by SIGSTOP.
     Stop,
-    /// Its process is gone.
+    /// Exits or is killed.
     Dead,
 }
 
-/// What a node believes, the worst of it.
+/// A node's status, in order of increasing severity.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Sign {
-    /// Its process does not answer.
+    /// The process is down or paused.
     Gone,
-    /// Nothing is wrong.
     Well,
-    /// It suspects a master.
+    /// The node has flagged a master as PFAIL.
     Suspects,
-    /// It has a master in FAIL.
+    /// The node has marked a master as FAIL.
     HasFailed,
-    /// It refuses clients.
+    /// The node is in `cluster_state:fail`.
     Refuses,
 }
 
-/// What stands in the column of a node.
+/// The content of a node's column in one row.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Cell {
-    /// What it believes.
     Sign(Sign),
-    /// What it does.
     Word(Activity),
 }
 
 impl Activity {
-    /// Whether this is a part that few nodes play: one that does has a column of its own, however many nodes there
-    /// are.
+    /// Returns true for significant actions that few nodes take. Such nodes get their own column
+    /// even in a large cluster.
     #[must_use]
     pub fn is_leading(self) -> bool {
         self >= Activity::Holds || self == Activity::Replica
     }
 
-    /// The word.
     #[must_use]
     pub fn text(self) -> String {
         let word = match self {
@@ -130,7 +122,8 @@ impl Activity {
 }
 
 impl Sign {
-    /// What a node believes. Of others only those failures count that are told of.
+    /// Returns a node's status. Only failures of the peers in `told`, which the timeline mentions,
+    /// are considered.
     pub(super) fn of(its: &NodeView, told: &BTreeSet<NodeIx>) -> Sign {
         if !its.answers() {
             Sign::Gone
@@ -145,7 +138,6 @@ impl Sign {
         }
     }
 
-    /// The sign.
     #[must_use]
     pub const fn text(self) -> &'static str {
         match self {
@@ -158,7 +150,7 @@ impl Sign {
     }
 }
 
-/// What each node does in a line.
+/// Returns the action of each node that takes part in a row.
 pub(super) fn words(plot: &Plot) -> Vec<(NodeNo, Activity)> {
     let all = |nodes: &[NodeNo], word: Activity| nodes.iter().map(|&node| (node, word)).collect();
     let firsts =

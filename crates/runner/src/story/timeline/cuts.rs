@@ -1,16 +1,16 @@
-//! Which ways through the network are cut.
+//! Tracks which network paths are cut.
 
 use std::collections::BTreeSet;
 
 use sim_engine::network::{NodeNo, Site};
 use sim_engine::world::Fault;
 
-/// The ways that are cut, from one site to another.
+/// The set of directed paths that are currently cut.
 #[derive(Debug, Default)]
 pub(in crate::story) struct Cuts(BTreeSet<(Site, Site)>);
 
 impl Cuts {
-    /// Takes note of a fault. Says whether it has mended the last way that was cut.
+    /// Applies a fault. Returns true if it healed the last remaining cut.
     pub(in crate::story) fn mends_all(
         &mut self,
         fault: &Fault,
@@ -34,7 +34,7 @@ impl Cuts {
         was_cut && self.0.is_empty()
     }
 
-    /// Whether a node cannot reach some of the others, or they cannot reach it.
+    /// Returns true if any path to or from the node is cut.
     pub(in crate::story) fn is_cut_off(&self, node: NodeNo) -> bool {
         let node = Site::Node(node);
         self.0.iter().any(|&(from, to)| from == node || to == node)

@@ -1,4 +1,4 @@
-//! What is told of how a failure is found out.
+//! Builds the timeline rows for failure detection.
 
 use crate::story::timeline::plot::{MasterCount, Plot};
 use crate::story::timeline::teller::{Draft, MESSAGE_WINDOW, Teller};
@@ -10,7 +10,8 @@ use sim_store::id::NodeIx;
 use sim_store::time::Time;
 
 impl Teller<'_> {
-    /// Whether a node marks another one as FAIL with what it has just heard.
+    /// Returns true if the node marks the peer as FAIL while handling the same message as event
+    /// `at`.
     pub(super) fn decides(&self, at: usize, node: NodeNo, whom: NodeIx) -> bool {
         let event = self.story.turns[at].event;
         let mut rest = self.story.turns[at..].iter().take_while(|turn| turn.event == event);
@@ -24,7 +25,8 @@ impl Teller<'_> {
         self.view.nodes().any(|(_, its)| its.answers() && its.holds_failed(about))
     }
 
-    /// How the failure of a replica is found out changes nothing that matters, so it is not told.
+    /// Returns the row for a PFAIL. The full timeline omits replicas, because their failure does
+    /// not affect availability.
     pub(super) fn suspects(&mut self, node: NodeNo, about: NodeIx, why: Suspicion) -> Option<Plot> {
         if self.only.is_none() && self.view.node(node).role_of(about) != NodeRole::Master {
             return None;
@@ -72,12 +74,14 @@ impl Teller<'_> {
         let count = self.story.named(reporters).len() as u32;
         let with_itself = its.role() == NodeRole::Master;
         let tally = MasterCount { count, needed, with_itself };
-        // Valkey needs no reports if another node answers at the address (`other-id-means-fail`).
+        // Valkey needs no failure reports if a different node answers at the address
+        // (`other-id-means-fail`).
         let by = turn.heard_from.filter(|_| count >= needed);
         Some(Plot::Decides { node, by, about, tally, again, refuses: false })
     }
 
-    /// A node that refuses clients because it has just heard of a failure is told of with that.
+    /// Returns the row for a change to `cluster_state:fail`, unless it can be merged into the FAIL
+    /// row that caused it.
     pub(super) fn refuses(&mut self, now: Time, node: NodeNo, why: Coverage) -> Option<Plot> {
         let recent =
             |draft: &&mut Draft| now.since(draft.until) <= MESSAGE_WINDOW && self.only.is_none();

@@ -1,11 +1,11 @@
-//! Which lines are one: several nodes do the same about the same thing.
+//! Merges rows in which several nodes take the same action.
 
 use crate::story::timeline::plot::Plot;
 use sim_engine::network::NodeNo;
 use sim_node::effect::notice::Coverage;
 
 impl Plot {
-    /// Takes in what belongs into the same line; gives it back if it does not.
+    /// Merges `new` into this row, or returns it if it does not belong there.
     pub(super) fn join(&mut self, new: Plot) -> Result<(), Plot> {
         match (self, new) {
             (Plot::Told(nodes, order), Plot::Told(more, same)) if *order == same => {
@@ -92,7 +92,7 @@ impl Plot {
         Ok(())
     }
 
-    /// Whether another line may stand between two parts of this one that are folded into the earlier.
+    /// Returns true if this row may skip over `between` to merge with an earlier row.
     pub(super) fn passes(&self, between: &Plot) -> bool {
         match self {
             Plot::Suspects { .. } => {
@@ -124,7 +124,7 @@ impl Plot {
     }
 }
 
-/// Adds what is not there yet.
+/// Appends the items that are not already present.
 fn unite<T: PartialEq>(all: &mut Vec<T>, more: Vec<T>) {
     for one in more {
         if !all.contains(&one) {
@@ -133,17 +133,17 @@ fn unite<T: PartialEq>(all: &mut Vec<T>, more: Vec<T>) {
     }
 }
 
-/// Whether it is the same node that does something in all pairs.
+/// Returns true if all pairs have the same first node.
 fn starts_alike(pairs: &[(NodeNo, NodeNo)], more: &[(NodeNo, NodeNo)]) -> bool {
     pairs.iter().chain(more).all(|pair| pair.0 == pairs[0].0)
 }
 
-/// Whether something is done to the same node in all pairs.
+/// Returns true if all pairs have the same second node.
 fn ends_alike(pairs: &[(NodeNo, NodeNo)], more: &[(NodeNo, NodeNo)]) -> bool {
     pairs.iter().chain(more).all(|pair| pair.1 == pairs[0].1)
 }
 
-/// Whether two nodes refuse clients for the same reason, whatever the numbers are.
+/// Returns true if two reasons are of the same kind, ignoring their details.
 fn alike(one: Coverage, other: Coverage) -> bool {
     std::mem::discriminant(&one) == std::mem::discriminant(&other)
 }

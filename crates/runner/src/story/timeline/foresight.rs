@@ -1,4 +1,5 @@
-//! What is known of a turn only later: which reports were counted, which command changed anything.
+//! Facts about events that are known only after the run, such as which failure reports were counted
+//! and which commands had an effect.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,23 +14,23 @@ use sim_store::id::NodeIx;
 use sim_store::slot::{SLOTS, SlotSet};
 use sim_store::time::{EventId, Time};
 
-/// What is known of turns only when the run is over. Turns are called by their numbers.
+/// The results of a first pass over a story. Events are identified by their indices.
 #[derive(Debug, Default)]
 pub(in crate::story) struct Foresight {
-    /// The first thing that was done to the cluster after it had begun to serve.
+    /// The first fault or effective command after the cluster began serving.
     pub(in crate::story) first: usize,
-    /// Reports that were counted when a master was put into FAIL for the first time, and how many of them
-    /// were enough.
+    /// The failure reports that counted towards the first FAIL of a master, each with the quorum.
     pub(super) counted: BTreeMap<usize, u32>,
-    /// The turns with which that was done, and whether the last word was one that had been heard before.
+    /// The events that first marked a master as FAIL. The value is true if the triggering report
+    /// had been received before.
     pub(super) deciding: BTreeMap<usize, bool>,
-    /// The events during which replicas were promoted.
+    /// The simulation events in which replicas were promoted.
     pub(super) promotions: BTreeSet<EventId>,
-    /// Commands at the terminal that have changed something.
+    /// The commands that had an effect on a node.
     pub(super) commands: BTreeSet<usize>,
 }
 
-/// Failure reports by (receiver, reporter, suspect), with the index of the turn.
+/// The event index of each failure report, keyed by receiver, failing node and reporter.
 type Reports = BTreeMap<(NodeNo, NodeIx, NodeIx), usize>;
 
 impl Foresight {
@@ -75,7 +76,7 @@ impl Foresight {
         known
     }
 
-    /// When that was; the end of the run, if nothing was done.
+    /// Returns the time of the first fault or command, or the end of the run if there was none.
     pub(in crate::story) fn zero(&self, story: &Story<'_>) -> Time {
         story.turns.get(self.first).map_or(story.ended, |turn| turn.at)
     }
@@ -99,7 +100,7 @@ pub(in crate::story) fn slots_of(its: &NodeView, owner: NodeIx) -> SlotSet {
     slots
 }
 
-/// Whether a master fails for a node, and for no other one yet.
+/// Returns true if `about` is a master that no running node has marked as FAIL yet.
 fn is_first(view: &View, node: NodeNo, about: NodeIx) -> bool {
     let mut others = view.nodes().filter(|(_, its)| its.answers());
     view.node(node).role_of(about) == NodeRole::Master

@@ -1,4 +1,4 @@
-//! What is done to processes, the network, disks and clocks, in words.
+//! Describes process, network, disk and clock faults.
 
 use std::net::SocketAddr;
 
@@ -13,7 +13,7 @@ use sim_store::time::Span;
 
 impl Speaker<'_> {
     pub(super) fn gone(&self, how: How, gone: &[(NodeNo, SlotSet)]) -> String {
-        // Masters first, so that it is clear whose the slots are.
+        // List masters first, so that the slot ranges are attributed to the right nodes.
         let (masters, others): (Vec<_>, Vec<_>) =
             gone.iter().partition(|(_, slots)| !slots.is_empty());
         let nodes: Vec<NodeNo> = masters.iter().chain(&others).map(|(node, _)| *node).collect();
@@ -21,10 +21,10 @@ impl Speaker<'_> {
         let what = match how {
             How::Killed => verb(one, "is killed", "are killed"),
             How::Crashed => verb(one, "crashes with SIGSEGV", "crash with SIGSEGV"),
-            How::PowerLost => verb(one, "loses its power", "lose their power"),
+            How::PowerLost => verb(one, "loses power", "lose power"),
             How::ShutDown => verb(one, "shuts down", "shut down"),
-            How::Failed => verb(one, "ends with an error", "end with an error"),
-            How::Paused => verb(one, "is stopped with SIGSTOP", "are stopped with SIGSTOP"),
+            How::Failed => verb(one, "exits with an error", "exit with an error"),
+            How::Paused => verb(one, "is paused (SIGSTOP)", "are paused (SIGSTOP)"),
         };
         let mut all = SlotSet::default();
         gone.iter().for_each(|(_, slots)| all.unite(slots));
@@ -53,20 +53,20 @@ impl Speaker<'_> {
                     false => self.names.all(group, "and"),
                 };
                 let sides: Vec<String> = groups.iter().map(group).collect();
-                format!("the network parts: {}", sides.join(" | "))
+                format!("the network is partitioned: {}", sides.join(" | "))
             }
-            [Fault::Heal] => "the network is whole again".to_owned(),
+            [Fault::Heal] => "the network is healed".to_owned(),
             [Fault::Move(..), ..] if faults.iter().all(|it| matches!(it, Fault::Move(..))) => {
                 self.moved(faults)
             }
             [Fault::LoseConfig(node)] => format!("{} loses its nodes.conf", self.name(*node)),
             [Fault::LoseDisk(node)] => format!("{} loses its disk", self.name(*node)),
             [Fault::Snapshot(node)] => format!("the disk of {} is copied", self.name(*node)),
-            [Fault::Restore(node)] => format!("{} gets an old copy of its disk", self.name(*node)),
+            [Fault::Restore(node)] => format!("{} is restored from an old disk copy", self.name(*node)),
             [Fault::Cut(ways)] => {
                 let Some((from, to)) = one_way(ways) else { return self.steps(faults) };
-                let others = self.names.all(&to, "or");
-                format!("nothing gets from {} to {others}", self.names.all(&from, "or"))
+                let others = self.names.all(&to, "and");
+                format!("traffic from {} to {others} is cut", self.names.all(&from, "and"))
             }
             [Fault::Cut(there), Fault::Cut(back)] if is_mutual(there, back) => {
                 let ends: Vec<NodeNo> = faults[0].nodes();
@@ -76,7 +76,7 @@ impl Speaker<'_> {
         }
     }
 
-    /// Where nodes are in the end that were moved, perhaps more than once.
+    /// Describes the final addresses of nodes that were moved, possibly more than once.
     fn moved(&self, faults: &[Fault]) -> String {
         let mut places: Vec<(NodeNo, SocketAddr)> = Vec::new();
         for fault in faults {
@@ -86,22 +86,22 @@ impl Speaker<'_> {
             }
         }
         match places.as_slice() {
-            [(node, to)] => format!("{} has the address {to} now", self.name(*node)),
+            [(node, to)] => format!("{} moves to {to}", self.name(*node)),
             [first, rest @ ..] if rest.len() < 4 => {
-                let rest = rest.iter().map(|(node, to)| format!("{} at {to}", self.name(*node)));
+                let rest = rest.iter().map(|(node, to)| format!("{} to {to}", self.name(*node)));
                 let rest: Vec<String> = rest.collect();
-                format!("{} is at {} now, {}", self.name(first.0), first.1, rest.join(", "))
+                format!("{} moves to {}, {}", self.name(first.0), first.1, rest.join(", "))
             }
-            all => format!("{} nodes have new addresses", all.len()),
+            all => format!("{} nodes move to new addresses", all.len()),
         }
     }
 
-    /// Nodes that look for others where those are not any more.
+    /// Describes nodes that try to reach peers at stale addresses.
     pub(super) fn astray(&self, pairs: &[(NodeNo, NodeNo)], finds: Found) -> String {
         let (nodes, about) = ends(pairs);
         let (list, one) = (self.names.list(&nodes), nodes.len());
         let is_mutual = one > 1 && about.iter().all(|node| nodes.contains(node));
-        let look = verb(one, "looks", "look");
+        let look = verb(one, "tries", "try");
         let whom = match is_mutual {
             true => "each other".to_owned(),
             false => self.names.list(&about),
@@ -109,28 +109,28 @@ impl Speaker<'_> {
         let old = if about.len() == 1 { "its old address" } else { "their old addresses" };
         match finds {
             Found::Itself if is_mutual => {
-                format!("{list} have swapped their addresses, and each dials itself")
+                format!("{list} have swapped addresses, and each connects to itself")
             }
             Found::Itself => {
                 let has = verb(one, "has", "have");
-                let dials = verb(one, "dials itself", "each dials itself");
+                let dials = verb(one, "connects to itself", "each connects to itself");
                 format!("{list} {has} the old address of {whom}, and {dials}")
             }
             Found::Other(other) => {
-                format!("{list} {look} for {whom} at {old}, where {} is now", self.name(other))
+                format!("{list} {look} to reach {whom} at {old}, now used by {}", self.name(other))
             }
-            Found::Nothing => format!("{list} {look} for {whom} at {old}"),
+            Found::Nothing => format!("{list} {look} to reach {whom} at {old}"),
         }
     }
 
-    /// Faults as steps of a scenario say them, if any can.
+    /// Describes faults in scenario syntax where possible.
     fn steps(&self, faults: &[Fault]) -> String {
         let step = |faults: &[Fault]| Step::Disturb(faults.to_vec()).lines(self.roster).ok();
         if let Some(lines) = step(faults) {
             return lines.join("; ");
         }
         let one = |fault: &Fault| match fault {
-            Fault::Clock(node, 0) => format!("the clock of {} is right", self.name(*node)),
+            Fault::Clock(node, 0) => format!("the clock of {} is correct again", self.name(*node)),
             Fault::Clock(node, ahead) => {
                 let by = duration(Span(ahead.unsigned_abs()));
                 let way = if *ahead < 0 { "behind" } else { "ahead" };
@@ -138,7 +138,7 @@ impl Speaker<'_> {
             }
             fault => match step(std::slice::from_ref(fault)) {
                 Some(lines) => lines.join("; "),
-                None => "something is done to the cluster".to_owned(),
+                None => "a fault is injected".to_owned(),
             },
         };
         let texts: Vec<String> = faults.iter().map(one).collect();
@@ -146,8 +146,8 @@ impl Speaker<'_> {
     }
 }
 
-/// The ends of ways that lead from each of some nodes to each of some others, if it is the same way back for
-/// none.
+/// Returns the sources and destinations if the paths lead from every node in one set to every node
+/// in another, disjoint set.
 fn one_way(ways: &[(Site, Site)]) -> Option<(Vec<NodeNo>, Vec<NodeNo>)> {
     let pairs = ways.iter().map(|(from, to)| from.node().zip(to.node()));
     let pairs: Vec<(NodeNo, NodeNo)> = pairs.collect::<Option<_>>()?;
@@ -156,7 +156,7 @@ fn one_way(ways: &[(Site, Site)]) -> Option<(Vec<NodeNo>, Vec<NodeNo>)> {
     (is_whole && from.iter().all(|node| !to.contains(node))).then_some((from, to))
 }
 
-/// Whether two nodes are cut off from each other, one way after the other.
+/// Returns true if the two cuts are the two directions between one pair of nodes.
 fn is_mutual(there: &[(Site, Site)], back: &[(Site, Site)]) -> bool {
     matches!((there, back), ([(a, b)], [(c, d)]) if (a, b) == (d, c))
 }

@@ -1,8 +1,9 @@
-//! A run as a time line: one line for each turn that changes what nodes decide or what clients get.
+//! Builds the timeline of a run, with one row per event that changes a node's decisions or the
+//! cluster's availability.
 //!
-//! What several nodes do about the same thing is one line. What matters is known only when the run is over,
-//! so the lines are made then: `foresight` finds out which reports were counted, `teller` goes through
-//! the turns and folds them, `sentence` puts each line into words.
+//! Similar events on several nodes are merged into one row. Rows are built after the run, because
+//! only then is it known which events mattered: `foresight` finds the failure reports that were
+//! counted, `teller` selects and merges events, and `sentence` describes each row.
 
 mod cells;
 pub(super) mod cuts;
@@ -32,55 +33,50 @@ use sim_engine::world::served::{Holding, served, served_by};
 use sim_node::effect::notice::NodeRole;
 use sim_store::time::Time;
 
-/// A run as a time line.
+/// The timeline of a run.
 #[derive(Debug)]
 pub struct Timeline {
-    /// What nodes are called.
     pub names: Names,
-    /// The first thing that was done to the cluster: times are counted from here.
+    /// The time of the first fault or command, which is the origin of all printed times.
     pub zero: Time,
-    /// The nodes as they stood then: each master with its replicas.
+    /// The shards at time zero.
     pub shards: Vec<Shard>,
-    /// The lines.
     pub lines: Vec<Line>,
-    /// Which slots were not served, and for how long: those that were out for longest come first.
+    /// The slot outages, longest first.
     pub outages: Vec<SlotsOutage>,
-    /// No write was refused: they only had to wait.
+    /// True if writes were only paused and never refused.
     pub only_held: bool,
 }
 
-/// A master and its replicas.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Shard {
-    /// The master.
     pub master: NodeNo,
-    /// Its replicas.
     pub replicas: Vec<NodeNo>,
 }
 
-/// A line.
+/// A row of the timeline.
 #[derive(Debug, Clone)]
 pub struct Line {
-    /// When it began.
+    /// The time of the row's first event.
     pub at: Time,
-    /// When the last node did the same.
+    /// The time of the row's last event.
     pub until: Time,
-    /// What it tells.
+    /// The structured content of the row.
     pub plot: Plot,
-    /// The same in words.
+    /// The row's description.
     pub text: String,
-    /// What stands in the column of each node.
+    /// The cell for each node, indexed by node number.
     pub cells: Vec<Cell>,
-    /// How many slots are served then.
+    /// The number of slots served after the row.
     pub served: u16,
-    /// The numbers of the turns that it tells.
+    /// The indices of the events that the row describes.
     pub told: Vec<usize>,
-    /// The same, and those that happen meanwhile and are not told.
+    /// The described events plus the background events that occurred before the next row.
     pub turns: Vec<usize>,
 }
 
 impl Line {
-    /// Returns true if a node of the shard does something here that few nodes do.
+    /// Returns true if a node of the shard has a leading role in this row.
     #[must_use]
     pub fn involves(&self, shard: &Shard) -> bool {
         let nodes = [&shard.master].into_iter().chain(&shard.replicas);
@@ -90,7 +86,6 @@ impl Line {
 }
 
 impl Timeline {
-    /// The time line of a run.
     #[must_use]
     pub fn of(story: &Story<'_>) -> Timeline {
         let known = Foresight::of(story);
@@ -119,7 +114,7 @@ impl Timeline {
     }
 }
 
-/// Puts lines into words, and looks how things are after each.
+/// Describes each row and computes the cluster's state after it.
 fn lines(story: &Story<'_>, names: &Names, mut view: View, teller: &Teller<'_>) -> Vec<Line> {
     let speaker = Speaker { names, roster: &story.plan.roster };
     let mut holding = Holding::new();
@@ -149,7 +144,8 @@ fn lines(story: &Story<'_>, names: &Names, mut view: View, teller: &Teller<'_>) 
             text: speaker.sentence(&draft.plot),
             plot: draft.plot.clone(),
             cells,
-            // A node may have saved something before it tells of it.
+            // A notice can lag behind its effect while the node saves nodes.conf, so use the higher
+            // count.
             served: served(&view, &holding, draft.until).len().max(then),
             told: draft.told.clone(),
             turns: draft.turns.clone(),
@@ -158,7 +154,7 @@ fn lines(story: &Story<'_>, names: &Names, mut view: View, teller: &Teller<'_>) 
     teller.drafts.iter().map(line).collect()
 }
 
-/// Each master with its replicas. A node that is neither stands alone.
+/// Groups nodes into shards. A node without a known master forms its own shard.
 fn shards(story: &Story<'_>, view: &View) -> Vec<Shard> {
     let master = |node: NodeNo| match view.node(node).role() {
         NodeRole::Replica(Some(master)) => story.node(master),

@@ -1,4 +1,4 @@
-//! What a line of the time line tells, before it is put into words.
+//! The structured content of a timeline row, before it is turned into text.
 
 use sim_engine::network::NodeNo;
 use sim_engine::world::Fault;
@@ -7,247 +7,220 @@ use sim_node::wire::packet::Epoch;
 use sim_store::slot::SlotSet;
 use sim_store::time::Millis;
 
-/// What a line tells. Nodes stand in the order in which they did it.
+/// The content of a timeline row. Nodes are listed in the order in which they acted.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Plot {
-    /// A command at the terminal changes the cluster.
+    /// A command from the script that changed the cluster.
     Typed(String),
-    /// Nodes are told something by another client.
+    /// Nodes receive an admin command from a client other than the script's current redis-cli.
     Told(Vec<NodeNo>, Order),
-    /// The network, disks or clocks are interfered with.
+    /// Network, disk or clock faults.
     Disturbed(Vec<Fault>),
-    /// Processes end or stop, which had these slots.
+    /// Processes exit or are paused. Each node is paired with the slots that it owned.
     Gone(How, Vec<(NodeNo, SlotSet)>),
-    /// Processes are there again, or for the first time.
+    /// Processes start, restart or resume.
     Back(Return, Vec<NodeNo>),
-    /// Nodes suspect others (PFAIL), the first of which has been silent for longer than this.
+    /// Nodes flag peers as PFAIL.
     Suspects {
-        /// Which node suspects which.
+        /// Each pair is a node and the peer that it flagged.
         pairs: Vec<(NodeNo, NodeNo)>,
-        /// How long others may be silent, where this is the first to find one of them so.
+        /// The node timeout, if this row is the first to detect the failure.
         allowed: Option<Millis>,
     },
-    /// Nodes answer again before a majority knew.
+    /// Nodes clear PFAIL before any node has marked the peer as FAIL.
     Relieved {
-        /// Which node hears which again.
+        /// Each pair is a node and the peer that replied again.
         pairs: Vec<(NodeNo, NodeNo)>,
     },
-    /// Masters tell the node that will have a majority first which nodes they suspect.
+    /// Masters send failure reports to the node that will reach the quorum first.
     Tells {
-        /// The node that counts.
+        /// The receiver of the reports.
         to: NodeNo,
-        /// The nodes that tell it.
+        /// The reporting masters.
         by: Vec<NodeNo>,
-        /// The nodes that they suspect.
+        /// The nodes that are reported as failing.
         about: Vec<NodeNo>,
-        /// How far it has counted.
+        /// The receiver's count so far.
         tally: MasterCount,
     },
-    /// A node has the majority and marks others as FAIL.
+    /// A node reaches the quorum and marks peers as FAIL.
     Decides {
-        /// The node that has counted.
         node: NodeNo,
-        /// Whose word was the last that it took.
+        /// The sender of the report that completed the quorum.
         by: Option<NodeNo>,
-        /// The nodes in FAIL now.
         about: Vec<NodeNo>,
-        /// What it has counted.
         tally: MasterCount,
-        /// It had heard that word before, and has come to suspect them itself since.
+        /// True if that report had been received before, and the node has since flagged the peer
+        /// itself.
         again: bool,
-        /// It is a master with slots, and refuses clients from then on.
+        /// True if the node is a master with slots and now refuses clients.
         refuses: bool,
     },
-    /// Others hear of it. Some refuse clients from then on.
+    /// Further nodes mark the peers as FAIL, usually on receiving a FAIL message.
     Hears {
-        /// The nodes that hear of it.
         nodes: Vec<NodeNo>,
-        /// The nodes in FAIL now.
         about: Vec<NodeNo>,
-        /// The nodes that refuse clients from then on.
+        /// The nodes that enter `cluster_state:fail` as a result.
         refusing: Vec<NodeNo>,
     },
-    /// Masters refuse clients.
+    /// Masters enter `cluster_state:fail`.
     Refuses(Vec<NodeNo>, Coverage),
-    /// Masters serve clients again.
+    /// Masters return to `cluster_state:ok`.
     Serves(Vec<NodeNo>),
-    /// The same for the first time.
+    /// Masters reach `cluster_state:ok` for the first time.
     Begins(Vec<NodeNo>),
-    /// A replica will ask for votes.
+    /// A replica schedules an election.
     Waits {
-        /// The replica.
         node: NodeNo,
-        /// How long it waits from now on.
+        /// The delay before it requests votes.
         delay: Millis,
-        /// How many other replicas have more data.
+        /// The number of other replicas with a higher replication offset.
         rank: u32,
     },
-    /// A replica may not ask for votes.
+    /// A replica cannot start an election because its data is too old.
     TooOld {
-        /// The replica.
         node: NodeNo,
-        /// How old its data is.
+        /// The age of the replica's data.
         age: Millis,
-        /// How old it may be.
+        /// The maximum age allowed.
         allowed: Millis,
     },
-    /// A replica asks for votes.
+    /// A replica requests votes.
     Asks(NodeNo, Epoch),
     /// Masters vote for a replica.
     Votes {
-        /// The replica.
         to: NodeNo,
-        /// The epoch.
         epoch: Epoch,
-        /// The masters.
         from: Vec<NodeNo>,
-        /// How many are enough.
+        /// The number of votes needed to win.
         needed: u32,
     },
-    /// Masters refuse to, perhaps as they have voted for another one.
+    /// Masters refuse to vote for a replica.
     Denies {
-        /// The replica.
         to: NodeNo,
-        /// The epoch.
         epoch: Epoch,
-        /// The masters.
         from: Vec<NodeNo>,
-        /// Why.
         why: Denial,
-        /// The replica that they have voted for.
+        /// The replica that they voted for instead, if that is the reason.
         rival: Option<NodeNo>,
     },
-    /// Replicas had too few votes in time: the first, so many of so many.
+    /// Elections time out without a majority.
     GivesUp {
-        /// The replicas.
         nodes: Vec<NodeNo>,
-        /// How many votes the first had.
+        /// The number of votes that the first replica received.
         votes: u32,
-        /// How many it needed.
+        /// The number of votes that it needed.
         needed: u32,
     },
-    /// A replica is master of these slots.
+    /// A replica is promoted to master.
     Wins {
-        /// The replica.
         node: NodeNo,
-        /// What it takes over.
+        /// The slots that it takes over.
         slots: Box<SlotSet>,
-        /// The epoch from which on that is so.
         epoch: Epoch,
-        /// Whether others have voted for it.
+        /// False for a takeover without an election.
         elected: bool,
     },
-    /// Nodes are replicas of another master now.
+    /// Nodes start replicating a different master.
     Follows(Vec<NodeNo>, NodeNo),
-    /// A replica goes to a master that has none.
+    /// A replica migrates to an orphaned master.
     Migrates {
-        /// The replica.
         node: NodeNo,
-        /// Its master.
+        /// The replica's previous master.
         from: NodeNo,
-        /// Its new master.
         to: NodeNo,
     },
-    /// Nodes take others out of FAIL.
+    /// Nodes clear the FAIL flag of peers.
     Clears {
-        /// The nodes that do.
         nodes: Vec<NodeNo>,
-        /// The nodes that it is about.
         about: Vec<NodeNo>,
     },
-    /// A master holds back writes for a replica that is to take its place.
+    /// A master pauses writes for a manual failover to the given replica.
     Yields(NodeNo, NodeNo),
-    /// Slots have another master, or none.
+    /// Slots change owner. `None` means unassigned.
     Moves {
-        /// Their old master.
         from: Option<NodeNo>,
-        /// Their new master.
         to: Option<NodeNo>,
-        /// The slots.
         slots: Box<SlotSet>,
     },
-    /// Slots are to move with all their keys at once, or do not after all.
+    /// An atomic slot migration starts or fails.
     MovesAtOnce {
-        /// Their master.
+        /// The source master.
         from: NodeNo,
-        /// The master that is to get them.
+        /// The target master.
         to: NodeNo,
-        /// How many they are.
+        /// The number of slots.
         slots: u16,
-        /// Whether that begins. Otherwise it has failed.
+        /// True if the migration starts, and false if it has failed.
         begins: bool,
     },
-    /// A master has a new epoch.
+    /// A master gets a new config epoch.
     Epoch(NodeNo, Epoch),
-    /// Nodes come to know others.
+    /// Nodes add peers to their node tables.
     Meets(Vec<(NodeNo, NodeNo)>),
-    /// Nodes forget another one, or one forgets others.
+    /// Nodes remove peers from their node tables.
     Forgets(Vec<(NodeNo, NodeNo)>),
-    /// A node refuses a command, with this error.
+    /// A node rejects a command. Contains the command and the error.
     Rejects(NodeNo, String, String),
     /// Nodes delete all their keys.
     Flushes(Vec<NodeNo>),
-    /// Nodes look for others at addresses that those do not have any more.
+    /// Nodes try to reach peers at stale addresses.
     Astray {
-        /// Which looks for which.
         pairs: Vec<(NodeNo, NodeNo)>,
-        /// What is there.
+        /// The current occupant of the stale address.
         finds: Found,
     },
 }
 
-/// What a node finds at the old address of another one.
+/// The current occupant of a peer's old address.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Found {
-    /// Nothing.
     Nothing,
-    /// It has that address now, and dials itself.
+    /// The connecting node has that address, so it connects to itself.
     Itself,
-    /// This node.
+    /// A third node has that address.
     Other(NodeNo),
 }
 
-/// How many masters say something, and how many would be enough.
+/// The progress of failure reports towards the quorum.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct MasterCount {
-    /// So many.
     pub count: u32,
-    /// So many are enough.
+    /// The quorum.
     pub needed: u32,
-    /// The node that counts is among them.
+    /// True if the count includes the receiving node itself.
     pub with_itself: bool,
 }
 
-/// How a process is gone.
+/// The way in which a process stopped running.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum How {
-    /// SIGKILL.
+    /// Killed by SIGKILL.
     Killed,
-    /// SIGSEGV.
+    /// Crashed with SIGSEGV.
     Crashed,
-    /// Its machine has no power.
+    /// The machine lost power.
     PowerLost,
-    /// It was told to end.
+    /// Shut down cleanly.
     ShutDown,
-    /// It ended with an error.
+    /// Exited with an error.
     Failed,
-    /// SIGSTOP.
+    /// Paused by SIGSTOP.
     Paused,
 }
 
-/// How a process comes.
+/// The way in which a process started running.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Return {
-    /// For the first time.
+    /// Started for the first time.
     Started,
-    /// It had run before.
     Restarted,
-    /// SIGCONT.
+    /// Resumed by SIGCONT.
     Resumed,
 }
 
 impl Plot {
-    /// What kind of line it is, in one word.
+    /// Returns the row's kind, as used in JSON output.
     #[must_use]
     pub const fn kind(&self) -> &'static str {
         match self {

@@ -1,4 +1,4 @@
-//! The sentence of a line.
+//! Turns the content of a timeline row into a sentence.
 
 use crate::story::telling::{Names, count, millis, slots, the_slots, verb};
 use crate::story::timeline::plot::{MasterCount, Plot, Return};
@@ -8,7 +8,7 @@ use sim_scenario::roster::Roster;
 use sim_store::slot::SlotSet;
 use sim_store::time::Millis;
 
-/// Puts lines into words.
+/// Formats timeline rows using the display names of the nodes.
 pub(in crate::story) struct Speaker<'a> {
     pub(in crate::story) names: &'a Names,
     pub(in crate::story) roster: &'a Roster,
@@ -19,38 +19,39 @@ impl Speaker<'_> {
         self.names.of_node(node)
     }
 
-    /// What a line tells.
+    /// Returns the description of a row.
     pub(in crate::story) fn sentence(&self, plot: &Plot) -> String {
         let list = |nodes: &[NodeNo]| self.names.list(nodes);
         match plot {
             Plot::Typed(command) => shortened(command),
             Plot::Told(nodes, order) => {
-                let are = verb(nodes.len(), "is", "are");
-                format!("{} {are} told CLUSTER {}", list(nodes), command(*order))
+                let receive = verb(nodes.len(), "receives", "receive");
+                format!("{} {receive} CLUSTER {}", list(nodes), command(*order))
             }
             Plot::Disturbed(faults) => self.disturbed(faults),
             Plot::Gone(how, nodes) => self.gone(*how, nodes),
             Plot::Back(how, nodes) => {
                 let one = nodes.len();
                 let what = match how {
-                    Return::Started => verb(one, "is started", "are started"),
-                    Return::Restarted => verb(one, "runs again", "run again"),
-                    Return::Resumed => verb(one, "goes on (SIGCONT)", "go on (SIGCONT)"),
+                    Return::Started => verb(one, "starts", "start"),
+                    Return::Restarted => verb(one, "restarts", "restart"),
+                    Return::Resumed => verb(one, "resumes (SIGCONT)", "resume (SIGCONT)"),
                 };
                 format!("{} {what}", list(nodes))
             }
             Plot::Suspects { pairs, allowed } => self.suspects(pairs, *allowed),
             Plot::Relieved { pairs } => {
                 let (nodes, about) = ends(pairs);
-                let hear = verb(nodes.len(), "hears", "hear");
+                let hear = verb(nodes.len(), "reaches", "reach");
                 if nodes.len() > 1 && about.iter().all(|node| nodes.contains(node)) {
-                    return format!("{} hear each other again", list(&nodes));
+                    return format!("{} reach each other again", list(&nodes));
                 }
                 format!("{} {hear} {} again", list(&nodes), self.names.all(&about, "or"))
             }
             Plot::Tells { to, by, about, tally } => {
-                let what = self.report(by, about);
-                format!("{} {what}: {}", self.telling(by, *to, false), self.tally(*to, *tally))
+                let reports = verb(by.len() * about.len(), "a failure report", "failure reports");
+               let (to, tally) = (self.name(*to), tally_text(*tally, " needed"));
+               format!("{to} gets {reports} for {} from {}: {tally}", list(about), list(by))
             }
             Plot::Decides { node, by, about, tally, again, refuses } => {
                 let then = match refuses {
@@ -60,10 +61,10 @@ impl Speaker<'_> {
                 let Some(by) = by else {
                     return format!("{} marks {} as FAIL{then}", self.name(*node), list(about));
                 };
-                let tally = self.tally(*node, *tally);
-                let (telling, what) =
-                    (self.telling(&[*by], *node, *again), self.report(&[*by], about));
-                format!("{telling} {what}: {tally}, FAIL{then}")
+                let (node, about, by) = (self.name(*node), list(about), self.name(*by));
+               let report = if *again { "repeated report" } else { "report" };
+               let tally = tally_text(*tally, "");
+               format!("{node} marks {about} as FAIL: a {report} from {by} completes the quorum ({tally}){then}")
             }
             Plot::Hears { nodes, about, refusing } => self.heard(nodes, about, refusing),
             Plot::Refuses(nodes, why) => {
@@ -71,7 +72,7 @@ impl Speaker<'_> {
                 format!("{} {refuse} clients: {}", list(nodes), self.reason(*why, nodes.len()))
             }
             Plot::Begins(nodes) => {
-                format!("{} {} clients", list(nodes), verb(nodes.len(), "serves", "serve"))
+                format!("{} {} serving clients", list(nodes), verb(nodes.len(), "starts", "start"))
             }
             Plot::Serves(nodes) => {
                 format!("{} {} clients again", list(nodes), verb(nodes.len(), "serves", "serve"))
@@ -83,76 +84,72 @@ impl Speaker<'_> {
                     _ => format!(" ({rank} replicas have more data)"),
                 };
                 let delay = millis(*delay);
-                format!("{} will ask for votes in {delay}, rank {rank}{why}", self.name(*node))
+                format!("{} schedules an election in {delay}, rank {rank}{why}", self.name(*node))
             }
             Plot::TooOld { node, age, .. } if was_never_linked(*age) => {
-                format!("{} may not take over: it has no data of its master", self.name(*node))
+                format!("{} cannot fail over: it has never synced with its master", self.name(*node))
             }
             Plot::TooOld { node, age, allowed } => format!(
-                "{} may not take over: its data is {} old, {} are allowed",
+                "{} cannot fail over: its data is {} old, and the limit is {}",
                 self.name(*node),
                 millis(*age),
                 millis(*allowed)
             ),
             Plot::Asks(node, epoch) => {
-                format!("{} asks for votes in epoch {epoch}", self.name(*node))
+                format!("{} requests votes in epoch {epoch}", self.name(*node))
             }
             Plot::Votes { to, from, needed, .. } => {
                 let votes = verb(from.len(), "votes", "vote");
-                let enough = match (from.len() as u32 >= *needed, needed) {
-                    (true, 1) => "1 is enough".to_owned(),
-                    (true, _) => format!("{needed} are enough"),
-                    (false, _) => format!("it needs {needed}"),
-                };
-                format!("{} {votes} for {}; {enough}", list(from), self.name(*to))
+                let tally = format!("{} of {needed} needed", from.len());
+                format!("{} {votes} for {}: {tally}", list(from), self.name(*to))
             }
             Plot::Denies { to, from, why, rival, .. } => {
                 let (to, why) = (self.name(*to), self.denial(*why, *rival, from.len()));
-                let vote = verb(from.len(), "does not vote", "do not vote");
+                let vote = verb(from.len(), "refuses to vote", "refuse to vote");
                 format!("{} {vote} for {to}: {why}", list(from))
             }
             Plot::GivesUp { nodes, votes, needed } => match nodes.as_slice() {
                 [one] => {
-                    let votes = format!("{votes} of {needed} votes in time");
-                    format!("{} is not elected: {votes}", self.name(*one))
+                    let votes = format!("{votes} of {needed} votes needed");
+                    format!("{} loses the election: timed out with {votes}", self.name(*one))
                 }
-                _ => format!("{} are not elected: no majority in time", list(nodes)),
+                _ => format!("{} lose the election: timed out without a majority", list(nodes)),
             },
             Plot::Wins { node, slots: taken, epoch, elected } => {
                 let (node, slots) = (self.name(*node), slots(taken));
                 match elected {
-                    true => format!("{node} is master of {slots}, epoch {epoch}"),
-                    false => format!("{node} takes over {slots} without votes, epoch {epoch}"),
+                    true => format!("{node} is promoted to master of {slots} in epoch {epoch}"),
+                    false => format!("{node} takes over {slots} without an election, in epoch {epoch}"),
                 }
             }
             Plot::Follows(nodes, master) => match nodes.len() {
-                1 => format!("{} is a replica of {} now", list(nodes), self.name(*master)),
-                _ => format!("{} are replicas of {} now", list(nodes), self.name(*master)),
+                1 => format!("{} becomes a replica of {}", list(nodes), self.name(*master)),
+                _ => format!("{} become replicas of {}", list(nodes), self.name(*master)),
             },
             Plot::Migrates { node, from, to } => format!(
-                "{} leaves {} for {}, which has no replica left",
+                "{} migrates from {} to the orphaned master {}",
                 self.name(*node),
                 self.name(*from),
                 self.name(*to)
             ),
             Plot::Clears { nodes, about } => {
                 let clear = verb(nodes.len(), "clears", "clear");
-                format!("{} {clear} FAIL of {}", list(nodes), list(about))
+                format!("{} {clear} FAIL for {}", list(nodes), list(about))
             }
             Plot::Yields(node, to) => {
                 let (node, to) = (self.name(*node), self.name(*to));
-                format!("{node} holds back writes until {to} has all data")
+                format!("{node} pauses writes until {to} has caught up")
             }
             Plot::Moves { from, to, slots } => self.moves(*from, *to, slots),
             Plot::MovesAtOnce { from, to, slots, begins } => {
                 let (from, to) = (self.name(*from), self.name(*to));
                 let what = format!("{} {}", count(slots), verb((*slots).into(), "slot", "slots"));
                 match begins {
-                    true => format!("{to} begins to get {what} of {from} with all keys"),
-                    false => format!("{to} does not get the {what} of {from}"),
+                    true => format!("{to} starts importing {what} from {from} atomically"),
+                    false => format!("{to} fails to import {what} from {from}"),
                 }
             }
-            Plot::Epoch(node, epoch) => format!("{} takes epoch {epoch}", self.name(*node)),
+            Plot::Epoch(node, epoch) => format!("{} gets config epoch {epoch}", self.name(*node)),
             Plot::Meets(pairs) => self.meets(pairs),
             Plot::Forgets(pairs) => {
                 let (nodes, about) = ends(pairs);
@@ -160,7 +157,7 @@ impl Speaker<'_> {
                 format!("{} {forget} {}", list(&nodes), list(&about))
             }
             Plot::Rejects(node, command, error) => {
-                format!("{} answers {}: {error}", self.name(*node), shortened(command))
+                format!("{} rejects {}: {error}", self.name(*node), shortened(command))
             }
             Plot::Flushes(nodes) => {
                 let delete = verb(nodes.len(), "deletes all its keys", "delete all their keys");
@@ -173,90 +170,70 @@ impl Speaker<'_> {
     fn suspects(&self, pairs: &[(NodeNo, NodeNo)], allowed: Option<Millis>) -> String {
         let (nodes, about) = ends(pairs);
         if pairs.iter().any(|&(one, other)| pairs.contains(&(other, one))) {
-            return "each side suspects the other".to_owned();
+            return "each side flags the other as PFAIL".to_owned();
         }
-        let suspect = verb(nodes.len(), "suspects", "suspect");
-        let why = allowed.map(|allowed| format!(": no answer for {}", millis(allowed)));
+        let suspect = verb(nodes.len(), "flags", "flag");
+        let why = allowed.map(|allowed| format!(": no reply for {}", millis(allowed)));
         let about = match about.len() {
             0..=4 => self.names.all(&about, if nodes.len() == 1 { "and" } else { "or" }),
             others => format!("{others} masters"),
         };
-        format!("{} {suspect} {about}{}", self.names.list(&nodes), why.unwrap_or_default())
-    }
-
-    /// `7002 tells 7003 again`
-    fn telling(&self, by: &[NodeNo], to: NodeNo, again: bool) -> String {
-        let tell = verb(by.len(), "tells", "tell");
-        let again = if again { " again" } else { "" };
-        format!("{} {tell} {}{again}", self.names.list(by), self.name(to))
-    }
-
-    /// `that it suspects 7000`
-    fn report(&self, by: &[NodeNo], about: &[NodeNo]) -> String {
-        let suspect = verb(by.len(), "it suspects", "they suspect");
-        format!("that {suspect} {}", self.names.list(about))
-    }
-
-    /// `2 of 3`, and whether the node that counts is one of them.
-    fn tally(&self, node: NodeNo, tally: MasterCount) -> String {
-        let own =
-            if tally.with_itself { format!(" with {}", self.name(node)) } else { String::new() };
-        format!("{} of {}{own}", tally.count, tally.needed)
+        format!("{} {suspect} {about} as PFAIL{}", self.names.list(&nodes), why.unwrap_or_default())
     }
 
     fn heard(&self, nodes: &[NodeNo], about: &[NodeNo], refusing: &[NodeNo]) -> String {
-        let others = match nodes.len() {
-            1 | 2 => self.names.list(nodes),
-            count => format!("{count} others"),
+        let subject = match nodes.len() {
+            1 => format!("{} also marks", self.names.list(nodes)),
+            2 => format!("{} also mark", self.names.list(nodes)),
+            count => format!("{count} more nodes mark"),
         };
         let refuse = match refusing.len() {
             0 => String::new(),
-            1 if nodes.len() == 1 => ": it refuses clients".to_owned(),
-            count if count >= nodes.len() => ": all refuse clients".to_owned(),
-            // The others have refused them before.
+            1 if nodes.len() == 1 => " and refuses clients".to_owned(),
+            count if count >= nodes.len() => " and refuse clients".to_owned(),
+            // The remaining nodes do not change their cluster state.
             count => {
                 let refuse = verb(count, "refuses", "refuse");
                 format!("; {} {refuse} clients", self.names.list(refusing))
             }
         };
-        format!("FAIL of {} reaches {others}{refuse}", self.names.list(about))
+        format!("{subject} {} as FAIL{refuse}", self.names.list(about))
     }
 
-    /// Why the cluster is not ok for some nodes.
+    /// Explains why nodes are in `cluster_state:fail`.
     fn reason(&self, why: Coverage, nodes: usize) -> String {
         match why {
-            Coverage::Served { .. } => "it has just begun".to_owned(),
+            Coverage::Served { .. } => "it has just started".to_owned(),
             Coverage::Minority { masters: 0, .. } => "no master has slots".to_owned(),
             Coverage::Minority { reachable, masters } if nodes == 1 => {
                 format!("it reaches {reachable} of {masters} masters")
             }
             Coverage::Minority { masters, .. } => {
-                format!("they do not reach most of {masters} masters")
+                format!("they cannot reach a majority of the {masters} masters")
             }
-            Coverage::Unassigned(count) => format!("{count} slots have no master"),
-            Coverage::OwnerFailed(_) => "a master has failed".to_owned(),
+            Coverage::Unassigned(count) => format!("{count} slots are unassigned"),
+            Coverage::OwnerFailed(_) => "a master is marked as FAIL".to_owned(),
         }
     }
 
-    /// Why some masters do not vote for a replica.
+    /// Explains why masters refused their vote.
     fn denial(&self, why: Denial, rival: Option<NodeNo>, masters: usize) -> String {
         let have = verb(masters, "it has", "they have");
         match why {
-            Denial::OldRequest(epoch) => format!("epoch {epoch} is over"),
+            Denial::OldRequest(epoch) => format!("the request is outdated (epoch {epoch})"),
             Denial::AlreadyVoted => match rival {
-                Some(rival) => format!("{have} voted for {}", self.name(rival)),
-                None => format!("{have} voted in this epoch"),
+                Some(rival) => format!("{have} already voted for {}", self.name(rival)),
+                None => format!("{have} already voted in this epoch"),
             },
             Denial::IsMaster => "it is a master".to_owned(),
             Denial::MasterUnknown => "its master is unknown".to_owned(),
-            Denial::MasterUp => "its master is up".to_owned(),
-            Denial::JustStarted => format!("{have} just been started"),
+            Denial::MasterUp => "its master is not marked as FAIL".to_owned(),
+            Denial::JustStarted => format!("{have} only just started"),
             Denial::TooSoon(rest) => {
-                let wait = verb(masters, "waits", "wait");
-                format!("{have} voted for another replica, and {wait} {} more", millis(rest))
+                format!("{have} voted for this shard recently and must wait {}", millis(rest))
             }
             Denial::OldSlot(slot, epoch) => {
-                format!("slot {slot} belongs to a master with a newer epoch, {epoch}")
+                format!("slot {slot} belongs to a master with a higher config epoch ({epoch})")
             }
         }
     }
@@ -283,26 +260,33 @@ impl Speaker<'_> {
             let mut others: Vec<NodeNo> = pairs.iter().map(other).collect();
             others.sort_unstable();
             others.dedup();
-            let know = verb(others.len(), "comes to know", "come to know");
+            let know = verb(others.len(), "discovers", "discover");
             return format!("{} {know} {}", self.names.list(&others), self.name(*newcomer));
         }
         match about.iter().all(|node| nodes.contains(node)) {
-            true => format!("{} know each other", self.names.list(&nodes)),
+            true => format!("{} discover each other", self.names.list(&nodes)),
             false => {
-                let know = verb(nodes.len(), "comes to know", "come to know");
+                let know = verb(nodes.len(), "discovers", "discover");
                 format!("{} {know} {}", self.names.list(&nodes), self.names.list(&about))
             }
         }
     }
 }
 
-/// Whether the age of a replica's data counts from 1970: it was never connected to its master.
+/// Formats the progress towards the quorum, such as `2 of 3 needed, including itself`.
+fn tally_text(tally: MasterCount, suffix: &str) -> String {
+    let itself = if tally.with_itself { ", including itself" } else { "" };
+    format!("{} of {}{suffix}{itself}", tally.count, tally.needed)
+}
+
+/// Returns true if a replica has never connected to its master. The age of its data then counts
+/// from 1970.
 pub fn was_never_linked(age: Millis) -> bool {
     const DECADE: i64 = 10 * 365 * 24 * 3_600 * 1_000;
     age.0 > DECADE
 }
 
-/// As much of a command as says what it is about.
+/// Truncates a long command at a word boundary.
 fn shortened(command: &str) -> String {
     const MOST: usize = 60;
     if command.chars().count() <= MOST {
@@ -313,7 +297,7 @@ fn shortened(command: &str) -> String {
     format!("{} ...", &begin[..end])
 }
 
-/// The first ones of all pairs, and the second ones, each once.
+/// Splits pairs into their distinct first nodes and their distinct second nodes.
 pub(super) fn ends(pairs: &[(NodeNo, NodeNo)]) -> (Vec<NodeNo>, Vec<NodeNo>) {
     let (mut firsts, mut seconds) = (Vec::new(), Vec::new());
     for &(first, second) in pairs {
@@ -327,7 +311,7 @@ pub(super) fn ends(pairs: &[(NodeNo, NodeNo)]) -> (Vec<NodeNo>, Vec<NodeNo>) {
     (firsts, seconds)
 }
 
-/// The words behind CLUSTER.
+/// Returns the CLUSTER subcommand for an admin action.
 fn command(order: Order) -> &'static str {
     match order {
         Order::Meet => "MEET",
@@ -339,9 +323,9 @@ fn command(order: Order) -> &'static str {
         Order::TakeOver => "FAILOVER TAKEOVER",
         Order::ChangeSlots => "ADDSLOTS or DELSLOTS",
         Order::Import(_) | Order::Migrate(_) | Order::Close(_) | Order::GiveSlot(..) => "SETSLOT",
-        Order::ChangeEpoch => "to change its epoch",
+        Order::ChangeEpoch => "BUMPEPOCH or SET-CONFIG-EPOCH",
         Order::ImportSlots => "MIGRATION IMPORT",
         Order::ExportSlots => "MIGRATESLOTS",
-        Order::CancelMigrations => "to cancel migrations of slots",
+        Order::CancelMigrations => "MIGRATION CANCEL or CANCELSLOTMIGRATIONS",
     }
 }

@@ -1,33 +1,33 @@
-//! For how long slots were not served.
+//! Measures how long each slot was unavailable.
 
 use std::collections::BTreeMap;
 
 use sim_store::slot::{SLOTS, Slot, SlotSet};
 use sim_store::time::{Span, Time};
 
-/// For how long slots were not served.
+/// Accumulates the downtime of every slot.
 #[derive(Debug)]
 pub(super) struct SlotOutages {
     all: SlotSet,
     since: Time,
     out: SlotSet,
-    /// Whether writes only waited, in all that time.
+    /// True if writes have so far only been paused, never refused.
     only_held: bool,
     times: Vec<Span>,
 }
 
-/// Slots that were not served for about equally long: for how long at most.
+/// A group of slots with approximately the same downtime.
 #[derive(Debug, Clone, PartialEq)]
 pub struct SlotsOutage {
-    /// The slots.
     pub slots: SlotSet,
-    /// For how long.
+    /// The longest downtime in the group.
     pub time: Span,
-    /// They are not served yet.
+    /// True if the slots were still unavailable at the end of the run.
     pub lasts: bool,
 }
 
-/// Whether two outages are the same to a reader: masters hear of the same thing at slightly different times.
+/// Returns true if two downtimes are close enough to report together. Masters learn of the same
+/// event at slightly different times.
 fn is_alike(longer: Span, shorter: Span) -> bool {
     let apart = longer.as_micros() - shorter.as_micros();
     apart <= (longer.as_micros() / 20).max(20_000)
@@ -41,7 +41,8 @@ impl SlotOutages {
         SlotOutages { all, since: now, out: SlotSet::default(), only_held: true, times }
     }
 
-    /// From now on these slots are served. `held` says whether the others would be if no master waited.
+    /// Records the slots that are served from `now` on. `held` is true if some slots are
+    /// unavailable because their master has paused writes.
     pub(super) fn change(&mut self, now: Time, served: &SlotSet, held: bool) {
         let passed = now.since(self.since);
         for slot in self.out.iter().filter(|_| passed > Span::ZERO) {
@@ -52,7 +53,7 @@ impl SlotOutages {
         self.only_held &= self.out.is_empty() || held;
     }
 
-    /// What it all comes to, the longest first.
+    /// Returns the outages, longest first, and whether writes were only paused.
     pub(super) fn end(mut self, now: Time) -> (Vec<SlotsOutage>, bool) {
         let lasting = self.out.clone();
         self.change(now, &SlotSet::default(), true);

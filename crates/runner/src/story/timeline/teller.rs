@@ -1,4 +1,4 @@
-//! Goes through the turns and says which line each belongs to.
+//! Selects the events that matter and groups them into timeline rows.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -18,50 +18,54 @@ use sim_store::rules::majority;
 use sim_store::slot::SlotSet;
 use sim_store::time::{EventId, Span, Time};
 
-/// What comes later than this is no part of the same line.
+/// The default maximum gap between two events in the same row.
 const WINDOW: Span = Span::secs(1);
-/// Suspicions come as each node's ping is due.
+/// The maximum gap for PFAIL and failure report rows. It is wider because each node's pings are due
+/// at different times.
 const SUSPICION_WINDOW: Span = Span::secs(5);
-/// A FAIL message is on its way for so long at most.
+/// The maximum time that a FAIL message is assumed to be in flight.
 pub(super) const MESSAGE_WINDOW: Span = Span::millis(250);
 
-/// Saving nodes.conf takes less.
+/// An upper bound on the time it takes to save nodes.conf.
 const SAVING: Span = Span::millis(100);
 
-/// A line before it is put into words.
+/// A timeline row that has not been formatted yet.
 #[derive(Debug)]
 pub(in crate::story) struct Draft {
     pub(in crate::story) at: Time,
     pub(in crate::story) until: Time,
     pub(in crate::story) plot: Plot,
-    /// The turns that it tells.
+    /// The indices of the events that the row describes.
     pub(in crate::story) told: Vec<usize>,
-    /// The same, and those that happen meanwhile and are not told.
+    /// The described events plus the background events that occurred before the next row.
     pub(in crate::story) turns: Vec<usize>,
 }
 
-/// Makes lines of turns.
+/// Builds timeline rows from a sequence of events.
 pub(in crate::story) struct Teller<'s> {
     pub(super) story: &'s Story<'s>,
     pub(super) known: &'s Foresight,
     pub(super) view: View,
     pub(super) holding: Holding,
     pub(in crate::story) drafts: Vec<Draft>,
-    /// Masters whose failure is told.
+    /// The masters whose failure appears in the timeline.
     pub(super) failures: BTreeSet<NodeIx>,
-    /// The nodes that have crashed and have not ended yet.
+    /// Nodes that have crashed but whose process has not exited yet.
     crashed: BTreeSet<NodeNo>,
-    /// Nodes for which the cluster has been ok.
+    /// Nodes that have been in `cluster_state:ok` at least once.
     served: BTreeSet<NodeNo>,
     /// The replica that a master has voted for in an epoch.
     votes: BTreeMap<(NodeNo, Epoch), NodeNo>,
     migrated: Option<EventId>,
-    /// Migrations of slots whose failure is told: the other side tells it, too.
+    /// Failed slot migrations that already have a row. Both sides report the failure, but it is
+    /// shown only once.
     failed_migrations: BTreeSet<(NodeIx, NodeIx)>,
     cuts: Cuts,
-    /// Only these turns are told, and all of them, whether they matter to others or not.
+    /// If set, restricts the rows to these events and includes even those that are normally
+    /// omitted.
     pub(super) only: Option<&'s BTreeSet<usize>>,
-    /// Whose slots a promoted replica takes over. It tells of them when it has saved that.
+    /// Maps each promoted replica to its former master. The slot changes arrive as separate notices
+    /// after nodes.conf is saved, and must not get rows of their own.
     heirs: BTreeMap<NodeNo, NodeIx>,
 }
 
@@ -90,7 +94,7 @@ impl<'s> Teller<'s> {
         }
     }
 
-    /// Takes the next turn.
+    /// Processes the next event.
     pub(in crate::story) fn tell(&mut self, at: usize, turn: &Turn) {
         let plot = self.plot(at, turn);
         let is_told = self.only.map_or(at >= self.known.first, |only| only.contains(&at));
@@ -136,7 +140,7 @@ impl<'s> Teller<'s> {
         self.drafts.push(Draft { at, until: at, plot, told: vec![turn], turns: vec![turn] });
     }
 
-    /// What a turn tells, if it matters.
+    /// Returns the row content for an event, or `None` if the event is not shown.
     fn plot(&mut self, at: usize, turn: &Turn) -> Option<Plot> {
         match turn.act {
             Act::Typed(ref text) => {
@@ -178,7 +182,7 @@ impl<'s> Teller<'s> {
             return Some(Plot::Disturbed(vec![Fault::Heal]));
         }
         match *fault {
-            // What comes of these is told.
+            // The resulting process start or exit gets the row instead.
             Fault::Start(_)
             | Fault::Kill(_)
             | Fault::Crash(_)
@@ -261,7 +265,8 @@ impl<'s> Teller<'s> {
                 (delay.0 > 0).then_some(Plot::Waits { node, delay, rank })
             }
             Notice::DataTooOld { age, allowed } => {
-                // What is compared is less by a node timeout on one side than what people count.
+                // Redis subtracts one node timeout from the data age before comparing. Add it back
+                // to both values to show the real age.
                 let patience = its.node_timeout();
                 let (age, allowed) = (age + patience, allowed + patience);
                 Some(Plot::TooOld { node, age, allowed })
@@ -333,7 +338,8 @@ impl<'s> Teller<'s> {
         }
     }
 
-    /// Whether a node is a replica already, and will say so as soon as it has saved that.
+    /// Returns true if a node is about to report that it has become a replica. That notice is
+    /// delayed until nodes.conf is saved.
     fn becomes_replica(&self, at: usize, node: NodeNo) -> bool {
         let until = self.story.turns[at].at + SAVING;
         let mut rest = self.story.turns[at..].iter().take_while(|turn| turn.at <= until);

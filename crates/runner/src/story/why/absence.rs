@@ -1,4 +1,4 @@
-//! When a node could not answer the others, and when it could again.
+//! Finds the periods in which a node was down, paused or partitioned.
 
 use std::ops::Range;
 
@@ -9,42 +9,41 @@ use sim_engine::world::Fault;
 use sim_node::effect::Notice;
 use sim_store::time::{Span, Time};
 
-/// A time in which a node could not answer some or all of the others.
+/// A period in which a node could not reply to some or all of its peers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Absence {
-    /// The turn with which it began.
+    /// The event that started the period.
     pub(super) gone: usize,
-    /// When that was.
     pub(super) from: Time,
-    /// When it was over, if it was.
+    /// The end time, if the period ended.
     pub(super) to: Option<Time>,
-    /// The turn with which it ended, if one did.
+    /// The event that ended the period, if any.
     pub(super) back: Option<usize>,
-    /// Whether its process ran all the time, and only the network was cut.
+    /// True if the process kept running and only the network was cut.
     pub(super) is_cut: bool,
-    /// The turn with which the node was away again, or the end of the turns.
+    /// The event that started the node's next absence, or the end of the searched range.
     pub(super) next: usize,
 }
 
 impl Absence {
-    /// For how long, until some time at most.
+    /// Returns the duration, counting no further than `until`.
     pub(super) fn length(&self, until: Time) -> Span {
         self.to.unwrap_or(until).min(until).since(self.from)
     }
 
-    /// For how long, if it was over by then.
+    /// Returns the duration if the period ended by `until`.
     pub(super) fn lasted(&self, until: Time) -> Option<Span> {
         self.to.filter(|&to| to <= until).map(|to| to.since(self.from))
     }
 
-    /// Whether another absence lasted from some time on, at the latest, until this one was over.
+    /// Returns true if `other` lasted at least from `since` until the end of this period.
     pub(super) fn is_covered_by(&self, other: &Absence, since: Time) -> bool {
         let is_longer = other.to.is_none_or(|to| self.to.is_some_and(|back| to >= back));
         other.from <= since && is_longer
     }
 }
 
-/// When a node could not answer, within some turns.
+/// Returns a node's absences within a range of events.
 pub(super) fn absences(story: &Story<'_>, node: NodeNo, turns: Range<usize>) -> Vec<Absence> {
     let (mut found, mut cuts) = (Vec::new(), Cuts::default());
     let (mut away, mut cut): (Option<Absence>, Option<Absence>) = (None, None);

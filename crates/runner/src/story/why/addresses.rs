@@ -1,4 +1,4 @@
-//! Nodes that have lost each other because they were moved, and what brings them together again.
+//! Explains outages caused by stale addresses after nodes have moved.
 
 use crate::story::Act;
 use crate::story::why::Inquirer;
@@ -8,11 +8,11 @@ use crate::story::why::target::Spell;
 use sim_engine::network::NodeNo;
 use sim_scenario::inquiry::{Asked, Inquiry};
 
-/// The line of INFO that says whether a replica gets its master's data.
+/// The INFO field that shows whether a replica is connected to its master.
 pub(super) const MASTER_LINK: &str = "master_link_status";
 
 impl Inquirer<'_> {
-    /// Why a replica does not get its master's data, if it looks for its master in a wrong place.
+    /// Explains why a replication link is down, if the replica has a stale address for its master.
     pub(super) fn lost_master(&self, subject: &Subject, spell: &Spell) -> Option<Hindrance> {
         let Subject::Reply(Inquiry { field: Some(field), asked: Asked::Nodes(nodes), .. }) =
             subject
@@ -37,28 +37,28 @@ impl Inquirer<'_> {
         let called = self.names.of_node(master);
         let because = match there {
             Some(it) if it == *replica => {
-                format!("it has the old address of its master, {called}, and dials itself")
+                format!("it now has the old address of its master {called}, and connects to itself")
             }
             Some(other) => {
                 let other = self.names.of_node(other);
-                format!("it looks for its master, {called}, at its old address, where {other} is")
+                format!("it tries to reach its master {called} at its old address, now used by {other}")
             }
-            None => format!("it looks for its master, {called}, at its old address"),
+            None => format!("it tries to reach its master {called} at its old address"),
         };
         Some(Hindrance::new(because, vec![at]))
     }
 
-    /// Whether a node looks for others in wrong places, in some of the turns.
+    /// Returns true if any of the events shows that the node has a stale address.
     pub(super) fn is_astray(&self, node: NodeNo, turns: impl IntoIterator<Item = usize>) -> bool {
         let is_it = |at: usize| matches!(self.story.turns[at].act, Act::Astray { node: it, .. } if it == node);
         turns.into_iter().any(is_it)
     }
 
-    /// What helps nodes that have lost each other, if some of these turns say that they have.
+    /// Returns a suggested fix if any of the events involves a stale address.
     pub(super) fn reunion(&self, turns: impl IntoIterator<Item = usize>) -> Option<String> {
         let mut turns = turns.into_iter();
         turns.find(|&at| matches!(self.story.turns[at].act, Act::Astray { .. })).map(|_| {
-            "CLUSTER MEET with the new address of a node lets another one find it again".to_owned()
+            "CLUSTER MEET with a node's new address reconnects it".to_owned()
         })
     }
 }

@@ -1,4 +1,4 @@
-//! What has led to something, as lines: those of a time line that tells nothing else.
+//! Renders a chain of causes as timeline rows.
 
 use std::collections::BTreeSet;
 
@@ -8,28 +8,27 @@ use crate::story::timeline::teller::{Draft, Teller};
 use crate::story::why::Inquirer;
 use sim_store::time::Time;
 
-/// More lines than this are not read.
+/// The maximum number of rows in an explanation.
 const LINES_MAX: usize = 9;
 
-/// One of the things that have led to something.
+/// One step in a chain of causes.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Reason {
-    /// When.
+    /// The time of the step's first event.
     pub at: Time,
-    /// When the last node had done the same.
+    /// The time of the step's last event.
     pub until: Time,
-    /// What.
     pub text: String,
-    /// Which of the reasons had led to this one, by their places.
+    /// The indices of the steps that directly caused this one.
     pub after: Vec<usize>,
 }
 
-/// What has led to some turns.
+/// The causal history of a set of events.
 pub(super) struct Chain<'i, 's> {
     inquirer: &'i Inquirer<'s>,
     turns: BTreeSet<usize>,
     drafts: Vec<Draft>,
-    /// Which lines have led to each directly.
+    /// The direct causes of each row, as row indices.
     links: Vec<Vec<usize>>,
 }
 
@@ -48,7 +47,7 @@ impl<'i, 's> Chain<'i, 's> {
         Chain { inquirer, turns, drafts, links }
     }
 
-    /// The last thing that has led to some turns directly, so that it reads behind "because".
+    /// Returns the most recent direct cause of the targets, phrased to follow "because".
     pub(super) fn nearest(&self, targets: &[usize]) -> Option<String> {
         let is_target = |draft: &Draft| draft.told.iter().any(|turn| targets.contains(turn));
         let target = self.drafts.iter().rposition(is_target);
@@ -81,7 +80,8 @@ impl<'i, 's> Chain<'i, 's> {
     }
 }
 
-/// Leaves out what matters least until the rest can be read: the first and the last line always stay.
+/// Drops the least important rows until at most `LINES_MAX` remain. The first and last rows are
+/// always kept.
 fn shorten(drafts: &mut Vec<Draft>) {
     type Kind = fn(&Plot) -> bool;
     let kinds: [Kind; 6] = [

@@ -1,11 +1,11 @@
-//! What is so, or is not, as a sentence.
+//! Describes conditions in plain English.
 
 use crate::story::why::Inquirer;
 use sim_scenario::condition::{Condition, Sight, State};
 use sim_scenario::step::Step;
 
 impl Inquirer<'_> {
-    /// What it means that a condition is met, or is not.
+    /// Returns a sentence stating that a condition holds or does not hold.
     pub(super) fn condition(&self, condition: &Condition, holds: bool) -> String {
         let name = |node| self.names.of_node(node);
         match condition {
@@ -13,16 +13,16 @@ impl Inquirer<'_> {
             Condition::Sees(node, whom, sight) => {
                 let (node, whom, is_itself) = (name(*node), name(*whom), node == whom);
                 let (is, is_not) = match sight {
-                    Sight::Fail => ("has * in FAIL", "does not have * in FAIL"),
-                    Sight::Pfail => ("suspects * (PFAIL)", "does not suspect *"),
-                    Sight::Ok => ("finds nothing wrong with *", "finds something wrong with *"),
+                    Sight::Fail => ("marks * as FAIL", "does not mark * as FAIL"),
+                    Sight::Pfail => ("flags * as PFAIL", "does not flag * as PFAIL"),
+                    Sight::Ok => ("sees * as healthy", "does not see * as healthy"),
                     Sight::Connected => ("has a link to *", "has no link to *"),
                     Sight::Disconnected => ("has no link to *", "has a link to *"),
-                    Sight::Handshake => ("is still greeting *", "is not greeting *"),
-                    Sight::Master if is_itself => ("is a master", "is no master"),
-                    Sight::Replica if is_itself => ("is a replica", "is no replica"),
-                    Sight::Master => ("takes * for a master", "does not take * for a master"),
-                    Sight::Replica => ("takes * for a replica", "does not take * for a replica"),
+                    Sight::Handshake => ("is in a handshake with *", "is not in a handshake with *"),
+                    Sight::Master if is_itself => ("is a master", "is not a master"),
+                    Sight::Replica if is_itself => ("is a replica", "is not a replica"),
+                    Sight::Master => ("sees * as a master", "does not see * as a master"),
+                    Sight::Replica => ("sees * as a replica", "does not see * as a replica"),
                     Sight::ReplicaOf(master) => {
                         let role = format!("a replica of {}", name(*master));
                         return match (is_itself, holds) {
@@ -45,14 +45,14 @@ impl Inquirer<'_> {
             Condition::Cluster(State::Fail) if holds => "all nodes refuse clients".to_owned(),
             Condition::Cluster(State::Fail) => "not all nodes refuse clients".to_owned(),
             Condition::Running(node, runs) => match *runs == holds {
-                true => format!("{} runs", name(*node)),
-                false => format!("{} does not run", name(*node)),
+                true => format!("{} is running", name(*node)),
+                false => format!("{} is not running", name(*node)),
             },
-            Condition::NodesAgree if holds => "all nodes name the same owners of slots".to_owned(),
-            Condition::NodesAgree => "nodes name different owners of slots".to_owned(),
+            Condition::NodesAgree if holds => "all nodes agree on the slot owners".to_owned(),
+            Condition::NodesAgree => "the nodes disagree on the slot owners".to_owned(),
             Condition::SlotOwner(slot, Some(owner)) => {
                 let belongs = if holds { "belongs" } else { "does not belong" };
-                format!("slot {slot} {belongs} to {} for all nodes", name(*owner))
+                format!("slot {slot} {belongs} to {} in every node's view", name(*owner))
             }
             other => self.quoted(Step::Expect(other.clone()), holds),
         }

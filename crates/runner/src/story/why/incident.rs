@@ -1,4 +1,4 @@
-//! What happens to a cluster, whichever nodes see it: a node is declared failed, a replica takes over.
+//! Explains cluster-wide events, such as a node being marked as FAIL or a failover.
 
 use crate::story::telling;
 use crate::story::why::absence::absences;
@@ -12,21 +12,21 @@ use sim_store::id::NodeIx;
 use sim_store::slot::SlotSet;
 use sim_store::time::Time;
 
-/// Something that happens to the cluster.
+/// A cluster-wide event that a question can refer to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Incident {
-    /// A node is declared failed, by a majority of the masters.
+    /// A quorum of masters marks the node as FAIL.
     Failure(NodeNo),
-    /// A replica takes its master's place: this replica, or that of this master, or any.
+    /// A failover. The node, if given, is either the promoted replica or the replaced master.
     Failover(Option<NodeNo>),
-    /// Slots of this node get another owner.
+    /// The node loses slots to another owner.
     SlotsLost(NodeNo),
-    /// Slots do not move with all their keys at once, as they were to: from or to this node, or anywhere.
+    /// An atomic slot migration fails. The node, if given, is its source or target.
     FailedMigration(Option<NodeNo>),
 }
 
 impl Inquirer<'_> {
-    /// Why something has happened. If it has not, why not.
+    /// Explains why an incident happened, or why not if it never did.
     pub(super) fn happened(
         &self,
         incident: Incident,
@@ -44,7 +44,7 @@ impl Inquirer<'_> {
             }
             Notice::Fail { about, .. } => {
                 let about = self.story.node(about).map_or("a node", name);
-                format!("{about} is declared failed")
+                format!("{about} is marked as FAIL")
             }
             Notice::Slots { from: Some(from), to, .. } => {
                 let slots = telling::the_slots(&self.moved(turn, from, to));
@@ -54,7 +54,7 @@ impl Inquirer<'_> {
             }
             Notice::SlotMigration { from, to, slots, .. } => {
                 let [from, to] = [from, to].map(|end| self.story.node(end).map_or("a node", name));
-                format!("{to} does not get {} slots of {from}", telling::count(slots))
+                format!("{to} fails to import {} slots from {from}", telling::count(slots))
             }
             _ => return self.missing(incident, at),
         };
@@ -64,7 +64,8 @@ impl Inquirer<'_> {
         Ok(answer)
     }
 
-    /// The first turn with which it happened; the last one before a time, if one is given.
+    /// Returns the first event that matches the incident or, if a time is given, the last one up to
+    /// that time.
     fn turn_with(&self, incident: Incident, until: Option<Time>) -> Option<usize> {
         let story = self.story;
         let is_it = |turn: &Turn| match (incident, &turn.act) {
@@ -97,7 +98,7 @@ impl Inquirer<'_> {
         }
     }
 
-    /// All slots that a node has got from another one since a turn.
+    /// Returns all slots that moved between two nodes from event `since` onwards.
     fn moved(&self, since: usize, giver: NodeIx, taker: Option<NodeIx>) -> SlotSet {
         let mut slots = SlotSet::default();
         for turn in &self.story.turns[since..] {
@@ -110,7 +111,7 @@ impl Inquirer<'_> {
         slots
     }
 
-    /// Why something has not happened.
+    /// Explains why an incident did not happen.
     pub(super) fn missing(&self, incident: Incident, at: Option<Time>) -> Result<Answer, NoAnswer> {
         let until = at.unwrap_or(self.story.ended);
         let end = self.story.turns.partition_point(|turn| turn.at <= until);
@@ -142,25 +143,25 @@ impl Inquirer<'_> {
         let name = |node| self.names.of_node(node);
         let (claim, obstacle) = match incident {
             Incident::Failure(node) => {
-                let claim = format!("{} is not declared failed", name(node));
+                let claim = format!("{} is not marked as FAIL", name(node));
                 (claim, self.no_failure(node, end))
             }
             Incident::Failover(node) => {
                 let Some(master) = self.left_alone(node, end) else {
-                    let message = "no master was away in this run".to_owned();
-                    let hint = "`sim timeline` shows what has happened".to_owned();
+                    let message = "no master was down or partitioned in this run".to_owned();
+                    let hint = "run `sim timeline` to see what happened".to_owned();
                     return Err(NoAnswer { message, hint });
                 };
                 self.no_heir(master, end)
             }
             Incident::SlotsLost(node) => {
-                let message = format!("{} has lost no slots in this run", name(node));
-                let hint = "`sim timeline` shows what has happened".to_owned();
+                let message = format!("{} did not lose any slots in this run", name(node));
+                let hint = "run `sim timeline` to see what happened".to_owned();
                 return Err(NoAnswer { message, hint });
             }
             Incident::FailedMigration(_) => {
-                let message = "no atomic migration of slots has failed in this run".to_owned();
-                let hint = "`sim timeline` shows what has happened".to_owned();
+                let message = "no atomic slot migration failed in this run".to_owned();
+                let hint = "run `sim timeline` to see what happened".to_owned();
                 return Err(NoAnswer { message, hint });
             }
         };
@@ -170,7 +171,7 @@ impl Inquirer<'_> {
         Ok(answer)
     }
 
-    /// Why a replica that took over had not done so before, if something was in its way.
+    /// Explains why a promoted replica did not take over sooner, if something blocked it.
     fn delayed(&self, promoted: usize) -> Option<Answer> {
         let Turn { at, act: Act::Notice(heir, Notice::Promoted { .. }), .. } =
             self.story.turns[promoted]
@@ -185,7 +186,8 @@ impl Inquirer<'_> {
         Some(answer)
     }
 
-    /// The master that was not replaced: this one, or that of this replica, or the one that was away for longest.
+    /// Selects the master for a "why no failover" question: the given node, its master if it is a
+    /// replica, or by default the master that was absent longest.
     fn left_alone(&self, node: Option<NodeNo>, end: usize) -> Option<NodeNo> {
         if let Some(node) = node {
             return Some(self.master_of(node, end).unwrap_or(node));

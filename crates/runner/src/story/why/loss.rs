@@ -1,4 +1,4 @@
-//! Why acknowledged writes are lost: clients keep books, which name what has taken each.
+//! Explains lost writes, using the cause that the workload's audit recorded for each.
 
 use crate::story::telling::Names;
 use crate::story::why::{Answer, Inquirer, NoAnswer, Reason};
@@ -9,7 +9,7 @@ use sim_node::effect::Notice;
 use sim_node::effect::notice::NodeRole;
 
 impl Inquirer<'_> {
-    /// Why an acknowledged write is lost.
+    /// Explains the first lost write, optionally restricted to one key.
     pub(super) fn lost(&self, key: Option<&str>) -> Result<Answer, NoAnswer> {
         let losses = || {
             let all = self.story.workloads.iter();
@@ -26,11 +26,11 @@ impl Inquirer<'_> {
             others.dedup();
             others.truncate(4);
             let hint = match others.is_empty() {
-                true => "only what a `[[workload]]` writes can be lost: its clients keep books",
-                false => "some that are lost: ",
+                true => "lost writes are only tracked for a `[[workload]]`",
+                false => "you can ask about: ",
             };
             let hint = format!("{hint}{}", others.join(", "));
-            return Err(NoAnswer { message: format!("{key} is lost in this run"), hint });
+            return Err(NoAnswer { message: format!("{key} was lost in this run"), hint });
         };
         let mut answer = self.answer(self.loss(loss), &self.takers(cause));
         answer.because = Some(taker(&self.names, cause, "it"));
@@ -45,7 +45,7 @@ impl Inquirer<'_> {
         Ok(answer)
     }
 
-    /// The turns with which acknowledged writes were lost.
+    /// Returns the events that correspond to the cause of a loss.
     fn takers(&self, cause: Cause) -> Vec<usize> {
         let last = |fits: &dyn Fn(NodeNo, Notice) -> bool| {
             self.story.turns.iter().rposition(|turn| match turn.act {
@@ -96,25 +96,25 @@ impl Inquirer<'_> {
     }
 }
 
-/// What has taken acknowledged writes, in words. `it` stands for them.
+/// Describes the cause of a loss. `it` is the pronoun for the lost writes.
 pub(in crate::story) fn taker(names: &Names, cause: Cause, it: &str) -> String {
     let name = |node: NodeNo| names.of_node(node);
     match cause {
-        Cause::Failover { heir, .. } => format!("{} took over without {it}", name(heir)),
+        Cause::Failover { heir, .. } => format!("{} was promoted without {it}", name(heir)),
         Cause::Merge { master, heir, over, .. } => match over {
             true => {
                 format!(
-                    "{0} had {1}'s place by then, and {1} took its data",
+                    "{0} had already replaced {1}, and {1} then resynced from {0}",
                     name(heir),
                     name(master)
                 )
             }
-            false => format!("{} has {}'s place", name(heir), name(master)),
+            false => format!("{} has replaced {}", name(heir), name(master)),
         },
-        Cause::Restart(node) => format!("{} came back with less than it had", name(node)),
+        Cause::Restart(node) => format!("{} restarted with older data or none", name(node)),
         Cause::Flush(node) => format!("{} deleted all its keys", name(node)),
         Cause::Unseen(node) => {
-            format!("{} does not have {it}, and nothing was seen that explains it", name(node))
+            format!("{} does not have {it}, for an unknown reason", name(node))
         }
     }
 }

@@ -1,7 +1,8 @@
-//! Why something is so in a run, or is not: the answer, and what has led to it, in order of time.
-//! Whether and when a condition is met is asked of the nodes themselves, after everything that happens, just as `wait
-//! until` does. The turn that made it so is looked up there, and from it the [causes](Causes) lead back to the fault
-//! or order that began it. What is told of them are the lines of a [time line](crate::story::timeline).
+//! Answers `sim why` questions with a short reason and a chronological chain of causes.
+//!
+//! The condition is evaluated on the nodes after every event, as `wait until` does. The event that
+//! changed its value is then traced through its [causes](Causes) back to the initial fault or
+//! command, and the chain is rendered as rows of a [timeline](crate::story::timeline).
 
 mod absence;
 mod addresses;
@@ -40,40 +41,38 @@ use sim_node::effect::Notice;
 use sim_scenario::condition::{Condition, Sight, State};
 use sim_store::time::{EventId, Time};
 
-/// Why something is so.
+/// The answer to a `sim why` question.
 #[derive(Debug, Clone)]
 pub struct Answer {
-    /// What nodes are called.
     pub names: Names,
-    /// The first thing that was done to the cluster: times are counted from here.
+    /// The time of the first fault or command, which is the origin of all printed times.
     pub zero: Time,
-    /// What is so, and what it is nearest to.
+    /// The statement being explained.
     pub claim: String,
-    /// The reason in a few words, if there is one.
+    /// A short reason, if one was found.
     pub because: Option<String>,
-    /// Since when, if it has begun.
+    /// The time at which the statement became true, if it was not true from the start.
     pub from: Option<Time>,
-    /// Until when, if it has ended.
+    /// The time at which the statement stopped being true, if it did.
     pub to: Option<Time>,
-    /// It was a moment, not a state.
+    /// True if the statement describes an instant rather than a lasting state.
     pub is_moment: bool,
-    /// What has led to it, in order of time.
+    /// The chain of causes, in chronological order.
     pub reasons: Vec<Reason>,
-    /// Why it lasts, and what would help, in sentences.
+    /// Extra sentences on why the state persists and how to fix it.
     pub notes: Vec<String>,
 }
 
-/// A question that has no answer.
+/// The error for a question whose premise does not hold in the run.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{message}")]
 pub struct NoAnswer {
-    /// Why.
     pub message: String,
-    /// What could be asked.
+    /// A suggestion for what to ask instead.
     pub hint: String,
 }
 
-/// Looks for answers in a run.
+/// Answers questions about a recorded run.
 pub(super) struct Inquirer<'s> {
     pub(super) story: &'s Story<'s>,
     pub(super) causes: Causes,
@@ -82,16 +81,16 @@ pub(super) struct Inquirer<'s> {
     pub(super) zero: Time,
 }
 
-/// When times begin that are printed.
+/// Returns the origin of all printed times.
 #[must_use]
 pub fn zero(story: &Story<'_>) -> Time {
     Foresight::of(story).zero(story)
 }
 
-/// Answers a question, about the first time that it was so, or about a moment.
+/// Answers a question about the given time or, by default, about its first occurrence.
 ///
 /// # Errors
-/// If it never was so, or not then.
+/// Returns an error if the question's premise never held, or did not hold at that time.
 pub fn answer(
     story: &Story<'_>,
     question: &Question,
@@ -114,17 +113,17 @@ pub fn answer(
                     let broken: Vec<String> =
                         breaches.map(|breach| format!("`broken {}`", breach.invariant)).collect();
                     let hint = match broken.is_empty() {
-                        true => "no invariant is broken in this run".to_owned(),
-                        false => format!("what was broken: {}", broken.join(", ")),
+                        true => "no invariant was violated in this run".to_owned(),
+                        false => format!("you can ask about: {}", broken.join(", ")),
                     };
-                    Err(NoAnswer { message: format!("`{invariant}` has held"), hint })
+                    Err(NoAnswer { message: format!("`{invariant}` was not violated"), hint })
                 }
             }
         }
     }
 }
 
-/// Why an invariant was broken.
+/// Explains an invariant violation.
 #[must_use]
 pub fn of_breach(story: &Story<'_>, breach: &Breach) -> Answer {
     Inquirer::new(story).broken(breach)
@@ -199,7 +198,7 @@ impl<'s> Inquirer<'s> {
         let next = spells.iter().find(|next| Some(next.from) == spell.to);
         let change = next.and_then(|next| turn_of(self, subject, next, next.turn?));
         let mut answer = match change {
-            // Nothing was in its way: it had yet to come.
+            // Nothing blocked it; it simply had not happened yet.
             Some(change) if hindrance.is_none() && self.are_suspicions(&targets) => {
                 Answer { because: None, ..self.answer(claim, &[change]) }
             }
@@ -210,12 +209,12 @@ impl<'s> Inquirer<'s> {
         Ok(answer)
     }
 
-    /// Whether something came to be so, or not so, with the first thing that was done or later.
+    /// Returns true if the interval started with or after the first fault or command.
     fn has_begun(&self, spell: &Spell) -> bool {
         spell.from >= self.zero && spell.turn.is_some_and(|turns| turns > self.known.first)
     }
 
-    /// What was in the way of something until it came to be so, if it did.
+    /// Returns what prevented the subject from becoming true during the interval.
     fn obstacle(&self, subject: &Subject, spell: &Spell) -> Hindrance {
         let until = spell.to.unwrap_or(self.story.ended);
         let end = self.story.turns.partition_point(|turn| turn.at <= until);
@@ -232,7 +231,7 @@ impl<'s> Inquirer<'s> {
         found.unwrap_or_else(|| Hindrance { because: None, turns: obstacles(self, subject, until) })
     }
 
-    /// Why something began to be so, or ended.
+    /// Explains why an interval started.
     fn of_spell(&self, subject: &Subject, spell: &Spell) -> Answer {
         let turn = spell.turn.and_then(|turn| turn_of(self, subject, spell, turn));
         let targets = match subject {
@@ -252,8 +251,8 @@ impl<'s> Inquirer<'s> {
         answer
     }
 
-    /// A turn; if it is the end of a process, with the ends of all others that do not run any more. The last one
-    /// alone is not why a whole cluster is down.
+    /// Returns the event and, if it is a process exit, the exits of all other nodes that are down.
+    /// The last exit alone does not explain why a whole cluster is down.
     fn with_its_like(&self, turn: Option<usize>) -> Vec<usize> {
         let Some(turn) = turn else { return Vec::new() };
         let turns = &self.story.turns;
@@ -270,9 +269,10 @@ impl<'s> Inquirer<'s> {
         ended
     }
 
-    /// What can be said where something was so all the time, or at the time that is meant.
+    /// Builds the error for a "why not" question about something that was true throughout, or at
+    /// the given time.
     fn always(&self, subject: &Subject, at: Option<Time>) -> NoAnswer {
-        const LOOK: &str = "`sim timeline` shows what has happened";
+        const LOOK: &str = "run `sim timeline` to see what happened";
         let is_serving = matches!(
             subject,
             Subject::Condition(Condition::Cluster(State::Ok) | Condition::State(_, State::Ok))
@@ -283,40 +283,41 @@ impl<'s> Inquirer<'s> {
                 ("the cluster was never down in this run".to_owned(), format!("{text}; {LOOK}"))
             }
             (_, Some(_)) if is_serving => (format!("{text} at that time"), LOOK.to_owned()),
-            (_, None) if is_serving => (format!("{text} all the time"), LOOK.to_owned()),
+            (_, None) if is_serving => (format!("{text} throughout the run"), LOOK.to_owned()),
             (_, Some(_)) => {
-                (format!("{text} at that time"), format!("ask \"{asked}\" for the reason"))
+                (format!("{text} at that time"), format!("ask \"{asked}\" to see why"))
             }
             (_, None) => {
-                (format!("{text} all the time"), format!("ask \"{asked}\" for the reason"))
+                (format!("{text} throughout the run"), format!("ask \"{asked}\" to see why"))
             }
         };
         NoAnswer { message, hint }
     }
 
-    /// What can be said where something never was so, or not at the time that is meant.
+    /// Builds the error for a "why" question about something that was never true, or not at the
+    /// given time.
     fn never(&self, subject: &Subject, at: Option<Time>, other: Option<&Spell>) -> NoAnswer {
         let text = self.claim(subject, false);
         match (at, other) {
             (Some(_), Some(spell)) => {
                 let since = spell.from.since(self.zero).as_millis();
-                let hint = format!("it is so from +{}.{:03}s on", since / 1_000, since % 1_000);
+                let hint = format!("it becomes true at +{}.{:03}s", since / 1_000, since % 1_000);
                 NoAnswer { message: format!("{text} at that time"), hint }
             }
             _ => {
                 let others = similar(self, subject);
                 let others = match others.is_empty() {
-                    true => "`sim timeline` shows what has happened".to_owned(),
-                    false => format!("what was so: {}", others.join(", ")),
+                    true => "run `sim timeline` to see what happened".to_owned(),
+                    false => format!("you can ask about: {}", others.join(", ")),
                 };
                 let asked = self.question_about(subject);
-                let hint = format!("ask \"not {asked}\" for the reason; {others}");
+                let hint = format!("ask \"not {asked}\" to see why; {others}");
                 NoAnswer { message: format!("{text} at any time in this run"), hint }
             }
         }
     }
 
-    /// Why a node, or any, refused a command that begins like this.
+    /// Explains why a command with this prefix was refused, by `node` or by any node.
     fn refused(
         &self,
         node: Option<NodeNo>,
@@ -345,12 +346,12 @@ impl<'s> Inquirer<'s> {
         others.dedup();
         others.truncate(4);
         let hint = match others.is_empty() {
-            true => "no node has refused anything in this run".to_owned(),
-            false => format!("what was refused: {}", others.join(", ")),
+            true => "no command was refused in this run".to_owned(),
+            false => format!("you can ask about: {}", others.join(", ")),
         };
         let name = node.map_or("a node", |node| self.names.of_node(node));
         let what = if command.is_empty() { "any command" } else { command };
-        Err(NoAnswer { message: format!("{name} has not refused {what}"), hint })
+        Err(NoAnswer { message: format!("{name} did not refuse {what}"), hint })
     }
 
     fn broken(&self, breach: &Breach) -> Answer {
@@ -362,8 +363,8 @@ impl<'s> Inquirer<'s> {
             .map(|(at, _)| at)
             .collect();
         if targets.is_empty() {
-            // Something has not happened: what had happened last to those that it is about, or why they still
-            // refuse clients.
+            // The violation is a missing event. Explain why the affected nodes still refuse
+            // clients, or else their last significant event.
             let before = turns().filter(|(_, turn)| turn.at <= breach.at && is_about(&turn.act));
             let before = || before.clone().rev();
             let state =
@@ -378,7 +379,7 @@ impl<'s> Inquirer<'s> {
             true => String::new(),
             false => format!(" ({})", self.names.all(&breach.nodes, "and")),
         };
-        let claim = format!("{}{nodes}: that breaks {}", breach.way, breach.invariant);
+        let claim = format!("{}{nodes}, which violates {}", breach.way, breach.invariant);
         let mut answer = self.answer(claim, &targets);
         answer.because = None;
         answer.from = Some(breach.at);

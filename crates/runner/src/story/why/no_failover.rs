@@ -1,7 +1,8 @@
-//! Why a replica does not take its master's place: the first step on the way there that was not made.
+//! Explains a missing failover by finding the first protocol step that did not happen.
 //!
-//! The steps are those of the protocol: the master is silent, masters suspect it (§6.1), most of them agree that
-//! it has failed (§6.3), the replica may ask for votes (§8.2), and gets enough (§8.4).
+//! The steps are: the master stops replying, other masters flag it as PFAIL (§6.1), a quorum marks
+//! it as FAIL (§6.3), the replica is eligible to request votes (§8.2), and it wins a majority
+//! (§8.4).
 
 use crate::story::telling::{duration, millis, verb};
 use crate::story::why::Inquirer;
@@ -15,12 +16,12 @@ use sim_store::id::NodeIx;
 use sim_store::rules::majority;
 use sim_store::time::Span;
 
-/// What was in the way of something.
+/// The reason why something did not happen.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Hindrance {
-    /// The reason in words, where the turns alone do not say it.
+    /// An explanation, if the events alone do not provide one.
     pub(super) because: Option<String>,
-    /// The turns that show it.
+    /// The events that serve as evidence.
     pub(super) turns: Vec<usize>,
 }
 
@@ -30,25 +31,25 @@ impl Hindrance {
     }
 }
 
-/// A replica and the master whose place it does not take, until some turn.
+/// A replica and the master that it failed to replace, within a range of events.
 pub(super) struct Candidacy<'i, 's> {
     pub(super) inquirer: &'i Inquirer<'s>,
     pub(super) replica: NodeNo,
     master: NodeNo,
-    /// What the others call the master.
+    /// The master's interned ID.
     name: NodeIx,
     pub(super) begin: usize,
     end: usize,
 }
 
 impl Inquirer<'_> {
-    /// Why a replica has not taken its master's place until some turn. A claim about the replica stands before
-    /// it, so it is called "it".
+    /// Explains why a replica had not replaced its master by event `end`. The text follows a claim
+    /// about the replica, so it refers to the replica as "it".
     pub(super) fn no_failover(&self, replica: NodeNo, end: usize) -> Option<Hindrance> {
         Some(self.candidacy(replica, end)?.obstacle())
     }
 
-    /// Why a replica that took its master's place at some turn could not do so before, if it could not.
+    /// Explains what delayed a replica that was eventually promoted, if anything did.
     pub(super) fn earlier_obstacle(&self, heir: NodeNo, promoted: usize) -> Option<Hindrance> {
         let its = self.candidacy(heir, promoted)?;
         let absence = its.furthest()?;
@@ -64,7 +65,7 @@ impl Inquirer<'_> {
         Some(Candidacy { inquirer: self, replica, master, name, begin, end })
     }
 
-    /// That no replica has taken a master's place until some turn, and why.
+    /// Returns the claim that a master had not been replaced by event `end`, and the reason.
     pub(super) fn no_heir(&self, master: NodeNo, end: usize) -> (String, Hindrance) {
         let replicas = self.replicas_of(master, end);
         let called = self.names.of_node(master);
@@ -74,8 +75,8 @@ impl Inquirer<'_> {
         let obstacle = replica.and_then(|replica| self.no_failover(replica, end));
         let (Some(replica), Some(obstacle)) = (replica, obstacle) else {
             let gone = absences(self.story, master, 0..end).last().map(|absence| absence.gone);
-            let because = "it has none".to_owned();
-            let claim = format!("no replica takes the place of {called}");
+            let because = "it has no replicas".to_owned();
+            let claim = format!("no replica replaces {called}");
             return (claim, Hindrance::new(because, gone.into_iter().collect()));
         };
         let replica = self.names.of_node(replica);
@@ -86,7 +87,7 @@ impl Inquirer<'_> {
         (claim, obstacle)
     }
 
-    /// Why a node was not declared failed until some turn.
+    /// Explains why a node had not been marked as FAIL by event `end`.
     pub(super) fn no_failure(&self, node: NodeNo, end: usize) -> Hindrance {
         let name = self.view_before(end).node(node).name();
         let begin = self.known.first.min(end);
@@ -100,11 +101,12 @@ impl Inquirer<'_> {
         let its = Candidacy { inquirer: self, replica, master: node, name, begin, end };
         match its.furthest() {
             Some(absence) => its.not_failed(&absence),
-            None => Hindrance::new("it has answered all the time".to_owned(), Vec::new()),
+            None => Hindrance::new("it never stopped replying".to_owned(), Vec::new()),
         }
     }
 
-    /// Those that were replicas of a master when the first thing was done, or are now.
+    /// Returns a master's replicas at time zero, plus any nodes that had become its replicas by
+    /// event `end`.
     fn replicas_of(&self, master: NodeNo, end: usize) -> Vec<NodeNo> {
         let all = self.story.plan.roster.members();
         all.filter(|&node| node != master && self.master_of(node, end) == Some(master)).collect()
@@ -120,7 +122,7 @@ impl Candidacy<'_, '_> {
         self.inquirer.view_before(self.end)
     }
 
-    /// The numbers of the notices that fit, from one turn on.
+    /// Returns the indices of the matching notices, starting at event `from`.
     pub(super) fn notices(&self, from: usize, fits: impl Fn(NodeNo, Notice) -> bool) -> Vec<usize> {
         let is_one = |turn: &Turn| match turn.act {
             Act::Notice(node, notice) if !turn.is_found => fits(node, notice),
@@ -129,7 +131,7 @@ impl Candidacy<'_, '_> {
         (from..self.end).filter(|&at| is_one(&self.inquirer.story.turns[at])).collect()
     }
 
-    /// What was in the way while the master was away; what came later did not matter any more.
+    /// Finds what blocked the failover. Only events up to the master's next absence are considered.
     fn obstacle(&self) -> Hindrance {
         let absence = self.furthest();
         let (since, end) = absence.map_or((self.begin, self.end), |its| (its.gone, its.next));
@@ -143,11 +145,11 @@ impl Candidacy<'_, '_> {
         }
         let Some(absence) = absence else {
             let text =
-                format!("its master, {}, has answered all the time", self.called(self.master));
+                format!("its master {} never stopped replying", self.called(self.master));
             return Hindrance::new(text, Vec::new());
         };
         if let Some(its) = down {
-            return Hindrance::new("it was down itself".to_owned(), vec![absence.gone, its.gone]);
+            return Hindrance::new("it was down too".to_owned(), vec![absence.gone, its.gone]);
         }
         match then.failures(&absence).first() {
             None => then.not_failed(&absence),
@@ -155,12 +157,12 @@ impl Candidacy<'_, '_> {
         }
     }
 
-    /// Whether the replica ran while the master was away.
+    /// Returns true if the replica was running while the master was absent.
     fn was_there(&self) -> bool {
         self.furthest().is_none_or(|absence| self.down_with_master(&absence).is_none())
     }
 
-    /// The turns with which the replica might not ask for votes, or did not get enough.
+    /// Returns the events in which the replica was ineligible for failover or lost an election.
     fn refusals(&self, since: usize) -> Vec<usize> {
         self.notices(since, |node, notice| {
             node == self.replica
@@ -168,15 +170,15 @@ impl Candidacy<'_, '_> {
         })
     }
 
-    /// When the replica was down itself, if that kept it from taking over: since before it could ask for votes, and
-    /// for as long as the master was away.
+    /// Returns the replica's own downtime if it prevented the failover, by starting before the
+    /// replica could request votes and lasting as long as the master's absence.
     fn down_with_master(&self, absence: &Absence) -> Option<Absence> {
         let story = self.inquirer.story;
         let its_timeout = self.inquirer.view_before(absence.gone).node(self.replica).node_timeout();
         let is_too_old =
             |&at: &usize| matches!(story.turns[at].act, Act::Notice(_, Notice::DataTooOld { .. }));
         let latest = match self.failures(absence).is_empty() {
-            // No replica could have done anything about it.
+            // No failover could have started before the node timeout.
             true => absence.from + its_timeout.span(),
             false => match self.refusals(absence.gone).into_iter().find(is_too_old) {
                 Some(refused) => story.turns[refused].at,
@@ -187,7 +189,7 @@ impl Candidacy<'_, '_> {
         all.into_iter().find(|its| !its.is_cut && absence.is_covered_by(its, latest))
     }
 
-    /// When the master was away and came closest to being replaced.
+    /// Returns the master's absence in which the failover got furthest.
     fn furthest(&self) -> Option<Absence> {
         let all = absences(self.inquirer.story, self.master, self.begin..self.end);
         all.into_iter().max_by_key(|absence| {
@@ -200,7 +202,7 @@ impl Candidacy<'_, '_> {
         absence.to.map_or(u64::MAX, |to| to.since(absence.from).as_micros())
     }
 
-    /// The turns with which nodes came to suspect the master in some time.
+    /// Returns the events in which nodes flagged the master as PFAIL during an absence.
     fn suspicions(&self, absence: &Absence) -> Vec<usize> {
         let is_then =
             |&at: &usize| absence.to.is_none_or(|to| self.inquirer.story.turns[at].at <= to);
@@ -212,7 +214,7 @@ impl Candidacy<'_, '_> {
         all
     }
 
-    /// The turns with which the master came to be in FAIL because it was away.
+    /// Returns the events in which nodes marked the master as FAIL because of an absence.
     fn failures(&self, absence: &Absence) -> Vec<usize> {
         let mut all = self.notices(
             absence.gone,
@@ -222,7 +224,7 @@ impl Candidacy<'_, '_> {
         all
     }
 
-    /// Another replica was faster, or was told to take over.
+    /// Returns the obstacle if another replica was promoted instead.
     fn rival(&self) -> Option<Hindrance> {
         let promoted = self.notices(self.begin, |node, notice| match notice {
             Notice::Promoted { over, .. } => node != self.replica && over == self.name,
@@ -232,7 +234,7 @@ impl Candidacy<'_, '_> {
         Some(Hindrance { because: self.inquirer.rival(&last), turns: last })
     }
 
-    /// The master was back, or is still away, and most masters had not agreed that it has failed.
+    /// Explains why no quorum marked the master as FAIL during an absence.
     fn not_failed(&self, absence: &Absence) -> Hindrance {
         let inquirer = self.inquirer;
         let (name, suspicions) = (self.called(self.master), self.suspicions(absence));
@@ -251,42 +253,42 @@ impl Candidacy<'_, '_> {
         let because = match absence.lasted(ended) {
             None if suspicions.is_empty() => {
                 let away = duration(ended.since(absence.from));
-                format!("{name} had been away for {away} only, and nodes wait for {timeout}")
+                format!("{name} had been unreachable for only {away}, and the node timeout is {timeout}")
             }
             None if masters.is_empty() => {
                 format!(
-                    "no master suspects {name}: only their word counts, and FAIL takes {needed}"
+                    "no master flags {name} as PFAIL: only masters count, and the quorum is {needed}"
                 )
             }
             None if masters.len() >= needed => {
-                format!("the masters that suspect {name} have not told each other")
+                format!("the masters that flag {name} as PFAIL have not exchanged failure reports")
             }
             None => {
-                let suspect = verb(masters.len(), "suspects", "suspect");
+                let suspect = verb(masters.len(), "flags", "flag");
                 format!(
-                    "only {} of {all} masters {suspect} {name}, and FAIL takes {needed}",
+                    "only {} of {all} masters {suspect} {name} as PFAIL, and the quorum is {needed}",
                     masters.len()
                 )
             }
             Some(lasted) => {
                 let back = match absence.back.map(|back| &inquirer.story.turns[back].act) {
                     Some(Act::Started(..)) => "was back",
-                    Some(_) if absence.is_cut => "could be reached again",
-                    _ => "answered again",
+                    Some(_) if absence.is_cut => "was reachable again",
+                    _ => "replied again",
                 };
                 let then = match masters.len() {
                     _ if suspicions.is_empty() => {
-                        format!("before any node suspected it (node timeout {timeout})")
+                        format!("before any node flagged it as PFAIL (node timeout {timeout})")
                     }
-                    0 => "when no master suspected it yet".to_owned(),
+                    0 => "before any master flagged it as PFAIL".to_owned(),
                     count if count < needed => {
-                        let suspected = format!("only {count} of {all} masters suspected it");
-                        format!("when {suspected}, and FAIL takes {needed}")
+                        let suspected = format!("only {count} of {all} masters had flagged it as PFAIL");
+                        format!("when {suspected} and the quorum was {needed}")
                     }
-                    _ => "before the masters that suspected it had told each other".to_owned(),
+                    _ => "before the masters had exchanged failure reports".to_owned(),
                 };
                 match lasted < Span::millis(1) {
-                    true => format!("{name} {back} at once, {then}"),
+                    true => format!("{name} {back} immediately, {then}"),
                     false => format!("{name} {back} after {}, {then}", duration(lasted)),
                 }
             }
@@ -295,7 +297,7 @@ impl Candidacy<'_, '_> {
         Hindrance::new(because, turns.collect())
     }
 
-    /// The master has failed, but the replica has not asked for votes.
+    /// Explains why the replica did not request votes although the master was marked as FAIL.
     fn not_asked(&self, absence: &Absence, failed: usize) -> Hindrance {
         let (view, name) = (self.view(), self.called(self.master));
         let its = view.node(self.replica);
@@ -312,17 +314,17 @@ impl Candidacy<'_, '_> {
             |&at: &usize| matches!(story.turns[at].act, Act::Notice(_, Notice::FailCleared(_)));
         let turns = |last: Option<usize>| vec![last.unwrap_or(failed)];
         if own.is_empty() {
-            return Hindrance::new(format!("it has not heard that {name} has failed"), turns(None));
+            return Hindrance::new(format!("it has not marked {name} as FAIL"), turns(None));
         }
         if its.settings().replica_no_failover {
-            let text = "it is configured not to take over (cluster-replica-no-failover yes)";
+            let text = "it is configured not to fail over (cluster-replica-no-failover yes)";
             return Hindrance::new(text.to_owned(), turns(own.first().copied()));
         }
         if let Some(&cleared) = own.last().filter(|at| is_cleared(at))
             && let Some(lasted) = absence.lasted(story.ended)
         {
             let text =
-                format!("{name} was back after {}, before it asked for votes", duration(lasted));
+                format!("{name} was back after {}, before the election started", duration(lasted));
             return Hindrance::new(text, vec![cleared]);
         }
         let has_slots =

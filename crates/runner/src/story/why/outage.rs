@@ -1,4 +1,4 @@
-//! Why nodes still refuse clients at the end of a run, and what would help.
+//! Explains why an outage lasts until the end of the run, and suggests a fix.
 
 use crate::story::telling::the_slots;
 use crate::story::timeline::foresight::slots_of;
@@ -10,12 +10,12 @@ use sim_engine::network::NodeNo;
 use sim_engine::world::View;
 use sim_node::effect::Notice;
 
-/// More masters than this are not told of that no replica has replaced.
+/// The maximum number of unreplaced masters to explain.
 const NOTES_MAX: usize = 2;
 
 impl Inquirer<'_> {
-    /// Why something does not end that began with some turns: no replica takes over, a node does not know that one
-    /// has, or nodes have lost each other.
+    /// Returns notes on why an outage never ends: no replica takes over, a node has missed the
+    /// failover, or nodes have stale addresses.
     pub(super) fn notes(&self, targets: &[usize], spell: &Spell) -> Vec<String> {
         let is_down = |&&at: &&usize| {
             let act = &self.story.turns[at].act;
@@ -31,7 +31,7 @@ impl Inquirer<'_> {
         let end = self.story.turns.len();
         let view = self.view_before(end);
         let refuses = |&node: &NodeNo| view.node(node).answers() && !view.node(node).state_ok();
-        // The first node that refused clients may serve them again, while others do not.
+        // The first node to refuse clients may have recovered while others have not.
         let mut members = self.story.plan.roster.members();
         let node = Some(first).filter(refuses).or_else(|| members.find(refuses)).unwrap_or(first);
         let its = view.node(node);
@@ -52,7 +52,8 @@ impl Inquirer<'_> {
         failed.take(NOTES_MAX).filter_map(note).collect()
     }
 
-    /// That a replica has taken a master's place, but a node still takes the old master for the owner of slots.
+    /// Returns a note if a master was replaced but `node` still considers it the owner of its
+    /// slots.
     fn unknown_successor(&self, view: &View, node: NodeNo, master: NodeNo) -> Option<String> {
         let (its, old) = (view.node(node), view.node(master).name()?);
         let promoted = |turn: &Turn| match turn.act {
@@ -75,19 +76,21 @@ impl Inquirer<'_> {
         let new = view.node(heir);
         let has_heard =
             new.name().is_some_and(|heir| its.config_epoch_of(heir) == new.config_epoch());
-        // Only what a node imports does it not leave to the owner of a greater epoch (§5.8.3).
+        // A higher config epoch takes over every slot except those that the node is importing
+        // (§5.8.3).
         Some(match has_heard {
             true => {
                 let first =
                     slots.runs().next().map_or_else(String::new, |(first, _)| first.to_string());
-                let each = if slots.len() > 1 { ", and so on for each," } else { "" };
+                let each = if slots.len() > 1 { " (and likewise for each slot)" } else { "" };
                 format!(
-                    "{took_over}, but {node} is importing {} and so still takes {master} for the owner: \
-                     `CLUSTER SETSLOT {first} STABLE`{each} on {node} helps",
+                    "{took_over}, but {node} is importing {} and therefore still sees {master} \
+                        as the owner; to fix this, run `CLUSTER SETSLOT {first} STABLE` on \
+                        {node}{each}",
                     the_slots(&slots)
                 )
             }
-            false => format!("{took_over}, but {node} has not heard of it"),
+            false => format!("{took_over}, but {node} has not learned of the failover"),
         })
     }
 }

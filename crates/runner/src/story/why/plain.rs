@@ -1,6 +1,7 @@
-//! Questions as people ask them: "why did 7000 fail?", "why was there no failover?"
+//! Parses questions in plain English, such as "why did 7000 fail?" or "why was there no failover?".
 //!
-//! Only what is understood word for word is answered. One word that is not known, and it is no such question.
+//! Every word must be recognised. A single unknown word rejects the question, so that a different
+//! question is never answered by mistake.
 
 use crate::story::why::incident::Incident;
 use crate::story::why::question::Question;
@@ -9,7 +10,7 @@ use sim_engine::network::NodeNo;
 use sim_scenario::condition::{Condition, Sight, State};
 use sim_scenario::roster::Roster;
 
-/// Words that change nothing about what is meant.
+/// Words that do not affect the meaning of a question.
 const FILLERS: &str = "why did do does was were is are has have had been be being am there a an the that this these \
     those it its it's itself own to in of on for from as at by all any some one each \
     i we you me us my our your mine ours \
@@ -19,12 +20,12 @@ const FILLERS: &str = "why did do does was were is are has have had been be bein
     node nodes server servers instance instances place state marked declared considered become became \
     go goes going went gone get gets getting got take takes taken took \
     happen happens happened occur occurred triggered acknowledged";
-/// Words that turn a question around.
+/// Words that negate a question.
 const NEGATIONS: &str = "not no never nobody none nothing cannot can't cant couldn't didn't didnt doesn't doesnt don't \
     dont won't wouldn't wasn't weren't isn't aren't hasn't haven't unable";
-/// "Failed to take over" means that it did not.
+/// Phrases that count as a negation, as in "failed to take over".
 const FAILED_TO: [&str; 4] = [" fail to ", " fails to ", " failed to ", " failing to "];
-/// What is asked about, and the words for it.
+/// The keywords for each topic.
 const TOPICS: [(AskedTopic, &str); 11] = [
     (
         AskedTopic::Failure,
@@ -57,7 +58,7 @@ const TOPICS: [(AskedTopic, &str); 11] = [
     ),
 ];
 
-/// Whether a word is in a list.
+/// Returns true if a space-separated list contains the word.
 fn is_in(list: &str, word: &str) -> bool {
     list.split_whitespace().any(|known| known == word)
 }
@@ -77,10 +78,11 @@ enum AskedTopic {
     Migration,
 }
 
-/// Reads a question in plain words.
+/// Parses a question in plain English.
 ///
 /// # Errors
-/// If it is none, with the first word that is not known.
+/// Returns the first unknown word, or `None` if all words are known but do not form a supported
+/// question.
 pub(super) fn read(text: &str, roster: &Roster) -> Result<Question, Option<String>> {
     let text = text.to_lowercase().replace('’', "'").replace(" over", "-over");
     let text = FAILED_TO.iter().fold(text, |text, failed_to| text.replace(failed_to, " not "));
@@ -100,11 +102,11 @@ pub(super) fn read(text: &str, roster: &Roster) -> Result<Question, Option<Strin
             }
         }
     }
-    // Data that is gone is lost; a node that has gone down is not.
+    // "Gone" means lost when it refers to data, but is a filler in "a node has gone down".
     if topics == [AskedTopic::Data] && words.iter().any(|word| word == "gone") {
         topics.push(AskedTopic::Loss);
     }
-    // Whatever takes or loses data is the cluster.
+    // In a question about data, a mention of the cluster adds nothing.
     if topics.contains(&AskedTopic::Data) {
         topics.retain(|&topic| topic != AskedTopic::Cluster);
     }
@@ -135,7 +137,7 @@ fn question(nodes: &[NodeNo], topics: &[AskedTopic], is_negated: bool) -> Option
             | [AskedTopic::Replica, AskedTopic::Failover, AskedTopic::Master]
             | [AskedTopic::Replica, AskedTopic::Master],
         ) => happened(Incident::Failover(None)),
-        // A failover that fails is none.
+        // "Why did the failover fail?" asks why there was no failover.
         (&[], [AskedTopic::Failover, AskedTopic::Failure]) if !is_negated => {
             Some(Question::Missing(Incident::Failover(None)))
         }

@@ -1,4 +1,4 @@
-//! What there is to ask about a run: its main events, each with a question that can be typed.
+//! Suggests questions about the main events of a run.
 
 use crate::story::why::Inquirer;
 use crate::story::why::absence::{Absence, absences};
@@ -8,23 +8,22 @@ use sim_node::effect::Notice;
 use sim_node::effect::notice::{FailEvidence, NodeRole};
 use sim_store::time::{Span, Time};
 
-/// More questions than this are not read.
+/// The maximum number of suggestions, not counting invariant violations.
 const MOST: usize = 12;
-/// More of the same kind are no help.
+/// The maximum number of suggestions of one kind.
 const OF_A_KIND: usize = 3;
 
-/// A question that has an answer.
+/// A suggested question.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Prompt {
-    /// When that happened about which it asks.
+    /// The time of the event that the question is about.
     pub at: Time,
-    /// What happened.
+    /// A description of that event.
     pub what: String,
-    /// The question.
     pub question: String,
 }
 
-/// The main events of a run as questions, in order of time.
+/// Returns questions about the main events of a run, in chronological order.
 #[must_use]
 pub fn prompts(story: &Story<'_>) -> Vec<Prompt> {
     let inquirer = Inquirer::new(story);
@@ -54,7 +53,7 @@ pub fn prompts(story: &Story<'_>) -> Vec<Prompt> {
 }
 
 impl Inquirer<'_> {
-    /// What is asked about the notices that fit, each question once.
+    /// Builds a prompt for each event that `ask` accepts, skipping duplicate questions.
     fn asked(&self, ask: impl Fn(usize, &Act) -> Option<(String, String)>) -> Vec<Prompt> {
         let mut found: Vec<Prompt> = Vec::new();
         for at in self.known.first..self.story.turns.len() {
@@ -72,7 +71,7 @@ impl Inquirer<'_> {
         self.asked(|_, act| match act {
             Act::Notice(_, Notice::Fail { about, by: FailEvidence::Majority { .. } }) => {
                 let name = self.names.of_node(self.story.node(*about)?);
-                Some((format!("{name} is declared failed"), format!("why did {name} fail?")))
+                Some((format!("{name} is marked as FAIL"), format!("why did {name} fail?")))
             }
             _ => None,
         })
@@ -100,10 +99,10 @@ impl Inquirer<'_> {
                 Act::Notice(node, Notice::State { ok: false, .. }) => {
                     format!("{} refuses clients", self.names.of_node(*node))
                 }
-                // A master that has just started refuses clients at first, and tells no observer.
+                // A restarted master initially refuses clients without emitting a state notice.
                 Act::Started(node, _) if has_slots(*node) => {
                     format!(
-                        "{} has started and refuses clients at first",
+                        "{} restarts and initially refuses clients",
                         self.names.of_node(*node)
                     )
                 }
@@ -119,7 +118,7 @@ impl Inquirer<'_> {
         let mut found = self.asked(|_, act| match act {
             Act::Notice(_, Notice::SlotMigration { to, begins: false, .. }) => {
                 let to = self.names.of_node(self.story.node(*to)?);
-                let what = format!("{to} does not get the slots that it was to get");
+                let what = format!("{to} fails to import slots");
                 Some((what, "why did the migration fail?".to_owned()))
             }
             _ => None,
@@ -162,14 +161,14 @@ impl Inquirer<'_> {
                 let master = self.master_of(*node, at)?;
                 let name = self.names.of_node(*node);
                 let question = format!("not {name} info master_link_status = up");
-                let what = format!("{name} does not find its master");
+                let what = format!("{name} cannot find its master");
                 about.contains(&master).then_some((what, question))
             }
             _ => None,
         })
     }
 
-    /// Masters that were away, and no replica has taken their place.
+    /// Suggests questions about masters that were absent but not replaced.
     fn not_replaced(&self) -> Vec<Prompt> {
         let (story, first) = (self.story, self.known.first);
         let view = self.view_before(first);
@@ -192,7 +191,7 @@ impl Inquirer<'_> {
             let name = self.names.of_node(master);
             (!is_replaced).then(|| Prompt {
                 at: absence.from,
-                what: format!("{name} is away, and no replica takes over"),
+                what: format!("{name} is unreachable and is not replaced"),
                 question: format!("why was {name} not replaced?"),
             })
         };

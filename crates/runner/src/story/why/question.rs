@@ -1,5 +1,7 @@
-//! What can be asked of a run, and how it reads: a condition of scenarios, with `not` for "why not"; a lost
-//! write; a refused command; a broken invariant.
+//! Parses `sim why` questions.
+//!
+//! A question is plain English, a scenario condition (with `not` for "why not"), or a reference to
+//! a lost write, a refused command or a violated invariant.
 
 use crate::story::Attention;
 use crate::story::why::incident::Incident;
@@ -18,30 +20,31 @@ use sim_scenario::words::{self, Cursor, Line, Word, unknown};
 /// A question about a run.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Question {
-    /// Why is this so?
+    /// Asks why the subject holds.
     Why(Subject),
-    /// Why is it not so?
+    /// Asks why the subject does not hold.
     WhyNot(Subject),
-    /// Why has this happened?
+    /// Asks why an incident happened.
     Incident(Incident),
-    /// Why has it not?
+    /// Asks why an incident did not happen.
     Missing(Incident),
-    /// Why was the last write to this key that is lost lost, or any if no key is named?
+    /// Asks why a write was lost, optionally to a specific key.
     Lost(Option<String>),
-    /// Why did a node refuse a command that begins like this?
+    /// Asks why a node refused a command with this prefix.
     Refused(NodeNo, String),
-    /// Why did any node refuse a command?
+    /// Asks why any node refused a command.
     Refusal,
-    /// Why was this invariant broken?
+    /// Asks why an invariant was violated.
     Broken(Invariant),
 }
 
-/// What a question can begin with, for hints.
-pub const FORMS: &str = "`why did 7000 fail?`, `why was there no failover?`; what can stand behind `wait until` (`7001 sees 7000 fail`, `7003 info role = master`), with \
-    `not` before it for \"why not\"; `lost KEY`; `NODE refused COMMAND`; `broken INVARIANT`";
+/// The supported forms of questions, for use in hints.
+pub const FORMS: &str = "`why did 7000 fail?`, `why was there no failover?`; any `wait until` condition (`7001 sees \
+    7000 fail`, `7003 info role = master`), preceded by `not` for \"why not\"; `lost KEY`; `NODE \
+    refused COMMAND`; `broken INVARIANT`";
 
 impl Question {
-    /// What has to be paid attention to in the run that is asked about.
+    /// Returns what must be recorded during the run to answer the question.
     #[must_use]
     pub fn attention(&self) -> Attention {
         match self {
@@ -56,8 +59,8 @@ impl Question {
         }
     }
 
-    /// What is asked instead where this was never so. "The cluster fails" means to most people that some node
-    /// refuses clients, not that all do.
+    /// Returns a weaker question to try if this one's premise never held. By "the cluster failed",
+    /// users usually mean that some node refused clients, not that all did.
     #[must_use]
     pub fn milder(&self) -> Option<Question> {
         match self {
@@ -68,19 +71,20 @@ impl Question {
         }
     }
 
-    /// Reads a question.
+    /// Parses a question.
     ///
     /// # Errors
-    /// If it is none, with what would be one.
+    /// Returns a diagnostic with a hint if the question is not recognised.
     pub fn parse(text: &str, plan: &Plan) -> Result<Question, Box<Rejected>> {
-        // As a scenario would have it, so that mistakes are shown in their places.
+        // Quote the text as in a scenario file, so that diagnostic spans line up.
         let is_plain = !text.contains(['"', '\\', '\n']);
         let shown = if is_plain { format!("\"{text}\"") } else { text.to_owned() };
         let source = Source::new("the question", shown);
         if let Ok(question) = read(text, &source, plan, condition) {
             return Ok(question);
         }
-        // Plain words come before synonyms: "7002 failed" asks about an incident, not about a flag.
+        // Try plain English before condition synonyms: "7002 failed" asks about an incident, not
+        // about a flag.
         let unknown = match plain::read(text, &plan.roster) {
             Ok(question) => return Ok(question),
             Err(unknown) => unknown,
@@ -94,21 +98,21 @@ impl Question {
             let mistake = unknown.unwrap_or_else(|| match is_question {
                 true => {
                     let all = 0..source.file().text.len();
-                    let label = "name the node that it is about, if it is about one";
-                    Diagnostic::new("this question is not understood", all, label)
+                    let label = "if the question is about a node, name that node";
+                    Diagnostic::new("unrecognised question", all, label)
                 }
                 false => mistake,
             });
             let mistake = match matches!(mistake.topic, Topic::UnknownNode | Topic::Wording) {
                 true => mistake,
-                false => mistake.hint(format!("a question is {FORMS}")),
+                false => mistake.hint(format!("supported questions: {FORMS}")),
             };
             Box::new(Rejected { source, diagnostics: vec![mistake] })
         })
     }
 }
 
-/// The complaint about a word that is not known in plain questions.
+/// Builds the diagnostic for an unknown word in a plain-English question.
 fn not_understood(text: &str, word: &str, source: &Source, plan: &Plan) -> Option<Diagnostic> {
     let line = Line::new(text.to_owned(), 0..source.file().text.len(), source);
     let words = line.words().ok()?;
@@ -117,11 +121,12 @@ fn not_understood(text: &str, word: &str, source: &Source, plan: &Plan) -> Optio
     if word.starts_with(|first: char| first.is_ascii_digit()) {
         return words::node(&found, &plan.roster).err();
     }
-    let message = format!("a question with `{word}` is not understood");
-    Some(Diagnostic::new(message, found.span, "this word is not known"))
+    let message = format!("unknown word `{word}` in the question");
+    Some(Diagnostic::new(message, found.span, "not recognised"))
 }
 
-/// What a node replies as its role is what it believes of itself, and of that it is known when it changes.
+/// Rewrites an `info role` inquiry as a condition on the node's own view, which can be tracked
+/// exactly rather than polled.
 fn role(asked: &Inquiry) -> Option<Condition> {
     let (Asked::Nodes(nodes), Test::Equal(value)) = (&asked.asked, &asked.test) else {
         return None;
@@ -181,7 +186,7 @@ fn condition(cursor: &mut Cursor<'_>) -> Result<Question, Diagnostic> {
     cursor.finish()?;
     Ok(match condition {
         Condition::Not(inner) => Question::WhyNot(Subject::Condition(*inner)),
-        // `7000 is not master`
+        // This is how a phrase such as `7000 is not master` is parsed.
         Condition::All(parts) => match parts.as_slice() {
             [Condition::Running(_, true), Condition::Not(inner)] => {
                 Question::WhyNot(Subject::Condition((**inner).clone()))

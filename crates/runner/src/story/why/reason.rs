@@ -1,4 +1,4 @@
-//! The reason in a few words: the evidence on which it was decided.
+//! Builds the "because" clause of an answer from the evidence behind a decision.
 
 use crate::story::telling::{millis, the_slots, verb};
 use crate::story::timeline::foresight::slots_of;
@@ -14,14 +14,15 @@ use sim_store::id::NodeIx;
 use sim_store::rules::majority;
 
 impl Inquirer<'_> {
-    /// The beliefs of all nodes before a turn.
+    /// Returns the view of every node just before an event.
     pub(super) fn view_before(&self, turn: usize) -> View {
         let mut view = self.story.opening().clone();
         self.story.turns[..turn].iter().for_each(|turn| turn.act.show_to(&mut view));
         view
     }
 
-    /// Whose replica a node was when the first thing was done, or later if it was none then.
+    /// Returns a node's master at time zero or, if it was not a replica then, just before event
+    /// `before`.
     pub(super) fn master_of(&self, node: NodeNo, before: usize) -> Option<NodeNo> {
         [self.known.first.min(before), before].into_iter().find_map(|turn| {
             match self.view_before(turn).node(node).role() {
@@ -35,7 +36,8 @@ impl Inquirer<'_> {
         self.story.node(name).map_or("an unknown node", |node| self.names.of_node(node))
     }
 
-    /// That too few masters suspected a node for it to fail, if that is what these turns come to.
+    /// Returns an explanation if the events are all PFAIL flags and too few masters raised them for
+    /// a quorum.
     pub(super) fn too_few(&self, targets: &[usize]) -> Option<String> {
         let mut whom = None;
         let mut masters: Vec<NodeNo> = Vec::new();
@@ -53,12 +55,12 @@ impl Inquirer<'_> {
         let (whom, first) = (whom?, *masters.first()?);
         let (count, all) = (masters.len(), view.node(first).voters().len());
         let needed = majority(all);
-        let suspect = verb(count, "suspects", "suspect");
-        let text = format!("{count} of {all} masters {suspect} {}", self.called(whom));
-        (count < needed).then(|| format!("only {text}, and FAIL takes {needed}"))
+        let suspect = verb(count, "flags", "flag");
+        let text = format!("{count} of {all} masters {suspect} {} as PFAIL", self.called(whom));
+        (count < needed).then(|| format!("only {text}, and the quorum is {needed}"))
     }
 
-    /// That another replica was elected, if that is what these turns are.
+    /// Returns an explanation if the single event is the promotion of another replica.
     pub(super) fn rival(&self, targets: &[usize]) -> Option<String> {
         let [target] = targets else { return None };
         let Act::Notice(rival, Notice::Promoted { by, .. }) = self.story.turns[*target].act else {
@@ -68,20 +70,21 @@ impl Inquirer<'_> {
         Some(match by {
             Mandate::Votes { from, needed } => {
                 let count = self.story.named(from).len();
-                format!("{rival} had {count} votes first, and {needed} were enough")
+                format!("{rival} won the election first, with {count} of the {needed} votes needed")
             }
-            Mandate::Nobody => format!("{rival} was told to take over"),
+            Mandate::Nobody => format!("{rival} took over with CLUSTER FAILOVER TAKEOVER"),
         })
     }
 
-    /// Whether all that has happened is that nodes suspect others.
+    /// Returns true if all the events are PFAIL flags.
     pub(super) fn are_suspicions(&self, targets: &[usize]) -> bool {
         let is_one =
             |at: &usize| matches!(self.story.turns[*at].act, Act::Notice(_, Notice::Pfail { .. }));
         targets.iter().all(is_one)
     }
 
-    /// Why these turns were taken. Behind a claim about the same node, it is called "it".
+    /// Explains the target events. A node that is already the subject of `claim` is referred to as
+    /// "it".
     pub(super) fn because(
         &self,
         claim: &str,
@@ -103,7 +106,8 @@ impl Inquirer<'_> {
         found.or_else(|| chain.nearest(targets))
     }
 
-    /// Whether a replica that asked for votes before a turn did so by an order: then it does not wait before.
+    /// Returns true if a replica's last election was a manual failover, which is recognisable by
+    /// its zero delay.
     fn was_told_to_ask(&self, replica: NodeNo, turn: usize) -> bool {
         let waited = self.story.turns[..turn].iter().rev().find_map(|turn| match turn.act {
             Act::Notice(node, Notice::Candidate { delay, .. }) if node == replica => Some(delay),
@@ -112,10 +116,10 @@ impl Inquirer<'_> {
         waited.is_some_and(|delay| delay.0 == 0)
     }
 
-    /// Why a node refuses clients that has just started.
+    /// Returns an explanation if the node refuses clients because it has just started.
     pub(super) fn has_just_started(&self, claim: &str, turn: usize) -> Option<String> {
         let node = self.story.turns[turn].act.node()?;
-        // Behind its start stands what it has found on its disk.
+        // Skip back over the notices of state loaded from disk to find the start itself.
         let its = |at: &usize| self.story.turns[*at].act.node() == Some(node);
         let start = (0..=turn).rev().filter(its).find(|&at| !self.story.turns[at].is_found)?;
         if !matches!(self.story.turns[start].act, Act::Started(..)) {
@@ -128,9 +132,9 @@ impl Inquirer<'_> {
         let (its, name) = (view.node(node), self.names.of_node(node));
         let it = if claim.split(' ').next() == Some(name) { "it" } else { name };
         Some(match its.role() {
-            _ if its.voters().is_empty() => format!("{it} has started and knows no other master"),
+            _ if its.voters().is_empty() => format!("{it} has just started and knows no other master"),
             NodeRole::Master => {
-                format!("{it} has just started, and a master waits for 2 s before it serves")
+                format!("{it} has just started, and a master waits 2 s before serving")
             }
             NodeRole::Replica(_) | NodeRole::Unknown => format!("{it} has just started"),
         })
@@ -160,15 +164,15 @@ impl Inquirer<'_> {
                 format!("{count} of {masters} masters could not reach it")
             }
             Notice::Pfail { about, why: Suspicion::Silent { allowed, .. } } => {
-                let silence = format!("for {}, the node timeout", millis(allowed));
-                format!("{it} has had no answer from {} {silence}", self.called(about))
+                let silence = format!("within the node timeout of {}", millis(allowed));
+                format!("{it} got no reply from {} {silence}", self.called(about))
             }
             Notice::State { ok: false, why } => match why {
                 Coverage::Minority { reachable, masters }
                     if self.is_astray(node, chain.turns().iter().copied()) =>
                 {
                     let reaches = format!("reaches {reachable} of {masters} masters");
-                    format!("{it} looks for the others at their old addresses, and {reaches}")
+                    format!("{it} has stale addresses for its peers and {reaches}")
                 }
                 Coverage::Minority { masters: 0, .. } => format!("{it} knows no master with slots"),
                 Coverage::Minority { reachable, masters } => {
@@ -180,21 +184,21 @@ impl Inquirer<'_> {
                 Coverage::OwnerFailed(owner) => {
                     let slots = slots_of(&its(), owner);
                     format!(
-                        "{} have no master: {} has failed",
+                        "{} are not served: their master {} is marked as FAIL",
                         the_slots(&slots),
                         self.called(owner)
                     )
                 }
-                Coverage::Unassigned(count) => format!("{count} slots have no master"),
+                Coverage::Unassigned(count) => format!("{count} slots are unassigned"),
                 Coverage::Served { .. } => return None,
             },
             Notice::Promoted { over, by: Mandate::Votes { from, .. }, .. } => {
                 let (count, masters) = (self.story.named(from).len(), its().voters().len());
                 let votes = format!("{count} of {masters} masters voted for {it}");
                 match self.was_told_to_ask(node, at) {
-                    true => format!("{it} was told to take over, and {votes}"),
+                    true => format!("{it} started a manual failover, and {votes}"),
                     false if its().holds_failed(over) => {
-                        format!("{} had failed, and {votes}", self.called(over))
+                        format!("{} was marked as FAIL, and {votes}", self.called(over))
                     }
                     false => votes,
                 }
@@ -202,22 +206,22 @@ impl Inquirer<'_> {
             Notice::Role { of, role: NodeRole::Replica(Some(master)) }
                 if self.story.node(of) == Some(node) =>
             {
-                format!("{} has the slots", self.called(master))
+                format!("{} owns the slots", self.called(master))
             }
-            Notice::Promoted { .. } => format!("{it} was told to take over without votes"),
+            Notice::Promoted { .. } => format!("{it} received CLUSTER FAILOVER TAKEOVER"),
             Notice::DataTooOld { age, .. } if was_never_linked(age) => {
-                format!("{it} had no data of its master")
+                format!("{it} had never synced with its master")
             }
             Notice::DataTooOld { age, allowed } => {
                 let patience = its().node_timeout();
                 let (age, allowed) = (millis(age + patience), millis(allowed + patience));
                 match it {
-                    "it" => format!("its data was {age} old, and {allowed} are allowed"),
-                    _ => format!("the data of {it} was {age} old, and {allowed} are allowed"),
+                    "it" => format!("its data was {age} old, and the limit is {allowed}"),
+                    _ => format!("{it}'s data was {age} old, and the limit is {allowed}"),
                 }
             }
             Notice::ElectionExpired { votes, needed, .. } => {
-                format!("{it} had {votes} votes in time, and needed {needed}")
+                format!("{it} got only {votes} of the {needed} votes needed before the election timed out")
             }
             _ => return None,
         })

@@ -1,4 +1,4 @@
-//! Something that can be so or not, and about which it is asked why.
+//! The subject of a "why" question.
 
 use crate::story::why::Inquirer;
 use crate::story::why::addresses::MASTER_LINK;
@@ -8,17 +8,16 @@ use sim_scenario::condition::Condition;
 use sim_scenario::inquiry::{Asked, Inquiry, Test};
 use sim_scenario::step::Step;
 
-/// Something that can be so or not.
+/// A statement about the cluster that is either true or false at any time.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Subject {
-    /// A condition is met.
     Condition(Condition),
-    /// A node would reply so.
+    /// A command would get the expected reply.
     Reply(Inquiry),
 }
 
 impl Subject {
-    /// What has to be paid attention to in the run that is asked about.
+    /// Returns what must be recorded during the run to track the subject.
     pub(super) fn attention(&self) -> Attention {
         let (condition, reply) = match self {
             Subject::Condition(condition) => (Some(condition.clone()), None),
@@ -29,7 +28,7 @@ impl Subject {
 }
 
 impl Inquirer<'_> {
-    /// What it means that something is so, or is not.
+    /// Returns a sentence stating that the subject holds or does not hold.
     pub(super) fn claim(&self, subject: &Subject, holds: bool) -> String {
         match subject {
             Subject::Condition(condition) => self.condition(condition, holds),
@@ -40,20 +39,20 @@ impl Inquirer<'_> {
                 ..
             }) if field == MASTER_LINK && nodes.len() == 1 => {
                 let is_up = (value.at(0) == "up") == holds;
-                let gets = if is_up { "gets" } else { "does not get" };
-                format!("{} {gets} its master's data", self.names.of_node(nodes[0]))
+                let is = if is_up { "is" } else { "is not" };
+                format!("{} {is} replicating from its master", self.names.of_node(nodes[0]))
             }
             Subject::Reply(inquiry) => self.quoted(Step::ExpectReply(inquiry.clone()), holds),
         }
     }
 
-    /// The same in the words of a scenario.
+    /// States that a step's condition is true or false, quoting it in scenario syntax.
     pub(super) fn quoted(&self, step: Step, holds: bool) -> String {
         let text = self.formal(step);
-        if holds { format!("`{text}` is so") } else { format!("`{text}` is not so") }
+        if holds { format!("`{text}` is true") } else { format!("`{text}` is false") }
     }
 
-    /// The question why something is so, as it can be typed.
+    /// Returns the subject as the user would type it in a question.
     pub(super) fn question_about(&self, subject: &Subject) -> String {
         self.formal(match subject {
             Subject::Condition(condition) => Step::Expect(condition.clone()),
@@ -67,7 +66,7 @@ impl Inquirer<'_> {
         text.trim_start_matches("expect ").to_owned()
     }
 
-    /// Whether a turn can have changed what a node replies.
+    /// Returns true if an event could have changed the reply to an inquiry.
     pub(super) fn may_change(&self, inquiry: &Inquiry, turn: &Turn) -> bool {
         let is_asked = turn.act.node().is_some_and(|node| match &inquiry.asked {
             Asked::Nodes(nodes) => nodes.contains(&node),

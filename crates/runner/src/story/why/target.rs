@@ -1,4 +1,4 @@
-//! When a condition was met, with which turn it came to be so, and what was in its way.
+//! Finds when a condition held, which event changed it, and what blocked it.
 
 use crate::story::why::Inquirer;
 use crate::story::why::subject::Subject;
@@ -11,16 +11,16 @@ use sim_scenario::condition::{Condition, Sight, State};
 use sim_store::id::NodeIx;
 use sim_store::time::{Span, Time};
 
-/// A node may save what it has decided before it tells of it.
+/// The maximum delay between a change and its notice, which may wait for nodes.conf to be saved.
 const SAVING: Span = Span::secs(1);
 
-/// A time in which a condition was met, or was not.
+/// A period during which a condition had a constant value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Spell {
     pub(super) holds: bool,
     pub(super) from: Time,
     pub(super) to: Option<Time>,
-    /// How many turns there were when it began; none if it was so from the beginning.
+    /// The number of events recorded before the interval, or `None` for the first interval.
     pub(super) turn: Option<usize>,
 }
 
@@ -30,7 +30,7 @@ impl Spell {
     }
 }
 
-/// The times in which the condition was met that was asked about, and those in which it was not.
+/// Splits a run into the intervals in which the watched condition was true or false.
 pub(super) fn spells(story: &Story<'_>) -> Vec<Spell> {
     let changes = &story.changes;
     let spell = |(place, change): (usize, &super::super::Change)| Spell {
@@ -42,7 +42,7 @@ pub(super) fn spells(story: &Story<'_>) -> Vec<Spell> {
     changes.iter().enumerate().map(spell).collect()
 }
 
-/// The turn with which a condition came to be met, or not to be met any more.
+/// Returns the event that started an interval.
 pub(super) fn turn_of(
     inquirer: &Inquirer<'_>,
     subject: &Subject,
@@ -66,7 +66,7 @@ pub(super) fn turn_of(
     now.or_else(soon).or_else(before).or_else(|| (0..turns).rev().find(is_deed))
 }
 
-/// Whether a turn can make a condition true, or false.
+/// Returns true if an event could have changed the condition's value to `holds`.
 fn makes(story: &Story<'_>, condition: &Condition, holds: bool, turn: &Turn) -> bool {
     let is = |name: NodeIx, node: NodeNo| story.node(name) == Some(node);
     let own = turn.act.node();
@@ -160,7 +160,7 @@ fn makes(story: &Story<'_>, condition: &Condition, holds: bool, turn: &Turn) -> 
     }
 }
 
-/// What was in the way of a condition until some time.
+/// Returns the events that kept a condition from holding before `until`.
 pub(super) fn obstacles(inquirer: &Inquirer<'_>, subject: &Subject, until: Time) -> Vec<usize> {
     let Subject::Condition(condition) = subject else { return Vec::new() };
     let story = inquirer.story;
@@ -223,10 +223,10 @@ pub(super) fn obstacles(inquirer: &Inquirer<'_>, subject: &Subject, until: Time)
     }
 }
 
-/// Conditions of the same kind that were met.
+/// Returns similar conditions that did hold, as suggestions.
 pub(super) fn similar(inquirer: &Inquirer<'_>, subject: &Subject) -> Vec<String> {
     let Subject::Condition(condition) = subject else { return Vec::new() };
-    /// More examples are no help.
+    /// The maximum number of suggestions.
     const MOST: usize = 4;
     let (story, name) = (inquirer.story, |node| inquirer.names.of_node(node));
     let mut found: Vec<String> = Vec::new();
@@ -249,7 +249,7 @@ pub(super) fn similar(inquirer: &Inquirer<'_>, subject: &Subject) -> Vec<String>
         };
         found.extend(text.filter(|text| !found.contains(text)));
     }
-    // Those about the same node come first.
+    // List suggestions about the same node first.
     let own = match condition {
         Condition::Sees(node, ..) | Condition::State(node, _) => format!("`{} ", name(*node)),
         _ => String::new(),

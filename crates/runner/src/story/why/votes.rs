@@ -1,4 +1,4 @@
-//! Why a replica that has asked for votes did not get enough (§8.4).
+//! Explains why a replica did not get enough votes (§8.4).
 
 use crate::story::Act;
 use crate::story::telling::verb;
@@ -9,7 +9,7 @@ use sim_node::effect::Notice;
 use sim_node::effect::notice::NodeRole;
 
 impl Candidacy<'_, '_> {
-    /// It was not allowed to ask for votes, or did not get enough.
+    /// Explains an event in which the replica was ineligible for failover or lost its election.
     pub(super) fn refused(&self, at: usize) -> Hindrance {
         let story = self.inquirer.story;
         let Act::Notice(_, Notice::ElectionExpired { epoch, votes, needed }) = story.turns[at].act
@@ -34,23 +34,24 @@ impl Candidacy<'_, '_> {
             let answered: Vec<_> = answered.map(|&at| story.turns[at].act.node()).collect();
             let deaf = left.into_iter().filter(|&node| !answered.contains(&Some(node)));
             let deaf: Vec<NodeNo> = deaf.collect();
-            let count = format!("it had {votes} of the {needed} votes that it needed");
+            let count = format!("it got only {votes} of the {needed} votes needed");
             match deaf.is_empty() || !denials.is_empty() {
                 true => count,
-                false => format!("{count}: {} did not hear it", self.inquirer.names.list(&deaf)),
+                false => format!("{count}: {} did not receive its request", self.inquirer.names.list(&deaf)),
             }
         };
         Hindrance::new(because, denials.into_iter().chain([at]).collect())
     }
 
-    /// The masters with slots that answer.
+    /// Returns the masters with slots that are still running.
     fn voters_left(&self, view: &View) -> Vec<NodeNo> {
         let voters = view.node(self.replica).voters();
         let voters = voters.iter().filter_map(|&name| self.inquirer.story.node(name));
         voters.filter(|&node| view.node(node).answers()).collect()
     }
 
-    /// Too few masters with slots answer. Perhaps others would be there that have none.
+    /// Explains that too few voting masters are running, and names any running masters that cannot
+    /// vote because they have no slots.
     fn too_few_voters(&self, view: &View, left: usize, needed: u32) -> String {
         let me = view.node(self.replica);
         let idle = view.nodes().filter(|(_, its)| {
@@ -62,7 +63,7 @@ impl Candidacy<'_, '_> {
         match idle.len() {
             0 => {
                 let (are, all) = (verb(left, "is", "are"), me.voters().len());
-                format!("only {left} of {all} masters {are} left to vote, and it takes {needed}")
+                format!("only {left} of {all} masters {are} left to vote, and the quorum is {needed}")
             }
             1 => format!("{list} has no slots, and only masters with slots vote"),
             _ => format!("{list} have no slots, and only masters with slots vote"),
