@@ -84,7 +84,7 @@ impl Workload {
         self.start_at(world.now());
     }
 
-    /// Starts the clients against real servers.
+    /// Starts the clients without inspecting a world, for runs against real servers.
     pub fn start_at(&mut self, now: Time) {
         self.shared.begins = true;
         for number in 0..self.clients.len() {

@@ -9,7 +9,6 @@ use sim_store::resp::{Reply, args};
 use sim_store::slot::SlotSet;
 use sim_store::time::Span;
 
-/// How often the tool asks how far a migration is.
 const BETWEEN_LOOKS: Span = Span::millis(100);
 
 /// The slots to move from one source.

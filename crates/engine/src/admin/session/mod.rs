@@ -82,7 +82,7 @@ enum If {
 #[derive(Clone, Copy, PartialEq)]
 enum SendResult {
     Done,
-    /// There is no connection, or it was lost before the reply.
+    /// The client is not connected, or the connection was lost before the reply arrived.
     Failed,
 }
 

@@ -240,7 +240,7 @@ impl Tool {
                         ClientEvent::Frame(frame) if frame.ends_command => {
                             break Some(RequestFate::RepliedTyped(frame.reply));
                         }
-                        // redis-cli discards pushes unless it shows them.
+                        // Push messages are discarded.
                         ClientEvent::Frame(_) => {}
                         _ => break None,
                     }

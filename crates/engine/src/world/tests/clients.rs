@@ -1,10 +1,10 @@
+//! Tests for client connections.
+
 use crate::network::{NodeNo, Site};
 use crate::world::ClientEvent;
 use crate::world::tests::puppet::{LOCALHOST, Seen, Stage, setup, words};
 use sim_store::resp::Reply;
 use sim_store::time::{Span, Time};
-
-//! Tests for client connections.
 
 #[test]
 fn a_client_is_refused_where_nobody_listens() {

@@ -1,3 +1,5 @@
+//! Tests for determinism and the event budget.
+
 use std::cell::RefCell;
 use std::rc::Rc;
 
@@ -9,8 +11,6 @@ use sim_store::id::Ids;
 use sim_store::rng::Seed;
 use sim_store::text::log::Level;
 use sim_store::time::Span;
-
-//! Tests for determinism and the event budget.
 
 /// An event, its cause, and a label if it is a send or a delivery.
 type Note = (EventId, EventId, Option<&'static str>);

@@ -1,3 +1,5 @@
+//! Tests for power failures, message interception, crash points and slow disks.
+
 use crate::network::{NodeNo, Site};
 use crate::world::points::{Armed, DeathKind, Point};
 use crate::world::tests::puppet::{Seen, Stage};
@@ -5,8 +7,6 @@ use crate::world::traps::{MessageFilter, MessageMatch, Trap};
 use crate::world::{Fault, FaultError};
 use sim_node::wire::packet::MessageType;
 use sim_store::time::Span;
-
-//! Tests for power failures, message interception, crash points and slow disks.
 
 const PING: MessageFilter = (NodeNo(0), NodeNo(1), MessageMatch::Bus(MessageType::Ping));
 

@@ -1,8 +1,8 @@
+//! Tests for TCP connections between nodes.
+
 use crate::network::NodeNo;
 use crate::world::tests::puppet::{Seen, Stage};
 use sim_store::time::Span;
-
-//! Tests for TCP connections between nodes.
 
 #[test]
 fn a_connect_takes_a_round_trip_and_then_both_sides_know() {

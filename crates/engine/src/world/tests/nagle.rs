@@ -1,7 +1,7 @@
+//! Tests for Nagle's algorithm and delayed ACKs on bus links.
+
 use crate::world::tests::puppet::{Seen, Stage, setup};
 use sim_store::time::Span;
-
-//! Tests for Nagle's algorithm and delayed ACKs on bus links.
 
 /// Returns a link from node 0 to node 1 whose last message got a prompt reply, so ACKs are delayed.
 fn link() -> Stage {

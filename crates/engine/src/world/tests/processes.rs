@@ -1,11 +1,11 @@
+//! Tests for process lifecycle, pausing and blocking calls.
+
 use crate::network::NodeNo;
 use crate::world::tests::puppet::{Seen, Stage, setup};
 use crate::world::{ClientEvent, FaultError, ProcessStatus};
 use sim_node::effect::CallError;
 use sim_store::resp::Reply;
 use sim_store::time::Span;
-
-//! Tests for process lifecycle, pausing and blocking calls.
 
 #[test]
 fn a_killed_process_loses_its_connections_at_once() {

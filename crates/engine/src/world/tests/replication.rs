@@ -1,8 +1,8 @@
+//! Tests for replication links and child processes.
+
 use crate::network::NodeNo;
 use crate::world::tests::puppet::{Seen, Stage};
 use sim_store::time::Span;
-
-//! Tests for replication links and child processes.
 
 #[test]
 fn a_replication_link_leads_to_the_port_for_clients() {

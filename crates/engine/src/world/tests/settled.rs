@@ -1,3 +1,5 @@
+//! Tests for clusters that start converged.
+
 use crate::network::NodeNo;
 use crate::world::tests::puppet::LOCALHOST;
 use crate::world::{Formation, NodeSetup, Setup, World};
@@ -7,8 +9,6 @@ use sim_node::table::PeerIx;
 use sim_node::wire::packet::MessageType;
 use sim_store::rng::Seed;
 use sim_store::time::Span;
-
-//! Tests for clusters that start converged.
 
 fn cluster(formation: Formation) -> World {
     let nodes = (0..formation.members().count() as u16)
