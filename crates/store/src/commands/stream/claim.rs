@@ -41,7 +41,7 @@ enum ClaimedItem {
 }
 
 impl ItemClaim<'_> {
-    /// Claims an entry if it is eligible, and appends the commands to propagate to `told`.
+    /// Claims an entry if it is eligible, and records the commands to propagate.
     fn apply(
         &self,
         stream: &mut Stream,

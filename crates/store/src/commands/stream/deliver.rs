@@ -16,7 +16,7 @@ const COUNTS_ENTRIES_READ: Since = Since::redis(7, 0);
 const ALWAYS_PROPAGATES_SETID: Since = Since::redis(7, 2);
 /// Since Redis 7.0, the commands that replicate one read are wrapped in MULTI and EXEC.
 const PROPAGATES_ATOMICALLY: Since = Since::redis(7, 0);
-/// Replicas get the new last ID after all entries, not with each XCLAIM.
+/// Since Redis 8.10, the new last ID is propagated once per read instead of with each XCLAIM.
 const PROPAGATES_LAST_ID_ONCE: Since = Since::redis(8, 10);
 
 /// One consumer's read from one stream.

@@ -17,7 +17,7 @@ const REPORTS_IDEMPOTENCY: Since = Since::redis(8, 6);
 const REPORTS_NACKED: Since = Since::redis(8, 8);
 /// Since Redis 8.4, `radix-tree-nodes` does not count the root.
 const OMITS_ROOT_NODE: Since = Since::redis(8, 4);
-/// The lag of a group that is behind the first entry is the length of the stream.
+/// Since Redis 7.4, a group that has not reached the first entry lags by the stream length.
 const UNREAD_LAG_IS_LENGTH: Since = Since::redis(7, 4);
 
 type InfoFields = Vec<(&'static str, Reply)>;

@@ -14,7 +14,7 @@ const NEW_USERS_SANITIZE_PAYLOADS: Since = Since::redis(7, 2);
 const CHANNELS_DENIED_BY_DEFAULT: Since = Since::redis(7, 0);
 /// Since Redis 7.0, key patterns can be limited to reads or writes: `%R~pattern`.
 const HAS_KEY_PERMISSIONS: Since = Since::redis(7, 0);
-/// ACL GETUSER no longer lists `allkeys`, `allchannels` and `allcommands`.
+/// Since Redis 7.0, ACL GETUSER omits `allkeys`, `allchannels` and `allcommands`.
 const OMITS_ALL_FLAGS: Since = Since::redis(7, 0);
 const DROPS_SANITIZE_FLAG: Since = Since::valkey(9, 0);
 

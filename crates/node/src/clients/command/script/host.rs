@@ -28,7 +28,7 @@ use sim_store::text::log::Level;
 const SUBJECT: ByRelease<&str> = ByRelease("Lua script", &[(Since::redis(7, 0), "Script")]);
 /// Since Redis 7.0, `math.random` is not reseeded for each run.
 const KEEPS_RANDOM_STATE: Since = Since::redis(7, 0);
-/// Error statistics count only the reply of the script, not those of its commands.
+/// Since Redis 7.0, error statistics count only the script's reply, not those of its commands.
 const COUNTS_ERRORS_ONCE: Since = Since::redis(7, 0);
 /// Since Redis 7.2, blocking commands run as if their timeout had expired.
 const ALLOWS_BLOCKING_COMMANDS: Since = Since::redis(7, 2);
