@@ -214,7 +214,7 @@ mod tests {
         let mut lab = cluster();
         assert_eq!(lab.ask(0, "FCALL put 1 {b} 5"), Reply::ok());
         lab.ask(3, "READONLY");
-        assert_eq!(lab.ask(3, "GET {b}"), Reply::bulk("the function's writes are replicated"), "its writes are replicated");
+        assert_eq!(lab.ask(3, "GET {b}"), Reply::bulk("5"), "the function's writes are replicated");
         assert_eq!(lab.node(3).keys.libraries.functions(), 1);
         let refused = lab.ask(3, "FUNCTION FLUSH");
         assert!(refused.error().is_some_and(|error| error.starts_with("READONLY")), "{refused:?}");
