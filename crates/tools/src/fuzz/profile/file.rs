@@ -127,7 +127,7 @@ fn up_to(longest: Span, text: &str) -> Result<Span, BadUnit> {
     match (Span::millis(1)..=longest).contains(&span) {
         true => Ok(span),
         false => {
-            let problem = format!("not between 1ms and {}", units::human(longest));
+            let problem = format!("must be between 1ms and {}", units::human(longest));
             Err(BadUnit { problem, hint: None })
         }
     }
@@ -161,7 +161,7 @@ impl ProfileReader<'_> {
         });
         let range = |text: &str| {
             let SpanRange { low, high } = units::some_span_range(text)?;
-            let problem = format!("longer than {}", units::human(TIMEOUT_MAX));
+            let problem = format!("must be at most {}", units::human(TIMEOUT_MAX));
             if high > TIMEOUT_MAX { Err(BadUnit { problem, hint: None }) } else { Ok((low, high)) }
         };
         self.list(&mut profile.latencies, file.latencies.as_ref(), range);
@@ -323,22 +323,22 @@ mod tests {
         for (text, expected) in [
             ("mastres = 3", "unknown key `mastres`"),
             ("base = \"partition\"", "did you mean `partitions`?"),
-            ("masters = 0", "not between 1 and 50"),
+            ("masters = 0", "must be between 1 and 50"),
             ("steps = \"7..2\"", "this range is empty"),
             ("latencies = []", "this list is empty"),
             ("rest = \"0s\"", "invalid value"),
-            ("rest = \"10000h\"", "not between 1ms and 1h"),
-            ("node-timeouts = [\"1us\"]", "not between 1ms and 10m"),
-            ("node-timeouts = [\"18446744073709551615us\"]", "not between 1ms and 10m"),
-            ("latencies = [\"0s..1h\"]", "longer than 10m"),
+            ("rest = \"10000h\"", "must be between 1ms and 1h"),
+            ("node-timeouts = [\"1us\"]", "must be between 1ms and 10m"),
+            ("node-timeouts = [\"18446744073709551615us\"]", "must be between 1ms and 10m"),
+            ("latencies = [\"0s..1h\"]", "must be at most 10m"),
             ("rules = [\"elections-restart\"]", "expected `+` or `-` and a rule"),
             ("defects = [\"no-rank\"]", "did you mean `no-ranks`?"),
-            ("defects = [\"no-ranks\", \"no-ranks\"]", "defect `no-ranks` is named twice"),
-            ("failovers-together = 101", "not between 0 and 100"),
-            ("dead-for-good = 1000", "not between 0 and 100"),
+            ("defects = [\"no-ranks\", \"no-ranks\"]", "duplicate defect `no-ranks`"),
+            ("failovers-together = 101", "must be between 0 and 100"),
+            ("dead-for-good = 1000", "must be between 0 and 100"),
             ("[settings]\nappendonyl = [\"no\"]", "did you mean `appendonly`?"),
-            ("[settings]\nappendonly = [\"no\", \"maybe\"]", "appendonly"),
-            ("[settings]\nappendonly = \"no\"", "expected a list, found a string"),
+            ("[settings]\nappendonly = [\"no\", \"maybe\"]", "invalid value `maybe`"),
+            ("[settings]\nappendonly = \"no\"", "expected an array, found a string"),
             ("[settings]\nappendonly = []", "this list is empty"),
             (
                 "[settings]\ncluster-node-timeout = [5]",

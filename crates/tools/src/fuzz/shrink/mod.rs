@@ -3,13 +3,13 @@
 //! Shrinking is greedy. Each pass proposes simpler candidates and accepts the first one that still
 //! triggers the violation. The passes run in this order:
 //!
-//! 1. Remove the workloads (`ground::without_clients`).
+//! 1. Remove the workloads (`without_clients`).
 //! 2. Remove steps, in chunks that start at half of the script and halve down to one step
 //!    (`drop_steps`).
 //! 3. Remove one replica per master or a whole shard, keeping at least three masters (`nodes`). The
 //!    remaining steps are renumbered to match (`renamed`).
 //! 4. Remove nodes that join later, and upgrade fewer nodes (`added`).
-//! 5. Reset network and server settings to their defaults (`ground::simpler`).
+//! 5. Reset network and server settings to their defaults (`ground`).
 //!
 //! The passes repeat until none makes progress. Then the durations are rounded and shortened
 //! (`times`), and the passes run again.

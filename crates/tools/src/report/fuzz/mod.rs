@@ -144,7 +144,7 @@ fn origin(finding: &Finding) -> Vec<String> {
     let rule = |change: RuleChange| {
         let has = if change.has { "enabling" } else { "disabling" };
         match change.versions()[..] {
-            [] => format!("fixed by {has} `{}`, which no version does", change.rule.name()),
+            [] => format!("fixed by {has} `{}`; no version has this change", change.rule.name()),
             ref versions => {
                 format!("fixed by {has} `{}`, as in {}", change.rule.name(), list(versions))
             }
