@@ -82,7 +82,7 @@ impl Stage {
             if now >= limit || since.is_some_and(|since| now.since(since) >= self.settling_time()) {
                 return Ok(since.is_some());
             }
-            // Poll, because the check is too expensive to run after every event.
+            // Check again after one polling interval, or at `limit` if that comes first.
             self.run_until(limit.min(now + LOOKS))?;
         }
     }

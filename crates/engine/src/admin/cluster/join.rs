@@ -12,7 +12,8 @@ use sim_store::time::Span;
 /// The line printed before the wait. The first line printed after the wait starts with `>>>`.
 pub(in crate::admin) const JOINING: &str = "Waiting for the cluster to join\n";
 
-/// The delay before the first poll, which gives the handshakes time to start.
+/// The delay before the first poll. redis-cli waits so that nodes which have not started to join
+/// yet are not mistaken for being in agreement.
 pub(super) const JOIN_START: Span = Span::secs(1);
 
 const BETWEEN_LOOKS: Span = Span::secs(1);
