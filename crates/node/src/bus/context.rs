@@ -1,4 +1,5 @@
-//! The boundary between the bus and the rest of the node: read-only facts in, [`Decision`]s out.
+//! The interface between the bus and the rest of the node. The bus gets read-only state and returns
+//! [`Decision`]s.
 //!
 //! The node applies decisions after the bus has returned. Redis applies them mid-function, and the
 //! order is observable: once a node replicates a master, its log lines show a different role and
@@ -17,7 +18,7 @@ use sim_store::slot::SlotSet;
 use sim_store::text::log::Level;
 use sim_store::time::Millis;
 
-/// A change that the bus needs outside its own state.
+/// A change outside the bus that the node has to apply on its behalf.
 #[derive(Debug)]
 pub(crate) enum Decision {
     /// Replicate the current master at this address.
@@ -66,7 +67,7 @@ pub(crate) struct ReplicationStatus {
     pub(crate) rank_offset: u64,
 }
 
-/// The remainder of a bus function that waits for a decision to be applied.
+/// The remainder of a bus function, postponed until a decision has been applied.
 pub(crate) type Continuation = Box<dyn FnOnce(&mut Bus, &mut BusCtx<'_>)>;
 
 /// Work that the bus returns to the node, to be done in order.
@@ -79,7 +80,7 @@ pub(crate) enum BusStep {
 pub(crate) struct BusCtx<'a> {
     base: Ctx<'a>,
     pub(super) config: &'a Config,
-    /// `server.mstime` (§0.3.2).
+    /// The cached clock, equivalent to `server.mstime` (§0.3.2).
     pub(super) cached_time: Millis,
     replication: ReplicationStatus,
     steps: Vec<BusStep>,

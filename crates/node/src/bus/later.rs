@@ -268,7 +268,7 @@ fn valkey_tells_of_slots_that_go_to_another_shard() {
             name(names[1]),
             id(2).of_its_shard(),
         );
-        assert!(lab.logged(1, &said), "{}: {:#?}", said, lab.lines.last());
+        assert!(lab.logged(1, &said), "{said}: {:#?}", lab.lines.last());
     }
 }
 

@@ -1,4 +1,5 @@
-//! Slot changes that an operator or an atomic migration requests, after the command's checks (§9.7-§9.9).
+//! Applies already validated slot changes from `CLUSTER` commands and atomic migrations
+//! (§9.7-§9.9).
 
 use std::collections::BTreeSet;
 

@@ -11,13 +11,13 @@
 //! 5. The voter has not marked that master as FAIL, and the request lacks the FORCEACK flag of a
 //!    manual failover.
 //! 6. The voter voted for a replica of the same master less than two node timeouts ago, and that
-//!    replica may still be taking over. Valkey 8 and later skip this check.
+//!    replica may still be taking over. Valkey 8.1 and later skip this check.
 //! 7. A requested slot is owned by a node with a higher config epoch than the request's, so the
 //!    replica's view is stale.
 //!
-//! A refusal is logged but not sent, so the replica's election simply times out. A granted vote is
-//! saved to `nodes.conf` before the ACK leaves, which prevents a second vote in the same epoch
-//! after a restart.
+//! There is no refusal message. The voter only logs the reason, and an election without a majority
+//! times out. A granted vote is saved to `nodes.conf` before the ACK leaves, which prevents a
+//! second vote in the same epoch after a restart.
 
 use crate::bus::{Bus, BusCtx, BusLine, Todo};
 use crate::effect::Notice;

@@ -135,7 +135,7 @@ pub enum Notice {
     Loaded,
     /// The process finished loading and now accepts commands.
     Serving,
-    /// All my keys were deleted at once.
+    /// All keys were flushed.
     Flushed,
     /// This node's own ID, emitted at startup and after a hard reset (§9.21.5).
     Myself(NodeIx),

@@ -184,7 +184,7 @@ impl Node {
         source: LoadSource,
         purpose: LoadPurpose,
     ) {
-        // The new keys replace the present ones.
+        // Only the growth needs reserving, because the loaded keys replace the current ones.
         let growth = dump.keys.footprint().saturating_sub(self.keys.footprint());
         if !self.reserve_or_die(ctx, growth) {
             return;

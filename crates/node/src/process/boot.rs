@@ -75,7 +75,7 @@ impl Node {
 
     /// Puts a member of a formed cluster into steady state. `links` are its connections to the members.
     pub fn settle(&mut self, ctx: &mut Ctx<'_>, links: &[Option<LinkId>]) {
-        /// Every periodic job runs at least once in this many crons.
+        /// Every periodic task runs at least once in this many cron runs.
         const CRON_CYCLE: u32 = 100;
         /// The cron rate at the default `hz`.
         const CRONS_PER_SECOND: u32 = 10;

@@ -145,7 +145,8 @@ impl Replication {
             last_contact: self.last_contact(),
             offset: self.history.offset,
             processed_offset,
-            // In every release, this offset may belong to another replication history.
+            // The processed offset may belong to a previous master's history, and released versions
+            // still rank by it.
             rank_offset: if self.has_old_offset { 0 } else { processed_offset },
         }
     }

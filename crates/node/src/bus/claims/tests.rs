@@ -1,3 +1,5 @@
+//! Tests for slot claims and UPDATE messages (§5.6, §5.8, §5.10).
+
 use super::*;
 use crate::effect::Exit;
 use crate::lab::{Lab, id, share, slot};

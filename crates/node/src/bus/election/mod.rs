@@ -16,8 +16,9 @@
 //! An election expires after twice the node timeout (at least 2 s). A new one, with a new epoch, is
 //! scheduled after twice that time.
 //!
-//! As in Redis, the election state is not reset on a role change (15.11, 15.12). A node that has to
-//! fail over again shortly after winning therefore reuses the votes from its previous election.
+//! As in Redis 6.2, the election state is not reset on a role change (15.11, 15.12). A node that
+//! has to fail over again shortly after winning therefore reuses the votes from its previous
+//! election.
 
 use crate::bus::{Bus, BusCtx, BusLine, Decision, PongTo, Todo};
 use crate::config::Config;

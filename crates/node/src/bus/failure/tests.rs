@@ -1,3 +1,5 @@
+//! Tests for failure detection (§6).
+
 use super::*;
 use crate::lab::{Lab, id};
 use crate::wire::packet::Packet;

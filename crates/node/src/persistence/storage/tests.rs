@@ -1,3 +1,5 @@
+//! Tests for what a node saves and what survives a restart.
+
 use super::*;
 use crate::config::Config;
 use crate::lab::Lab;

@@ -1,3 +1,5 @@
+//! Tests for the compact per-peer state.
+
 use super::*;
 use crate::wire::names::Names;
 use crate::wire::section::NOT_TOLD;
