@@ -1,4 +1,7 @@
-//! `sim man` and `sim help PAGE`: the manual, which comes inside the program; and `sim completions`.
+//! `sim man`, `sim help TOPIC` and `sim completions`.
+//!
+//! The pages in `docs/` are embedded in the program. A topic is a whole page, a section of a page,
+//! or a selection of rows from the tables of steps in `docs/scenario.md`.
 
 use std::ffi::OsString;
 use std::io::{self, IsTerminal as _};
@@ -13,46 +16,74 @@ use crate::cli::markdown::{PageBlock, blocks};
 use crate::cli::output::{OutputFile, OutputKind};
 use crate::cli::terminal::width;
 
-const SCENARIO: &str = include_str!("../../docs/scenario.md");
-const TIMING: &str = include_str!("../../docs/timing.md");
-const NAMES: &str = include_str!("../../docs/names.md");
+/// Pairs the name of each page with the text of `docs/NAME.md`.
+macro_rules! pages {
+    ($($name:literal),* $(,)?) => {
+        &[$(($name, include_str!(concat!("../../docs/", $name, ".md")))),*]
+    };
+}
 
-/// What there is to say beyond options: the names of each page, which may be those of commands. Several pages can have
-/// a name in common: `scenario` stands for all that describe scenario files.
-const PAGES: [(&[&str], &str); 26] = [
-    (&["install", "installation"], include_str!("../../docs/install.md")),
-    (&["scenario"], SCENARIO),
-    (&["timing", "scenario"], TIMING),
-    (&["names", "scenario"], NAMES),
-    (&["environment", "scenario"], include_str!("../../docs/environment.md")),
-    (&["terminal", "scenario"], include_str!("../../docs/terminal.md")),
-    (&["testing", "test", "snapshots"], include_str!("../../docs/testing.md")),
-    (&["safety"], include_str!("../../docs/safety.md")),
-    (&["workloads", "workload"], include_str!("../../docs/workloads.md")),
-    (&["listings"], include_str!("../../docs/listings.md")),
-    (&["whatif", "what-if"], include_str!("../../docs/what-if.md")),
-    (&["diagnose"], include_str!("../../docs/diagnose.md")),
-    (&["why", "timeline"], include_str!("../../docs/why.md")),
-    (&["watch"], include_str!("../../docs/watch.md")),
-    (&["lesson", "lessons"], include_str!("../../docs/lessons.md")),
-    (&["challenge", "challenges"], include_str!("../../docs/challenges.md")),
-    (&["playground"], include_str!("../../docs/playground.md")),
-    (&["sweep"], include_str!("../../docs/sweep.md")),
-    (&["verify"], include_str!("../../docs/verify.md")),
-    (&["fuzz", "fuzzing"], include_str!("../../docs/fuzzing.md")),
-    (&["weaknesses"], include_str!("../../docs/weaknesses.md")),
-    (&["page"], include_str!("../../docs/page.md")),
-    (&["invariants"], include_str!("../../docs/invariants.md")),
-    (&["defects"], include_str!("../../docs/defects.md")),
-    (&["versions"], include_str!("../../docs/versions.md")),
-    (&["json"], include_str!("../../docs/json.md")),
+const PAGES: &[(&str, &str)] = pages![
+    "start",
+    "glossary",
+    "operators",
+    "clients",
+    "analysis",
+    "fuzzing",
+    "teaching",
+    "testing",
+    "scenario",
+    "cli",
+    "versions",
+    "invariants",
+    "fidelity",
+    "findings",
+    "architecture",
+    "rules",
 ];
 
-/// The headings above the steps that are faults.
-const FAULTS: [&str; 4] =
-    ["Processes", "Network and clocks", "Faults at the right moment", "Crash points"];
+/// Topics other than page names, with the page and the section heading (`None` for the whole page).
+///
+/// A topic with several entries shows all of them. Released topic names must keep working.
+const TOPICS: &[(&[&str], &str, Option<&str>)] = &[
+    (&["install", "installation"], "start", None),
+    (&["whatif", "what-if"], "operators", Some("Predict the effect of a fault")),
+    (&["diagnose"], "operators", Some("Diagnose problems")),
+    (&["listings"], "operators", Some("Listings")),
+    (&["serve"], "clients", Some("Serve a cluster")),
+    (&["workloads", "workload"], "clients", Some("Workloads")),
+    (&["timeline"], "analysis", Some("Show the timeline")),
+    (&["why"], "analysis", Some("Ask why")),
+    (&["watch"], "analysis", Some("Watch in the terminal")),
+    (&["page"], "analysis", Some("Share a web page")),
+    (&["sweep"], "analysis", Some("Measure over many seeds")),
+    (&["fuzz"], "fuzzing", Some("Fuzz the protocol")),
+    (&["verify"], "fuzzing", Some("Compare with real servers")),
+    (&["lesson", "lessons"], "teaching", Some("Lessons")),
+    (&["challenge", "challenges"], "teaching", Some("Challenges")),
+    (&["playground"], "teaching", Some("Playground")),
+    (&["test", "snapshots"], "testing", None),
+    (&["environment"], "scenario", Some("Environment")),
+    (&["environment"], "cli", Some("Memory budget")),
+    (&["timing"], "scenario", Some(TIMED_FAULTS)),
+    (&["names"], "scenario", Some(VARIABLES)),
+    (&["terminal"], "scenario", Some("The terminal")),
+    (&["json"], "cli", Some("Exit codes")),
+    (&["json"], "cli", Some("JSON output")),
+    (&["safety"], "cli", Some("Untrusted scenarios")),
+    (&["defects"], "invariants", Some("Injected defects")),
+    (&["weaknesses"], "findings", None),
+];
 
-/// Writes the completions for a shell.
+// The sections of `docs/scenario.md` that describe steps.
+const STEPS: &str = "Steps";
+const TIMED_FAULTS: &str = "Timed faults";
+const VARIABLES: &str = "Variables and loops";
+
+/// The headings of the tables that `sim man faults` shows.
+const FAULT_HEADINGS: [&str; 4] = ["Processes", "Network and clocks", TIMED_FAULTS, "Crash points"];
+
+/// Writes the completion script for a shell.
 pub(super) fn completions(shell: Shell, out: &mut dyn io::Write) -> CliResult {
     let mut text = Vec::new();
     clap_complete::generate(shell, &mut command(), "sim", &mut text);
@@ -60,22 +91,22 @@ pub(super) fn completions(shell: Shell, out: &mut dyn io::Write) -> CliResult {
     Ok(ExitStatus::Fine)
 }
 
-/// `sim help steps` asks for a page of the manual, as `sim man steps` does. What else stands behind `help` are commands.
+/// Rewrites `sim help TOPIC` to `sim man TOPIC`, unless the topic is also the name of a command.
 pub(super) fn with_pages(mut args: Vec<OsString>) -> Vec<OsString> {
-    let is_page = |name: &OsString| {
+    let is_topic = |name: &OsString| {
         let name = name.to_str().unwrap_or_default();
-        command().find_subcommand(name).is_none() && !page(name).is_empty()
+        command().find_subcommand(name).is_none() && !topic(name).is_empty()
     };
-    if args.len() == 3 && args[1] == "help" && is_page(&args[2]) {
+    if args.len() == 3 && args[1] == "help" && is_topic(&args[2]) {
         args[1] = "man".into();
     }
     args
 }
 
-/// Prints a page of the manual, or writes those of all commands into a folder.
+/// Prints a topic of the manual, or writes the man pages of all commands to a directory.
 pub(super) fn man(args: &ManArgs, out: &mut dyn io::Write) -> CliResult {
-    if let Some(folder) = &args.out {
-        return write_all(folder);
+    if let Some(directory) = &args.out {
+        return write_man_pages(directory);
     }
     let names: Vec<String> =
         args.page.iter().map(|name| name.to_string_lossy().into_owned()).collect();
@@ -85,37 +116,39 @@ pub(super) fn man(args: &ManArgs, out: &mut dyn io::Write) -> CliResult {
         names.iter().try_fold(&mut command, |command, name| command.find_subcommand_mut(name));
     let name = names.first().map_or("", String::as_str);
     match (command, args.page.as_slice()) {
-        // `man` itself makes pages of it, and packages have them.
+        // Piped output is roff, for `man -l -` and for packaging.
         (Some(command), _) if !io::stdout().is_terminal() => {
             Man::new(command.clone()).render(&mut { out })?
         }
         (Some(command), _) => {
             write!(out, "{}", command.render_long_help().ansi())?;
-            print(&whole_page(name), out)?;
+            print(&guide(name), out)?;
         }
-        (None, [_]) if !page(name).is_empty() => print(&page(name), out)?,
-        (None, [folder]) if folder.is_dir() => return write_all(folder),
+        (None, [_]) if !topic(name).is_empty() => print(&topic(name), out)?,
+        (None, [directory]) if directory.is_dir() => return write_man_pages(directory),
         _ => {
             let message = format!("the manual has no page `{}`", names.join(" "));
-            let pages = PAGES.iter().map(|(names, _)| names[0]).collect::<Vec<_>>().join(", ");
-            let hint =
-                format!("there is one for each command, and: steps, conditions, faults, {pages}");
+            let pages: Vec<&str> = PAGES.iter().map(|(name, _)| *name).collect();
+            let hint = format!(
+                "use a command, a step, `steps`, `conditions`, `faults`, or one of these pages: {}",
+                pages.join(", ")
+            );
             return Err(CliError::Usage(message, hint));
         }
     }
     Ok(ExitStatus::Fine)
 }
 
-fn write_all(folder: &Path) -> CliResult {
+fn write_man_pages(directory: &Path) -> CliResult {
     const MAN_PAGES: OutputKind =
-        OutputKind { name: "a man page of sim", matches: |text| text.contains("\n.TH sim") };
+        OutputKind { name: "a sim man page", matches: |text| text.contains("\n.TH sim") };
     let mut root = command().disable_help_subcommand(true);
     root.build();
     let (mut pending, mut pages) = (vec![&root], Vec::new());
     while let Some(command) = pending.pop() {
         pending.extend(command.get_subcommands());
         let page = Man::new(command.clone());
-        pages.push((OutputFile::at(&folder.join(page.get_filename()), MAN_PAGES)?, page));
+        pages.push((OutputFile::at(&directory.join(page.get_filename()), MAN_PAGES)?, page));
     }
     pages.iter().try_for_each(|(file, page)| file.write(|out| page.render(out)))?;
     Ok(ExitStatus::Fine)
@@ -125,58 +158,124 @@ fn print(page: &[PageBlock], out: &mut dyn io::Write) -> io::Result<()> {
     page.iter().try_for_each(|block| block.print(width(), out))
 }
 
-/// The pages with this name, which may be that of a command.
-fn whole_page(name: &str) -> Vec<PageBlock> {
-    let found = PAGES.iter().filter(|(names, _)| names.contains(&name));
-    found.flat_map(|(_, text)| blocks(text)).collect()
+/// Returns the page with this name, or no blocks if there is none.
+fn page(name: &str) -> Vec<PageBlock> {
+    PAGES.iter().filter(|(page, _)| *page == name).flat_map(|(_, text)| blocks(text)).collect()
 }
 
-/// What the manual says under a name that is no command: a page, or what it says of steps. Nothing if it knows no
-/// such name.
-fn page(name: &str) -> Vec<PageBlock> {
+/// Returns a section of a page, including its heading and subsections.
+fn section(name: &str, heading: &str) -> Vec<PageBlock> {
+    let mut blocks = page(name)
+        .into_iter()
+        .skip_while(|block| !matches!(block, PageBlock::Heading(_, text) if text == heading));
+    let Some(first @ PageBlock::Heading(level, _)) = blocks.next() else { return Vec::new() };
+    let body =
+        blocks.take_while(|block| !matches!(block, PageBlock::Heading(next, _) if *next <= level));
+    std::iter::once(first).chain(body).collect()
+}
+
+/// Returns the page or the sections that [`PAGES`] and [`TOPICS`] list under a name.
+fn guide(name: &str) -> Vec<PageBlock> {
+    let entries = TOPICS.iter().filter(|(names, ..)| names.contains(&name));
+    let sections = entries.flat_map(|&(_, name, heading)| match heading {
+        Some(heading) => section(name, heading),
+        None => page(name),
+    });
+    page(name).into_iter().chain(sections).collect()
+}
+
+/// Returns the text of a topic that is not a command, or no blocks if the topic is unknown.
+fn topic(name: &str) -> Vec<PageBlock> {
+    let matching_steps = || {
+        step_tables(|_, _, cell| {
+            cell.split([' ', '`']).any(|word| !word.is_empty() && word == name)
+        })
+    };
     match name {
-        "steps" => steps_section()
-            .chain(tables_of(blocks(TIMING).into_iter().chain(blocks(NAMES)), |_, _, _| true))
-            .collect(),
-        "conditions" => tables(|_, head, _| head.ends_with("condition")),
-        "faults" => tables(|title, _, _| FAULTS.contains(&title)),
-        _ if PAGES.iter().any(|(names, _)| names.contains(&name)) => whole_page(name),
-        _ => tables(|_, _, row| row.split([' ', '`']).any(|word| !word.is_empty() && word == name)),
+        "steps" => {
+            let more = [TIMED_FAULTS, VARIABLES].map(|heading| section("scenario", heading));
+            [section("scenario", STEPS), filter_tables(more.concat(), |_, _, _| true)].concat()
+        }
+        "conditions" => step_tables(|_, column, _| column.ends_with("condition")),
+        "faults" => step_tables(|heading, _, _| FAULT_HEADINGS.contains(&heading)),
+        // `start` is both a page and a step.
+        "start" => [guide(name), matching_steps()].concat(),
+        _ => match guide(name) {
+            guide if guide.is_empty() => matching_steps(),
+            guide => guide,
+        },
     }
 }
 
-/// The tables that describe steps, as far as their rows are asked for: by the heading above the table, and by what
-/// the first column says at the top and in the row.
-fn tables(is_asked_for: impl Fn(&str, &str, &str) -> bool) -> Vec<PageBlock> {
-    tables_of(steps_section().chain(blocks(TIMING)).chain(blocks(NAMES)), is_asked_for)
+/// Applies [`filter_tables`] to all sections that describe steps.
+fn step_tables(keep: impl Fn(&str, &str, &str) -> bool) -> Vec<PageBlock> {
+    let sections = [STEPS, TIMED_FAULTS, VARIABLES].map(|heading| section("scenario", heading));
+    filter_tables(sections.concat(), keep)
 }
 
-/// The last section of the page about scenarios. The pages about timing and names continue it.
-fn steps_section() -> impl Iterator<Item = PageBlock> {
-    let heading = PageBlock::Heading(2, "Steps".to_owned());
-    blocks(SCENARIO).into_iter().skip_while(move |block| *block != heading)
-}
-
-fn tables_of(
-    page: impl Iterator<Item = PageBlock>,
-    is_asked_for: impl Fn(&str, &str, &str) -> bool,
+/// Returns the table rows that `keep` accepts, under their headings, and drops all other blocks.
+///
+/// `keep` receives the nearest heading, the title of the first column, and the row's first cell.
+fn filter_tables(
+    blocks: Vec<PageBlock>,
+    keep: impl Fn(&str, &str, &str) -> bool,
 ) -> Vec<PageBlock> {
     let mut title = String::new();
-    let mut found = Vec::new();
-    for block in page {
+    let mut kept = Vec::new();
+    for block in blocks {
         match block {
             PageBlock::Heading(_, text) => title = text,
-            PageBlock::Table(head, mut rows) => {
-                rows.retain(|row| is_asked_for(&title, &head[0], &row[0]));
+            PageBlock::Table(header, mut rows) => {
+                rows.retain(|row| keep(&title, &header[0], &row[0]));
                 if !rows.is_empty() {
                     let heading = PageBlock::Heading(3, title.clone());
-                    let is_new = !found.contains(&heading);
-                    found.extend(is_new.then_some(heading));
-                    found.push(PageBlock::Table(head, rows));
+                    let is_new = !kept.contains(&heading);
+                    kept.extend(is_new.then_some(heading));
+                    kept.push(PageBlock::Table(header, rows));
                 }
             }
             _ => {}
         }
     }
-    found
+    kept
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn render(blocks: &[PageBlock]) -> String {
+        let mut text = Vec::new();
+        print(blocks, &mut text).unwrap();
+        String::from_utf8(text).unwrap()
+    }
+
+    #[test]
+    fn every_topic_refers_to_an_existing_section() {
+        for &(names, name, heading) in TOPICS {
+            let blocks = heading.map_or_else(|| page(name), |heading| section(name, heading));
+            assert!(blocks.len() > 1, "{names:?}");
+        }
+        for heading in FAULT_HEADINGS {
+            assert!(!section("scenario", heading).is_empty(), "{heading}");
+        }
+    }
+
+    #[test]
+    fn a_section_includes_subsections_but_not_the_next_section() {
+        let serve = render(&guide("serve"));
+        assert!(serve.contains("The control port") && serve.contains("SIM reset"), "{serve}");
+        assert!(!serve.contains("lost-by-failover"), "{serve}");
+    }
+
+    /// Integration tests cannot check this, because the guide is only appended on a terminal.
+    #[test]
+    fn commands_have_a_guide() {
+        let names = "test timeline why watch page sweep fuzz verify lesson challenge playground \
+                     whatif diagnose serve versions";
+        for name in names.split(' ') {
+            assert!(command().find_subcommand(name).is_some(), "{name}");
+            assert!(!guide(name).is_empty(), "{name}");
+        }
+    }
 }

@@ -1,4 +1,7 @@
-//! A page of the manual as text for a terminal.
+//! Renders the Markdown of the manual for a terminal.
+//!
+//! Only the syntax that the manual uses is supported: headings, paragraphs, flat lists, fenced code
+//! and tables. HTML comments are skipped if they start a line.
 
 use std::io::{self, Write};
 
@@ -8,37 +11,41 @@ use sim_runner::report::width::Width;
 
 const BOLD: Style = Style::new().bold();
 
-/// A part of a page.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum PageBlock {
-    /// A heading, and its level.
+    /// The level and the text of a heading.
     Heading(usize, String),
-    /// A paragraph, or a point of a list.
+    /// A paragraph, or a list item including its marker.
     Text(String),
-    /// Text whose lines stay as they are.
+    /// A code block, which is printed without wrapping.
     Code(String),
-    /// A table: its head, and its rows.
+    /// The header and the rows of a table.
     Table(Vec<String>, Vec<Vec<String>>),
 }
 
-/// The parts of a page that is written in Markdown, as far as our manual uses it.
+/// Parses a Markdown page into blocks.
 pub(super) fn blocks(markdown: &str) -> Vec<PageBlock> {
     let mut blocks = Vec::new();
-    // Whether the next line goes on with the paragraph before it.
-    let mut goes_on = false;
+    // True if the previous line belongs to a paragraph or table that this line can continue.
+    let mut is_open = false;
     let mut lines = markdown.lines();
     while let Some(line) = lines.next() {
-        let is_text = !line.is_empty() && !line.starts_with(['#', '|']) && !line.starts_with("```");
+        let is_markup = ["#", "|", "```", "<!--"].iter().any(|prefix| line.starts_with(prefix));
+        let is_text = !line.is_empty() && !is_markup;
         match blocks.last_mut() {
+            _ if line.starts_with("<!--") => {
+                std::iter::once(line).chain(lines.by_ref()).find(|line| line.contains("-->"));
+            }
             _ if line.starts_with("```") => {
                 let code: Vec<&str> = lines.by_ref().take_while(|line| *line != "```").collect();
                 blocks.push(PageBlock::Code(code.join("\n")));
             }
-            Some(PageBlock::Text(text)) if is_text && goes_on && !line.starts_with("- ") => {
-                *text += &format!(" {}", plain(line.trim()));
+            Some(PageBlock::Text(text)) if is_text && is_open && list_marker(line).is_empty() => {
+                // The lines are joined first, because a link can span a line break.
+                *text = plain(&format!("{text} {}", line.trim()));
             }
-            Some(PageBlock::Table(_, rows)) if line.starts_with('|') && goes_on => {
-                // Below the head stands a line of dashes.
+            Some(PageBlock::Table(_, rows)) if line.starts_with('|') && is_open => {
+                // Skip the delimiter row below the header.
                 rows.extend((!line.starts_with("|--")).then(|| cells(line)));
             }
             _ if line.starts_with('|') => blocks.push(PageBlock::Table(cells(line), Vec::new())),
@@ -49,12 +56,19 @@ pub(super) fn blocks(markdown: &str) -> Vec<PageBlock> {
             _ if is_text => blocks.push(PageBlock::Text(plain(line))),
             _ => {}
         }
-        goes_on = is_text || line.starts_with('|');
+        is_open = is_text || line.starts_with('|');
     }
     blocks
 }
 
-/// The cells of a row. A bar that belongs to the text is written `\|`.
+/// Returns the list marker at the start of a line, such as `- ` or `12. `, or an empty string.
+fn list_marker(line: &str) -> &str {
+    let digits = line.bytes().take_while(u8::is_ascii_digit).count();
+    let separator = if digits == 0 { "- " } else { ". " };
+    if line[digits..].starts_with(separator) { &line[..digits + separator.len()] } else { "" }
+}
+
+/// Splits a table row into cells. `\|` is a literal pipe.
 fn cells(row: &str) -> Vec<String> {
     const BAR: &str = "\u{0}";
     let row = row.replace("\\|", BAR);
@@ -62,7 +76,7 @@ fn cells(row: &str) -> Vec<String> {
     cells.map(|cell| plain(cell.trim()).replace(BAR, "|")).collect()
 }
 
-/// A text without bold letters and without the targets of links.
+/// Removes bold markers and link targets.
 fn plain(text: &str) -> String {
     let mut text = text.replace("**", "");
     while let Some(middle) = text.find("](")
@@ -76,47 +90,48 @@ fn plain(text: &str) -> String {
 }
 
 impl PageBlock {
-    /// Prints it, with an empty line above it.
+    /// Prints the block, preceded by a blank line.
     pub(super) fn print(&self, width: Width, out: &mut dyn Write) -> io::Result<()> {
         writeln!(out)?;
         match self {
             PageBlock::Heading(_, text) => bold(width, "", text, out),
             PageBlock::Text(text) => {
-                let (before, text) = match text.strip_prefix("- ") {
-                    Some(text) => ("- ", text),
-                    None => ("", text.as_str()),
-                };
-                write!(out, "{}", width.hanging(before, text))
+                let (marker, text) = text.split_at(list_marker(text).len());
+                write!(out, "{}", width.hanging(marker, text))
             }
             PageBlock::Code(text) => text.lines().try_for_each(|line| writeln!(out, "  {line}")),
-            PageBlock::Table(head, rows) => {
-                rows.iter().try_for_each(|cells| row(head, cells, width, out))
+            PageBlock::Table(header, rows) => {
+                rows.iter().try_for_each(|cells| row(header, cells, width, out))
             }
         }
     }
 }
 
-/// A row of a table: its first cell, and the others below it. Wide tables name the column of each cell.
-fn row(head: &[String], cells: &[String], width: Width, out: &mut dyn Write) -> io::Result<()> {
+/// Prints a table row as a bold term with its description indented below.
+///
+/// With three columns, the middle cell follows the term in parentheses. With more, each cell gets a
+/// labelled line.
+fn row(header: &[String], cells: &[String], width: Width, out: &mut dyn Write) -> io::Result<()> {
     let Some((name, others)) = cells.split_first() else { return Ok(()) };
     // Without their backticks, several steps on one line would read as a single step.
-    let is_step = head.first().is_some_and(|title| title == "step" || title.ends_with("condition"));
+    let is_step =
+        header.first().is_some_and(|title| title == "step" || title.ends_with("condition"));
     let name = match is_step {
         true => name.replace("`, then `", "\n").replace("`, `", "\n"),
         false => name.clone(),
     };
     let name = name.replace('`', "");
-    let mut others = head.iter().skip(1).zip(others).filter(|(_, cell)| !cell.is_empty());
-    if head.len() > 3 {
+    let mut others = header.iter().skip(1).zip(others).filter(|(_, cell)| !cell.is_empty());
+    if header.len() > 3 {
         bold(width, "  ", &name, out)?;
         return others.try_for_each(|(title, cell)| {
             write!(out, "{}", width.hanging("      ", &format!("{title}: {cell}")))
         });
     }
     let meaning = others.next_back().map_or("", |(_, cell)| cell);
-    let between: String =
+    let details: String =
         others.map(|(title, cell)| format!(" ({title}: {})", cell.replace('`', ""))).collect();
-    format!("{name}{between}").lines().try_for_each(|line| bold(width, "  ", line, out))?;
+    format!("{name}{details}").lines().try_for_each(|line| bold(width, "  ", line, out))?;
     write!(out, "{}", width.hanging("      ", meaning))
 }
 
@@ -130,7 +145,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_page_is_read_in_blocks() {
+    fn a_page_is_parsed_into_blocks() {
         let page = "# A [page](a.md)\n\nSome **bold**\ntext\n- a point\n\n| step | does |\n|---|---|\n\
                     | `a \\| b` | c |\n\n```sh\n# ls\n```\n";
         let texts = |texts: &[&str]| texts.iter().map(|&text| text.to_owned()).collect::<Vec<_>>();
@@ -144,5 +159,19 @@ mod tests {
                 PageBlock::Code("# ls".to_owned()),
             ]
         );
+    }
+
+    #[test]
+    fn html_comments_are_skipped_outside_code() {
+        let page = "a\n<!-- one -->\nb\n<!-- two\n# lines -->\n```\n<!-- c -->\n```\n";
+        let text = |text: &str| PageBlock::Text(text.to_owned());
+        assert_eq!(blocks(page), [text("a"), text("b"), PageBlock::Code("<!-- c -->".to_owned())]);
+    }
+
+    #[test]
+    fn list_items_and_links_can_span_lines() {
+        let page = "1. a [long\n   link](a.md)\n2. b\n";
+        let expected = ["1. a long link", "2. b"].map(|text| PageBlock::Text(text.to_owned()));
+        assert_eq!(blocks(page), expected);
     }
 }

@@ -114,7 +114,7 @@ fn only_compat_has_hidden_aliases() {
 
 #[test]
 fn the_architecture_page_names_only_paths_that_exist() {
-    let page = std::fs::read_to_string(common::path("docs/code.md")).unwrap();
+    let page = std::fs::read_to_string(common::path("docs/architecture.md")).unwrap();
     let is_path = |word: &&str| word.starts_with("src/") || word.starts_with("crates/");
     let paths: Vec<&str> = page.split('`').filter(is_path).collect();
     assert!(paths.len() > 10, "{paths:?}");

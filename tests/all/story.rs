@@ -24,7 +24,7 @@ use redis_cluster_sim::workload::Loss;
 
 use crate::common;
 
-const WHY: &str = include_str!("../../docs/why.md");
+const WHY: &str = include_str!("../../docs/analysis.md");
 
 fn sim(args: &[&str]) -> Output {
     Command::new(env!("CARGO_BIN_EXE_sim")).args(args).output().unwrap()
@@ -104,7 +104,8 @@ fn answers_read_as_they_did_before() {
 #[test]
 fn the_manual_shows_what_is_printed_now() {
     let mut shown = 0;
-    for block in WHY.split("```console\n$ sim ").skip(1) {
+    let blocks = WHY.split("```console\n$ sim ").skip(1);
+    for block in blocks.filter(|block| !block.starts_with("sweep ")) {
         let (command, rest) = block.split_once('\n').unwrap();
         let (what, rest) = (command.split(' ').next(), rest.split("```").next().unwrap());
         let name = command.split("scenarios/").nth(1).unwrap().split(".toml").next().unwrap();

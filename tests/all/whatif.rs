@@ -231,11 +231,11 @@ fn each_stands_for_all_of_a_kind() {
 
 /// Each command with its output in the document.
 fn examples() -> Vec<(&'static str, &'static str)> {
-    let document = include_str!("../../docs/what-if.md");
+    let document = include_str!("../../docs/operators.md");
     let blocks = document.split("```console\n").skip(1);
     let blocks = blocks.filter_map(|rest| rest.split("```").next());
     let examples = blocks.filter_map(|block| block.strip_prefix("$ sim ")?.split_once('\n'));
-    examples.filter(|(_, output)| !output.starts_with('$') && !output.is_empty()).collect()
+    examples.filter(|(command, _)| command.starts_with("whatif ")).collect()
 }
 
 #[test]

@@ -20,7 +20,7 @@ const ELSEWHERE: [(&str, &str); 6] = [
     ("sole-master-decides", "redis-7.2"),
 ];
 
-/// Rules that matter in too few plans of the default profile. `docs/fuzzing.md` names them.
+/// Rules that matter in too few plans of the default profile.
 const TOO_RARE: [&str; 3] = ["empty-masters-are-replaced", "ties-go-by-id", "winners-tell-later"];
 
 fn is_missed(remedy: RuleChange) -> bool {
