@@ -1,4 +1,4 @@
-//! Rewrites other unambiguous spellings of keys and values to the canonical ones, before the schema check.
+//! Rewrites aliases of keys and values to their canonical forms before the schema check.
 
 use toml::Spanned;
 use toml::de::DeValue;
@@ -7,7 +7,7 @@ use crate::diagnostic::{Diagnostic, Topic};
 use crate::plan::directive;
 use crate::tree::TreeTable;
 
-/// Aliases of the keys of `[cluster]`.
+/// Aliases for `[cluster]` keys, each with its canonical name.
 const CLUSTER_KEYS: [(&str, &str); 8] = [
     ("shards", "masters"),
     ("primaries", "masters"),
@@ -130,7 +130,8 @@ fn version_to_string(table: &mut TreeTable<'_>) {
     *value = DeValue::String(digits.into());
 }
 
-/// Converts `cluster-node-timeout = "3s"` in the `config` of a table to the directive's own unit.
+/// Converts durations in a `config` table, such as `cluster-node-timeout = "3s"`, to the
+/// directive's own unit.
 fn durations_to_numbers(parent: &mut TreeTable<'_>) {
     let Some(config) = table_mut(parent, "config") else { return };
     let keys: Vec<_> = config.keys().cloned().collect();

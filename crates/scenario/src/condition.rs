@@ -10,7 +10,7 @@ use crate::diagnostic::{Diagnostic, Topic};
 use crate::roster::Roster;
 use crate::suggest;
 use crate::units;
-use crate::words::{Cursor, Word, bad_unit, unknown};
+use crate::words::{Cursor, Word, bad_value, unknown};
 use sim_engine::network::NodeNo;
 use sim_store::slot::{SLOTS, Slot};
 
@@ -250,7 +250,8 @@ fn for_each(
     Ok(each)
 }
 
-/// Returns true if the next word is compared with a value, so that a newer keyword does not shadow a key.
+/// Returns true if the next word is followed by `=`. It is then a key, even if it matches a keyword
+/// that was added later.
 fn is_key(cursor: &Cursor<'_>) -> bool {
     cursor.ahead().get(1).is_some_and(|word| word.text == "=")
 }
@@ -317,7 +318,7 @@ const EXAMPLES: &str = "try `cluster is ok`, `7003 is master` or `7000 sees 7002
 /// node.
 fn predicate(node: NodeNo, cursor: &mut Cursor<'_>) -> Result<Vec<Condition>, Diagnostic> {
     let is_key = is_key(cursor);
-    let predicate = cursor.take("a node predicate")?;
+    let predicate = cursor.take("a condition such as `is master` or `sees NODE fail`")?;
     let condition = match predicate.text.as_str() {
         // A quoted word is always a key, even if it matches a keyword.
         _ if predicate.quoted => key(node, predicate, cursor)?,
@@ -391,7 +392,7 @@ fn field_or_key(
         return Ok(Condition::Field(node, field, comparison, other));
     }
     let number = units::count(&value.text, 0, *most);
-    let number = number.map_err(|error| bad_unit("a number", value.span.clone(), error))?;
+    let number = number.map_err(|error| bad_value("a number", &value.text, value.span.clone(), error))?;
     Ok(Condition::Field(node, field, comparison, Operand::Number(number)))
 }
 
@@ -424,5 +425,5 @@ fn bad_predicate(word: &Word) -> Diagnostic {
         None => EXAMPLES.to_owned(),
     };
     let message = format!("unexpected `{}`", word.text);
-    Diagnostic::new(message, word.span.clone(), "expected a node predicate").hint(hint)
+    Diagnostic::new(message, word.span.clone(), "expected a condition on the node").hint(hint)
 }

@@ -77,7 +77,7 @@ impl Diagnostic {
         }
     }
 
-    /// Returns the label as a clause for a longer sentence.
+    /// Returns the label without its "found: " prefix, for use inside a sentence.
     #[must_use]
     pub fn finding(&self) -> &str {
         self.label.strip_prefix(FOUND).unwrap_or(&self.label)

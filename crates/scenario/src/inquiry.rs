@@ -9,7 +9,7 @@ use crate::diagnostic::Diagnostic;
 use crate::step::not_modelled;
 use crate::suggest;
 use crate::units;
-use crate::words::{Counted, Cursor, Word, bad_unit, expand, unknown};
+use crate::words::{Counted, Cursor, Word, bad_value, expand, unknown};
 use sim_engine::network::NodeNo;
 use sim_node::clients::command;
 use sim_store::resp::args;
@@ -132,7 +132,7 @@ pub fn parse_with_limit(cursor: &mut Cursor<'_>) -> Result<(Inquiry, Option<Span
     let (words, limit) = match words {
         [before @ .., within, span] if within.text == "within" && !within.quoted => {
             let limit = units::positive(&span.text);
-            let limit = limit.map_err(|error| bad_unit("a duration", span.span.clone(), error))?;
+            let limit = limit.map_err(|error| bad_value("a duration", &span.text, span.span.clone(), error))?;
             (before, Some(limit))
         }
         _ => (words, None),
@@ -269,7 +269,7 @@ fn so_often(part: Counted, comparison: &Word, number: &Word) -> Result<Test, Dia
         return Err(unknown(comparison, "a comparison", &COMPARISONS));
     };
     let number = units::count(&number.text, 0, u64::MAX)
-        .map_err(|error| bad_unit("a number of occurrences", number.span.clone(), error))?;
+        .map_err(|error| bad_value("a number of occurrences", &number.text, number.span.clone(), error))?;
     Ok(Test::ContainsTimes(part, *how, number))
 }
 
@@ -278,7 +278,7 @@ fn test(operator: &Word, value: &Word, inquiry: &Inquiry) -> Result<Option<Test>
     let plain = |text: &str| Counted::plain(text.to_owned());
     let is_role = inquiry.field.as_deref() == Some("role");
     Ok(match operator.text.as_str() {
-        // INFO prints the old names of the roles, in Valkey too.
+        // INFO reports the roles as `master` and `slave`, even in Valkey.
         "=" if is_role && value.text == "replica" => Some(Test::Equal(plain("slave"))),
         "=" if is_role && value.text == "primary" => Some(Test::Equal(plain("master"))),
         "=" => Some(Test::Equal(text())),
@@ -287,7 +287,8 @@ fn test(operator: &Word, value: &Word, inquiry: &Inquiry) -> Result<Option<Test>
         other => match COMPARISONS.iter().find(|(name, _)| *name == other) {
             Some((_, comparison)) => {
                 let number = value.text.parse().map_err(|_| {
-                    Diagnostic::new("expected a number", value.span.clone(), "not an integer")
+                    let message = format!("expected a number, found `{}`", value.text);
+                    Diagnostic::new(message, value.span.clone(), "not an integer")
                 })?;
                 Some(Test::Number(*comparison, number))
             }

@@ -161,7 +161,7 @@ pub fn parse(
     }
 }
 
-/// Returns the error that rejects `source` with these diagnostics.
+/// Builds a [`Rejected`] error, sorting the diagnostics and removing redundant ones.
 pub fn reject<T>(source: Source, diagnostics: Vec<Diagnostic>) -> Result<T, Box<Rejected>> {
     let named = diagnostics.into_iter().map(|mistake| mistake.name_odd_characters(&source));
     let mut diagnostics: Vec<Diagnostic> = named.collect();
@@ -238,7 +238,7 @@ fn normalised_tables<T: DeserializeOwned>(
     for pair in &pairs {
         mistakes.extend(tree::put_over(&mut table, pair).err());
     }
-    // Any key may be missing or wrong after these errors.
+    // A failed override may leave any key missing or wrong, so treat these errors as structural.
     let mut mistakes: Vec<Diagnostic> =
         mistakes.into_iter().map(|it| it.about(Topic::Structure)).collect();
     let end = text.trim_end().len();

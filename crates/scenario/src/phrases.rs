@@ -314,7 +314,8 @@ fn node_list(words: &[Word]) -> Option<usize> {
 mod tests {
     use super::*;
 
-    /// An unknown token would panic only for the rare line that reaches it, and a wrong capture would vanish silently.
+    /// Guards against typos in the tables: an unknown token only panics when a line reaches it, and
+    /// an unknown capture is silently dropped.
     #[test]
     fn every_token_is_known_and_every_reference_is_captured() {
         let synonyms = steps::SYNONYMS.iter().chain(conditions::SYNONYMS).copied();

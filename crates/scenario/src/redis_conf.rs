@@ -189,7 +189,8 @@ impl ConfReader<'_, '_> {
         }
     }
 
-    /// Returns true once an error has been reported that every further `include` would repeat.
+    /// Returns true after a cycle or a read limit, since every further `include` would repeat the
+    /// error.
     fn stops_including(&self) -> bool {
         self.has_cycle || self.imports.is_exhausted()
     }

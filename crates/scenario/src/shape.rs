@@ -82,7 +82,7 @@ impl<'a> Shape<'a> {
         let kinds = choices.iter().flat_map(|choice| types(choice)).filter(|kind| *kind != "null");
         let kinds: Vec<&str> = kinds.collect();
         let expected: Vec<&str> = kinds.iter().map(|kind| article(toml_type(kind))).collect();
-        let expected = expected.join(" or ");
+        let expected = suggest::join_list(&expected, "or");
         let found = article(value.get_ref().type_str());
         let message = format!("invalid type for `{key}`");
         let label = format!("expected {expected}, found {found}");
@@ -119,7 +119,7 @@ impl<'a> Shape<'a> {
                 self.value(value, &schema["additionalProperties"], word)
             } else {
                 let message = format!("unknown key `{word}`");
-                let label = format!("not a key of {name}");
+                let label = format!("not allowed in {name}");
                 let hint = self
                     .misplaced(word)
                     .or_else(|| suggest::hint(word, names().collect::<Vec<_>>()));
@@ -185,7 +185,7 @@ impl<'a> Shape<'a> {
         });
         let fits = number.is_some_and(|number| (least..=most).contains(&number));
         if !fits {
-            let label = format!("expected {least} to {most}");
+            let label = format!("must be between {least} and {most}");
             self.mistakes.push(Diagnostic::new(format!("`{key}` is out of range"), span, label));
         }
         fits

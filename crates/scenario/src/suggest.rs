@@ -3,7 +3,8 @@
 /// Prefixes that change the meaning of a word: `unpause`, `disagree`, `restart`, `pfail`.
 const PREFIXES: [&str; 7] = ["un", "dis", "non", "no", "re", "de", "p"];
 
-/// Returns the candidate that a word is a typo of. A similar word with a meaning of its own is not a typo.
+/// Returns the candidate closest to `word`, if it is within typo distance and does not have a
+/// different meaning.
 pub fn nearest<'a>(word: &str, candidates: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
     let word = word.to_lowercase();
     // Allow one edit per three letters. Beyond that, it is probably a different word.
@@ -38,6 +39,16 @@ fn differ_in_meaning(one: &str, other: &str) -> bool {
     };
     let is_term = one != other && TERMS.contains(&one);
     is_term || has_prefix(one, other) || has_prefix(other, one)
+}
+
+/// Joins items as in prose, such as `a, b or c`.
+pub(crate) fn join_list(items: &[&str], conjunction: &str) -> String {
+    match items {
+        [first @ .., last] if !first.is_empty() => {
+            format!("{} {conjunction} {last}", first.join(", "))
+        }
+        _ => items.concat(),
+    }
 }
 
 /// Returns the hint for an unknown node name.

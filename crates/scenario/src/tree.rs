@@ -76,7 +76,7 @@ pub(super) fn read_pair(source: &mut Source, pair: &str) -> Result<Pair, Diagnos
         let start = source.add(name, pair);
         let span = start..start + pair.len();
         return Err(Diagnostic::new("`--set` needs a key and a value", span, "expected `KEY=VALUE`")
-            .hint("write it as in `--set network.latency=5ms`"));
+            .hint("use the form `--set network.latency=5ms`"));
     };
     let quoted = toml::Value::String(value.to_owned()).to_string();
     for value in [value, quoted.as_str()] {

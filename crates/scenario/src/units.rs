@@ -168,7 +168,7 @@ pub fn signed_duration(text: &str) -> Result<i64, BadUnit> {
 pub fn drift(text: &str) -> Result<i32, BadUnit> {
     const MOST: i32 = 100_000;
     let Some(number) = text.strip_suffix("ppm") else {
-        return bad_hint("missing unit `ppm`", "write the drift as in `50ppm` or `-200ppm`");
+        return bad_hint("missing unit `ppm`", "write a drift such as `50ppm` or `-200ppm`");
     };
     match number.parse::<i32>() {
         Ok(drift) if (-MOST..=MOST).contains(&drift) => Ok(drift),

@@ -199,22 +199,21 @@ impl<'a> Cursor<'a> {
 /// Returns the error for a word that is not one of `choices`.
 pub fn unknown<T>(word: &Word, what: &str, choices: &[(&str, T)]) -> Diagnostic {
     let names: Vec<&str> = choices.iter().map(|(name, _)| *name).collect();
+    // Do not repeat choices that the label already lists, unless one of them is a likely match.
+    let is_redundant = names.iter().all(|name| what.contains(&format!("`{name}")))
+        && suggest::nearest(&word.text, names.iter().copied()).is_none();
     Diagnostic::new(
         format!("unexpected `{}`", word.text),
         word.span.clone(),
         format!("expected {what}"),
     )
-    .maybe_hint(suggest::hint(&word.text, names))
+    .maybe_hint(suggest::hint(&word.text, names).filter(|_| !is_redundant))
 }
 
 /// Converts a value error to a diagnostic. `what` describes the expected value.
-pub fn bad_unit(what: &str, span: Bytes, error: BadUnit) -> Diagnostic {
-    Diagnostic::new(format!("expected {what}"), span, error.problem).maybe_hint(error.hint)
-}
-
-/// Like [`bad_unit`], but also quotes the invalid text in the message.
-pub(crate) fn bad_value(what: &str, text: &str, span: Bytes, error: BadUnit) -> Diagnostic {
-    Diagnostic { message: format!("expected {what}, found `{text}`"), ..bad_unit(what, span, error) }
+pub fn bad_value(what: &str, text: &str, span: Bytes, error: BadUnit) -> Diagnostic {
+    Diagnostic::new(format!("expected {what}, found `{text}`"), span, error.problem)
+        .maybe_hint(error.hint)
 }
 
 /// Resolves a word to a node.

@@ -8,7 +8,8 @@ use sim_store::slot::SLOTS;
 /// The INFO fields of all modelled versions. A test checks this list against the nodes' output.
 const INFO_FIELDS: &str = include_str!("info_fields.txt");
 
-/// Terms of CLUSTER NODES and of the cluster specification that are not fields of either command.
+/// Terms from CLUSTER NODES and the cluster specification that are not fields of INFO or CLUSTER
+/// INFO.
 const TERMS: [&str; 10] = [
     "state",
     "flags",
@@ -54,7 +55,8 @@ pub(crate) fn is_info_field(name: &str) -> bool {
     is_replica || name == "cluster_enabled" || INFO_FIELDS.split_whitespace().any(|it| it == name)
 }
 
-/// Returns true if `NODE name = VALUE` would be read by a Redis user as a field of the node rather than as a key.
+/// Returns true if `name` looks like a node field, and therefore must be quoted to be used as a
+/// key.
 pub(crate) fn is_reserved(name: &str) -> bool {
     let name = name.to_ascii_lowercase();
     TERMS.contains(&name.as_str())
@@ -63,7 +65,8 @@ pub(crate) fn is_reserved(name: &str) -> bool {
         || is_info_field(&name)
 }
 
-/// Returns true for a field of INFO whose name is also a likely key, such as `os`. Existing scenarios use it as a key.
+/// Returns true for an INFO field that is also a plausible key name, such as `os`. These are still
+/// parsed as keys, for compatibility.
 pub(super) fn is_likely_key(name: &str) -> bool {
     let name = name.to_ascii_lowercase();
     is_info_field(&name) && !name.contains('_') && name != "role"

@@ -22,7 +22,7 @@ pub struct NodeLine {
 }
 
 impl NodeLine {
-    /// Parses a line. Returns `None` for any other text.
+    /// Parses one line of CLUSTER NODES. Returns `None` if it is not a node entry.
     #[must_use]
     pub fn parse(text: &str) -> Option<NodeLine> {
         let words = TextLine { text, at: 0 }.words();

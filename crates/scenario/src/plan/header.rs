@@ -68,7 +68,7 @@ fn limit(file: &ScenarioFile, reader: &mut ValueReader<'_>) -> Span {
     let limit = reader.unit("a duration", file.limit.as_ref(), LIMIT, units::duration);
     if limit > LIMIT_MAX || limit == Span::ZERO {
         let span = file.limit.as_ref().map_or(0..0, |limit| reader.inside_quotes(&limit.span));
-        let label = format!("expected a duration from 1us to {}h", LIMIT_MAX.as_micros() / 3_600_000_000);
+        let label = format!("must be between 1us and {}h", LIMIT_MAX.as_micros() / 3_600_000_000);
         reader.complain(Diagnostic::new("`limit` is out of range", span, label));
     }
     limit

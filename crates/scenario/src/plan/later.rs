@@ -33,7 +33,7 @@ pub(super) fn commands(plan: &Plan) -> (Vec<String>, Vec<Diagnostic>) {
             if !matches!(step.step, Step::Command(_)) {
                 // Unlike a redis-cli step, these steps cannot just print the error reply.
                 let message = format!("{server} does not support the command `{name}`");
-                let label = format!("this command is {since}");
+                let label = format!("only available {since}");
                 mistakes.push(Diagnostic::new(message, step.span.clone(), label));
                 continue;
             }
@@ -41,7 +41,7 @@ pub(super) fn commands(plan: &Plan) -> (Vec<String>, Vec<Diagnostic>) {
             notes.insert((
                 step.span.start,
                 format!(
-                    "{}:{}: `{name}` will fail: it is {since}, and {node} runs {server}",
+                    "{}:{}: `{name}` will fail: it is only available {since}, and {node} runs {server}",
                     place.name, place.line
                 ),
             ));

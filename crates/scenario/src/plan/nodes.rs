@@ -266,7 +266,7 @@ impl Builder<'_, '_> {
     }
 
     fn port_out_of_range(&mut self, key: &str, place: Bytes) {
-        let label = format!("expected 1 to {PORT_MAX}, because the bus port is {BUS_OFFSET} higher");
+        let label = format!("must be between 1 and {PORT_MAX}, because the bus port is {BUS_OFFSET} higher");
         self.reader.complain(Diagnostic::new(format!("`{key}` is out of range"), place, label));
     }
 
@@ -280,7 +280,7 @@ impl Builder<'_, '_> {
         if config.mode == Mode::Standalone {
             self.has_no_identity(node);
         }
-        let ip = self.reader.unit("an IP address", node.ip.as_ref(), HOME, units::address);
+        let ip = self.reader.unit("a unicast IP address", node.ip.as_ref(), HOME, units::address);
         let address = SocketAddr::new(ip, port);
         if node.member.as_ref().is_some_and(|member| member.value) {
             return self.change_member(node, address, config);
@@ -331,7 +331,7 @@ impl Builder<'_, '_> {
         let id = node.id.as_ref().map(|id| &id.span);
         let nodes_conf = node.nodes_conf.as_ref().map(|conf| &conf.span);
         let defects = node.defects.as_ref().map(|defects| &defects.span);
-        for (what, span) in [("a node ID", id), ("a nodes.conf", nodes_conf), ("cluster defects", defects)] {
+        for (what, span) in [("a node ID", id), ("a nodes.conf", nodes_conf), ("injected defects", defects)] {
             if let Some(span) = span {
                 let message = format!("a standalone server cannot have {what}");
                 let label = "this node has `cluster-enabled = false`";
@@ -475,7 +475,7 @@ impl Builder<'_, '_> {
         }
         for pid in &pids {
             if !(1..=PID_MAX).contains(&pid.value) {
-                let label = format!("expected 1 to {PID_MAX}");
+                let label = format!("must be between 1 and {PID_MAX}");
                 let message = "process ID out of range";
                 self.reader.complain(Diagnostic::new(message, pid.span.clone(), label));
             }
@@ -530,7 +530,7 @@ fn too_many(
         (message, "each master needs at least one slot".to_owned())
     } else if count > room {
         let message = format!("not enough ports for {count} nodes");
-        (message, format!("ports {first} to {PORT_MAX} only fit {room}"))
+        (message, format!("ports {first} to {PORT_MAX} allow at most {room} nodes"))
     } else if count > NODES_MAX {
         (format!("too many nodes: {count}"), format!("the maximum is {NODES_MAX}, including replicas"))
     } else {

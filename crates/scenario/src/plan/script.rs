@@ -47,7 +47,8 @@ pub(super) fn read(
     let steps = block.read(&script.value.steps, false);
     let gap = |line: &usize| steps.iter().position(|step| step.span.start > *line);
     let gaps = block.invalid.iter().map(|line| gap(line).unwrap_or(steps.len())).collect();
-    // Invalid entries have been removed. A script without a location is generated, and gets its steps later.
+    // Invalid entries were removed and already reported. A generated script has no span, and may be
+    // empty because its steps are added later.
     if script.value.steps.is_empty() && !script.span.is_empty() && reader.mistakes.is_empty() {
         let mistake =
             Diagnostic::new("the script has no steps", script.span.clone(), "expected at least one step");

@@ -15,7 +15,7 @@ const ASSUMED: &str = "assuming `formed = true`, because the script uses the nod
 const NEVER_FORMED: &str = "the nodes of `[cluster]` are initially stopped and empty, and the script never joins them; \
     set `formed = true` for a running cluster, or `formed = false` to silence this note";
 
-/// Writes an inferred `formed = true` into the tables, for callers that go on to change the script.
+/// Stores an inferred `formed = true` in the file, so that it survives later edits to the script.
 pub(crate) fn make_explicit(file: &mut ScenarioFile, source: Source) {
     if cluster_size(file).is_some() {
         infer(file, source, Vec::new());

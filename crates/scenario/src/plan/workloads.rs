@@ -193,7 +193,7 @@ fn pace(table: &WorkloadTable, default: Pace, reader: &mut ValueReader<'_>) -> P
         }
         (Some(rate), None) => {
             let message = "`rate` is out of range";
-            let label = format!("expected 1 to {RATE_MAX} commands per second");
+            let label = format!("must be between 1 and {RATE_MAX} commands per second");
             let mistake = Diagnostic::new(message, rate.span.clone(), label);
             reader.complain(mistake.hint("use `unbounded = true` to send commands as fast as the replies arrive"));
             default

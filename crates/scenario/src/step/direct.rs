@@ -17,7 +17,7 @@ use sim_store::resp::args;
 /// Commands without fixed key positions that any node can route or answer.
 const ROUTED: [&str; 5] = ["eval", "evalsha", "fcall", "publish", "xread"];
 
-/// Returns true if some version of Redis has a command of this name, in any letter case.
+/// Returns true if `word` is a command in any supported Redis version, ignoring case.
 pub(crate) fn is_redis_command(word: &str) -> bool {
     command::spec_of(&args([word])).is_some() || command::later(&[word]).is_some()
 }

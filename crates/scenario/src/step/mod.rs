@@ -9,7 +9,7 @@
 //!    row in `VERBS`. A new fault needs no variant: parse it to `Step::Disturb` with a new `Fault`
 //!    from `sim_engine`. If the step accepts `after` or `for`, allow that in `step/timing.rs`.
 //!    Alternative phrasings go in `phrases/steps.rs`.
-//! 2. **Writer.** In `step/text.rs`, write the step as a line that parses back to the same step.
+//! 2. **Writer.** In `step/text/mod.rs`, write the step as a line that parses back to the same step.
 //!    Tools use the writer to save generated scenarios.
 //! 3. **Validation.** In `ScriptCheck::now` (`plan/validate.rs`), reject uses of the step that are
 //!    certain to fail.

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use crate::diagnostic::Diagnostic;
 use crate::step::{Command, Manner, ProcessAction, Step};
 use crate::units;
-use crate::words::{Word, bad_unit};
+use crate::words::{Word, bad_value};
 use sim_engine::world::schedule::Ground;
 use sim_store::time::{Span, Time};
 
@@ -49,7 +49,7 @@ pub(super) fn lasts(words: &[Word]) -> Result<(&[Word], Option<Span>), Diagnosti
                 && verb.is_some_and(|verb| FAULTS.contains(&verb)) =>
         {
             let lasts = units::positive(&time.text)
-                .map_err(|error| bad_unit("a duration", time.span.clone(), error))?;
+                .map_err(|error| bad_value("a duration", &time.text, time.span.clone(), error))?;
             Ok((before, Some(lasts)))
         }
         _ => Ok((words, None)),

@@ -11,7 +11,7 @@ use crate::source::Bytes;
 use crate::step::Step;
 use crate::suggest;
 use crate::units;
-use crate::words::{Cursor, Line, Word, bad_unit, expand, node};
+use crate::words::{Cursor, Line, Word, bad_value, expand, node};
 use sim_engine::admin::{is_simulated, unsimulated_mode};
 use sim_engine::network::NodeNo;
 use sim_node::clients::command;
@@ -186,7 +186,7 @@ pub(super) fn abort(cursor: &mut Cursor<'_>, _: &Word) -> Result<Step, Diagnosti
     let number = word.text.strip_suffix(':').unwrap_or(&word.text);
     let count = units::count(number, 1, u64::from(u32::MAX));
     let digits = word.span.start..word.span.start + number.len();
-    let count = count.map_err(|error| bad_unit("a number of requests", digits, error))?;
+    let count = count.map_err(|error| bad_value("a number of requests", number, digits, error))?;
     let Some(count) = u32::try_from(count).ok().and_then(NonZeroU32::new) else {
         return Err(cursor.missing(REQUESTS));
     };

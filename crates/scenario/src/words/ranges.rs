@@ -4,7 +4,7 @@ use crate::diagnostic::Diagnostic;
 use crate::words::Word;
 use sim_store::slot::SLOTS;
 
-const EXAMPLES: &str = "write a range as in `{0..99}` or `{0..16383..5}`, or quote it to use it literally";
+const EXAMPLES: &str = "write a range such as `{0..99}` or `{0..16383..5}`, or quote it to use it literally";
 
 /// Expands ranges such as `{1..4}` and `{0..9..3}` into one word per number. Quoted and doubled
 /// braces are not expanded.

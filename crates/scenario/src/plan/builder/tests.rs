@@ -1,3 +1,5 @@
+//! Tests for `ScriptBuilder`.
+
 use super::*;
 use crate::argv;
 use crate::condition::{Condition, State};
@@ -5,8 +7,6 @@ use crate::step::{ProcessAction, RedisCli, Step};
 use sim_engine::network::NodeNo;
 use sim_engine::world::Fault;
 use sim_store::time::Span;
-
-//! Tests for `ScriptBuilder`.
 
 fn load(steps: Vec<String>) -> Result<Plan, Box<Rejected>> {
     let text = format!(

@@ -146,7 +146,7 @@ fn prompts(cli: &RedisCli) -> Prompts {
             match questions.len() {
                 0 => Prompts::none(),
                 _ => {
-                    let questions = format!("this command prompts for {}", questions.join(", "));
+                    let questions = format!("this command prompts for {}", crate::suggest::join_list(&questions, "and"));
                     // An invalid answer repeats the prompt, so the number of lines is unbounded.
                     Prompts {
                         asks: !has("--cluster-to") && !has("--cluster-from"),

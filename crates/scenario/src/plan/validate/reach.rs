@@ -125,7 +125,7 @@ impl ScriptCheck<'_> {
     fn no_host(&self, address: &Address, step: &PlannedStep) -> Diagnostic {
         if u16::try_from(address.port).is_err() {
             let message = format!("port {} is out of range", address.port);
-            let label = format!("expected 1 to {}", u16::MAX);
+            let label = format!("must be between 1 and {}", u16::MAX);
             return Diagnostic::new(message, step.span.clone(), label).maybe_hint(self.example());
         }
         let message = format!("unknown host `{}`", address.host);

@@ -48,7 +48,7 @@ pub enum Unsayable {
 }
 
 impl Unsayable {
-    /// Returns the closest line. Loading it reports the problem.
+    /// Returns the rejected line, or the error message if there is none.
     #[must_use]
     pub fn into_line(self) -> String {
         match self {

@@ -30,7 +30,7 @@ use questions::{command, comparison, condition, field, inquiry, slot};
 use terminal::program;
 
 fn word_of(length: &'static str) -> impl Strategy<Value = String> {
-    length.prop_filter("it has a meaning", |name| !matches!(name.as_str(), "n" | "round"))
+    length.prop_filter("reserved name", |name| !matches!(name.as_str(), "n" | "round"))
 }
 
 fn nameable() -> impl Strategy<Value = Nameable> {
