@@ -1,6 +1,4 @@
-//! Runs scenarios and reports what happened: transcripts, JSON, timelines, sweeps and lessons.
-//!
-//! Nothing here opens a file or a socket.
+//! This crate never opens a file or a socket.
 
 pub mod lesson;
 pub mod report;

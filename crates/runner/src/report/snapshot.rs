@@ -50,7 +50,8 @@ struct Phrase<'p> {
     is_used: bool,
 }
 
-/// Passes on the commands and steps that contain a phrase, with their output. Without phrases it passes on everything.
+/// A sink that forwards only the commands and steps that contain a phrase, with their output. With
+/// no phrases, it forwards everything.
 struct Selection<'p, S> {
     sink: S,
     phrases: Vec<Phrase<'p>>,
@@ -170,7 +171,7 @@ impl<S: Sink> Sink for Selection<'_, S> {
             }
             What::Step(line, _) => {
                 self.is_selected = self.selects(line);
-                // A redis-cli after `after` is announced as a step, not as a command.
+                // A delayed redis-cli is reported as a step, not as a command.
                 self.is_delayed_selected |= self.is_selected && line.contains("redis-cli");
                 self.is_selected
             }

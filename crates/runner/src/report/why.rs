@@ -105,7 +105,7 @@ struct TurnRecord {
 /// Capitalises a sentence if it starts with an ordinary word. Node names and commands are left
 /// unchanged.
 fn capital(text: &str) -> String {
-    const WORDS: [&str; 15] = [
+    const WORDS: [&str; 17] = [
         "the",
         "all",
         "not",
@@ -121,6 +121,8 @@ fn capital(text: &str) -> String {
         "an",
         "two",
         "nobody",
+        "one",
+        "traffic",
     ];
     let first = text.split(' ').next().unwrap_or_default();
     match WORDS.contains(&first) {
@@ -179,7 +181,7 @@ impl WhyReport<'_> {
 
     fn line(&self, reason: &Reason) -> String {
         let by = match reason.until.since(reason.at) >= Span::millis(10) {
-            true => format!("(last at {})", seconds(reason.until, self.answer.zero)),
+            true => format!(" (last at {})", seconds(reason.until, self.answer.zero)),
             false => String::new(),
         };
         let end = if reason.text.starts_with("redis-cli") { "" } else { "." };

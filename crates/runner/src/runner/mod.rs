@@ -158,7 +158,7 @@ pub fn would_answer(plan: &Plan, inquiry: &Inquiry, world: &World) -> bool {
 pub enum Halt {
     /// A step has failed.
     Failed(Ending, Diagnostic),
-    /// The run has reached its horizon.
+    /// The run reached its time limit or its requested stop time.
     TimeUp,
     /// The sink, the pacer or the backend has cancelled the run.
     Unheard,

@@ -39,7 +39,8 @@ pub struct LiveSession<'a> {
     load: Load<'a>,
     /// The scenario that the session started with.
     above: ScenarioFile,
-    /// The plan that the next step is appended to. It has only the earlier steps that later ones depend on.
+    /// The plan that the next step is appended to. It keeps only the earlier steps that later ones
+    /// depend on.
     context: Plan,
     /// The plan of the most recent step, or the initial plan.
     plan: Plan,
@@ -48,7 +49,7 @@ pub struct LiveSession<'a> {
     /// The stage that a running step has lent to the session, or an empty placeholder between
     /// loans.
     lent: Option<Stage>,
-    /// The last step was interrupted halfway, so the session cannot continue.
+    /// True if the last step was interrupted halfway, so the session cannot continue.
     is_cut_short: bool,
     /// The executed steps, with their start times.
     done: Vec<DoneStep>,

@@ -1,4 +1,4 @@
-//! Steps that run a program at the terminal.
+//! Steps that run a program at the simulated terminal.
 
 use crate::runner::RunResult;
 use crate::runner::interpreter::{Backend, ScriptEvent};

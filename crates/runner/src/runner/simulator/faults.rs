@@ -32,7 +32,7 @@ struct InForce {
     span: Bytes,
     since: Time,
     paths: Affected,
-    /// Whether `heal` ends it.
+    /// True if `heal` ends the fault.
     is_cut: bool,
 }
 

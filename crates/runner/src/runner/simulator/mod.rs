@@ -162,7 +162,7 @@ impl<'a> Runner<'a> {
         let result = self.go_through_script().and_then(|()| {
             self.interpreter().end_script()?;
             self.every_fault_has_done_something()?;
-            // What happens at the very end of the last step still belongs to the run.
+            // Flush the log lines written at the very end of the last step.
             self.show_fresh_logs()
         });
         if !matches!(result, Err(Halt::Unheard)) {

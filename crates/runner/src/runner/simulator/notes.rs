@@ -54,7 +54,8 @@ impl Runner<'_> {
             is_permanent.then_some(RecentFault { step, at, victim, is_noted: false });
     }
 
-    /// Explains that the cluster looks healthy because the last fault is younger than the node timeout.
+    /// Returns a note if the cluster looks healthy only because the last fault happened less than a
+    /// node timeout ago.
     pub(crate) fn undetected_fault(&self) -> Option<String> {
         let fault = self.recent.fault.as_ref()?;
         let (elapsed, timeout) = (self.stage.now().since(fault.at), self.stage.node_timeout());

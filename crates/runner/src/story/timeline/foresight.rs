@@ -92,7 +92,7 @@ impl Foresight {
     }
 }
 
-/// The slots that belong to an owner in the view of a node.
+/// Returns the slots that `owner` has in a node's view.
 pub(in crate::story) fn slots_of(its: &NodeView, owner: NodeIx) -> SlotSet {
     let mut slots = SlotSet::default();
     let runs = its.slots().runs().iter();

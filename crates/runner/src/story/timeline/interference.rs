@@ -24,7 +24,7 @@ impl Speaker<'_> {
             How::PowerLost => verb(one, "loses power", "lose power"),
             How::ShutDown => verb(one, "shuts down", "shut down"),
             How::Failed => verb(one, "exits with an error", "exit with an error"),
-            How::Paused => verb(one, "is paused (SIGSTOP)", "are paused (SIGSTOP)"),
+            How::Paused => verb(one, "is paused by SIGSTOP", "are paused by SIGSTOP"),
         };
         let mut all = SlotSet::default();
         gone.iter().for_each(|(_, slots)| all.unite(slots));

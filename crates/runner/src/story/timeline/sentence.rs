@@ -100,7 +100,8 @@ impl Speaker<'_> {
             }
             Plot::Votes { to, from, needed, .. } => {
                 let votes = verb(from.len(), "votes", "vote");
-                let tally = format!("{} of {needed} needed", from.len());
+                let noun = verb(from.len(), "vote", "votes");
+                let tally = format!("{} {noun}, {needed} needed", from.len());
                 format!("{} {votes} for {}: {tally}", list(from), self.name(*to))
             }
             Plot::Denies { to, from, why, rival, .. } => {
@@ -110,7 +111,7 @@ impl Speaker<'_> {
             }
             Plot::GivesUp { nodes, votes, needed } => match nodes.as_slice() {
                 [one] => {
-                    let votes = format!("{votes} of {needed} votes needed");
+                    let votes = format!("{votes} of the {needed} votes needed");
                     format!("{} loses the election: timed out with {votes}", self.name(*one))
                 }
                 _ => format!("{} lose the election: timed out without a majority", list(nodes)),

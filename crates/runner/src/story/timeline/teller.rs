@@ -54,7 +54,7 @@ pub(in crate::story) struct Teller<'s> {
     crashed: BTreeSet<NodeNo>,
     /// Nodes that have been in `cluster_state:ok` at least once.
     served: BTreeSet<NodeNo>,
-    /// The replica that a master has voted for in an epoch.
+    /// The replica that each master voted for in each epoch.
     votes: BTreeMap<(NodeNo, Epoch), NodeNo>,
     migrated: Option<EventId>,
     /// Failed slot migrations that already have a row. Both sides report the failure, but it is

@@ -55,8 +55,9 @@ impl<'i, 's> Chain<'i, 's> {
         let before = || self.drafts.iter().rfind(|draft| !is_target(draft));
         let cause = parent.map(|&at| &self.drafts[at]).or_else(before).or(self.drafts.last())?;
         let text = self.text(cause);
-        let is_sentence =
-            text.starts_with("the ") || text.starts_with(|c: char| c.is_ascii_digit());
+        let is_sentence = text.starts_with("the ")
+            || text.starts_with("traffic ")
+            || text.starts_with(|c: char| c.is_ascii_digit());
         Some(if is_sentence { text } else { format!("of `{text}`") })
     }
 

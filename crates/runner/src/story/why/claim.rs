@@ -13,8 +13,8 @@ impl Inquirer<'_> {
             Condition::Sees(node, whom, sight) => {
                 let (node, whom, is_itself) = (name(*node), name(*whom), node == whom);
                 let (is, is_not) = match sight {
-                    Sight::Fail => ("marks * as FAIL", "does not mark * as FAIL"),
-                    Sight::Pfail => ("flags * as PFAIL", "does not flag * as PFAIL"),
+                    Sight::Fail => ("has * marked as FAIL", "does not have * marked as FAIL"),
+                    Sight::Pfail => ("has * flagged as PFAIL", "does not have * flagged as PFAIL"),
                     Sight::Ok => ("sees * as healthy", "does not see * as healthy"),
                     Sight::Connected => ("has a link to *", "has no link to *"),
                     Sight::Disconnected => ("has no link to *", "has a link to *"),
