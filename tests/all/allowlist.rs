@@ -154,7 +154,7 @@ fn the_allow_list_refuses_no_shipped_scenario() {
     let mut refused = Vec::new();
     for (name, text) in shipped.chain(compared) {
         let found = impossible(&scenario::load(&name, &text, &[]).unwrap());
-        // A scenario with a fault that only the simulator has never gets to a real server.
+        // A scenario that uses a simulator-only fault never reaches a real server.
         if !found.is_empty() && found.iter().all(|it| it.message.contains("not allowed")) {
             refused.push((name, found));
         }

@@ -1,4 +1,4 @@
-//! Every scenario in `tests/data/bad` is refused, and this is what is said of it.
+//! Snapshots of the diagnostics for the invalid scenarios in `tests/data/bad`.
 
 use std::fs;
 use std::path::Path;
@@ -11,12 +11,12 @@ fn what_is_wrong_with_a_scenario_is_pointed_at() {
     let mut paths: Vec<_> =
         fs::read_dir(&directory).unwrap().map(|entry| entry.unwrap().path()).collect();
     paths.sort();
-    assert!(paths.len() > 50, "the scenarios are there");
+    assert!(paths.len() > 50, "too few scenarios in tests/data/bad");
     for path in paths {
         let name = path.file_stem().unwrap().to_str().unwrap().to_owned();
         let bytes = fs::read(&path).unwrap();
         let rejected = match scenario::load(&format!("{name}.toml"), &bytes, &[]) {
-            Ok(_) => panic!("{name} is accepted"),
+            Ok(_) => panic!("{name} was accepted"),
             Err(rejected) => rejected,
         };
         let text = anstream::adapter::strip_str(&rejected.render()).to_string();

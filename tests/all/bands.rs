@@ -1,4 +1,4 @@
-//! Comparing times of virtual clusters with those of real ones.
+//! Statistics for comparing simulated timings with measurements of real clusters.
 
 use std::num::NonZeroUsize;
 
@@ -7,25 +7,26 @@ use redis_cluster_sim::scenario;
 use redis_cluster_sim::sweep::{Distribution, Measure, Results, Sweep};
 use redis_cluster_sim::time::Span;
 
-/// How far a real extreme may lie outside of what was simulated: a real machine is late at times.
+/// How far a real minimum or maximum may lie outside the simulated range, to allow for scheduling
+/// jitter.
 const SLACK_MS: u64 = 100;
 
-/// How much later than a simulated one a real process begins to do anything: it has to be forked, loaded
-/// and scheduled. Where a time is this short, per cents say nothing.
+/// The time that a real process needs to be forked, loaded and scheduled. Differences below this
+/// are ignored, because percentages are meaningless for such short times.
 pub(crate) const EXEC_MS: u64 = 15;
 
-/// What was measured on real clusters, in milliseconds.
+/// Timings measured on real clusters, in milliseconds.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Real {
     pub(crate) min: u64,
     pub(crate) median: u64,
     pub(crate) p90: u64,
     pub(crate) max: u64,
-    /// In how many runs; `None` for so many that chance does not matter.
+    /// The sample size, or `None` if it is large enough to ignore sampling error.
     pub(crate) runs: Option<u32>,
 }
 
-/// A scenario on one host: the nodes, and what is done.
+/// Builds a scenario in which all nodes run on one host.
 pub(crate) fn on_one_host(node_timeout: u64, cluster: &str, steps: &str) -> String {
     format!(
         r#"
@@ -41,7 +42,7 @@ pub(crate) fn on_one_host(node_timeout: u64, cluster: &str, steps: &str) -> Stri
     )
 }
 
-/// Runs a scenario with these seeds; every run must go well.
+/// Runs a scenario with `count` seeds starting at `first`, and asserts that every run succeeds.
 #[track_caller]
 pub(crate) fn sweep(scenario: &str, measures: &[&str], first: u64, count: u64) -> Results {
     let plan = scenario::load("sweep.toml", scenario.as_bytes(), &[])
@@ -58,13 +59,13 @@ pub(crate) fn sweep(scenario: &str, measures: &[&str], first: u64, count: u64) -
 }
 
 fn ms(span: Option<Span>) -> u64 {
-    span.expect("it has occurred").as_millis()
+    span.expect("the measured event should have occurred").as_millis()
 }
 
-/// What of real figures does not fit to simulated ones; empty if all does.
+/// Returns the mismatches between simulated and real timings.
 ///
-/// A median may be off by 7 %, a 90th percentile by 10 %, or else by as much as chance allows for so
-/// few real runs; the extremes must lie within what was simulated.
+/// The median may differ by 7% and the 90th percentile by 10%, or by more if sampling error
+/// explains the difference. The real extremes must lie within the simulated range.
 pub(crate) fn misfits(ours: &Distribution, real: Real) -> Vec<String> {
     let mut misfits = Vec::new();
     let quantiles = [("median", 50, real.median, 7), ("p90", 90, real.p90, 10)];
@@ -73,12 +74,12 @@ pub(crate) fn misfits(ours: &Distribution, real: Real) -> Vec<String> {
         let off = mine.abs_diff(theirs);
         let in_band = off * 100 <= theirs * band;
         if !in_band && off <= EXEC_MS {
-            println!("  {name}: {mine}, real {theirs}: outside of the band by less than an exec");
+            println!("  {name}: {mine}, real {theirs}: out of tolerance, but within process startup time");
         }
         let near = in_band || off <= EXEC_MS;
         let by_chance = real.runs.is_some_and(|runs| is_chance(ours, per_cent, theirs, runs));
         if !near && by_chance {
-            println!("  {name}: {mine}, real {theirs}: outside of the band, but within chance");
+            println!("  {name}: {mine}, real {theirs}: out of tolerance, but within sampling error");
         }
         if !near && !by_chance {
             misfits.push(format!("{name}: {mine}, real {theirs}"));
@@ -91,7 +92,7 @@ pub(crate) fn misfits(ours: &Distribution, real: Real) -> Vec<String> {
     misfits
 }
 
-/// One line for a comparison.
+/// Formats a one-line comparison of simulated and real timings.
 pub(crate) fn describe(name: &str, ours: &Distribution, real: Real) -> String {
     let mine = [0, 50, 90, 100].map(|per_cent| ms(ours.percentile(per_cent)));
     let theirs = [real.min, real.median, real.p90, real.max];
@@ -99,21 +100,21 @@ pub(crate) fn describe(name: &str, ours: &Distribution, real: Real) -> String {
     format!("{name}: {mine:?} in {}, real {theirs:?}{runs}", ours.count())
 }
 
-/// Whether so few runs like ours would show such a percentile, or one farther off, more than once in
-/// a thousand times.
+/// Returns true if sampling error can explain the real percentile: a sample of `runs` simulated
+/// values would be at least this far off with a probability above 0.1% (two-sided).
 pub(crate) fn is_chance(ours: &Distribution, per_cent: usize, theirs: u64, runs: u32) -> bool {
     let rank = (runs as usize - 1) * per_cent / 100;
     let values = ours.values();
     let share = |count: usize| count as f64 / values.len() as f64;
     let below = share(values.iter().filter(|value| value.as_millis() < theirs).count());
     let not_above = share(values.iter().filter(|value| value.as_millis() <= theirs).count());
-    // The percentile is not above `theirs` if more than `rank` runs are not.
+    // The percentile is at most `theirs` if more than `rank` samples are at most `theirs`.
     let low = at_least(rank + 1, runs, not_above);
     let high = 1.0 - at_least(rank + 1, runs, below);
     low.min(high) > 0.0005
 }
 
-/// The chance of at least `wanted` successes in so many tries.
+/// Returns the binomial probability of at least `wanted` successes in `tries` trials.
 fn at_least(wanted: usize, tries: u32, chance: f64) -> f64 {
     let mut weights = vec![1.0_f64];
     for _ in 0..tries {
@@ -127,8 +128,8 @@ fn at_least(wanted: usize, tries: u32, chance: f64) -> f64 {
     weights.iter().skip(wanted).sum()
 }
 
-/// The chance that two samples of one distribution differ as much as these or more (Kolmogorov-Smirnov,
-/// asymptotic). What lies no more than `slack` apart counts as the same.
+/// Returns the asymptotic p-value of a two-sample Kolmogorov-Smirnov test. Values that differ by at
+/// most `slack` are treated as equal.
 pub(crate) fn chance_of_same(one: &[u64], other: &[u64], slack: u64) -> f64 {
     let share = |values: &[u64], limit: u64| {
         values.iter().filter(|&&value| value <= limit).count() as f64 / values.len() as f64
@@ -141,7 +142,7 @@ pub(crate) fn chance_of_same(one: &[u64], other: &[u64], slack: u64) -> f64 {
     let size = (one.len() * other.len()) as f64 / (one.len() + other.len()) as f64;
     let scaled = (size.sqrt() + 0.12 + 0.11 / size.sqrt()) * distance;
     if scaled < 0.3 {
-        return 1.0; // the series below does not converge there
+        return 1.0; // The series below does not converge for small values.
     }
     let term = |k: i32| (-2.0 * f64::from(k * k) * scaled * scaled).exp();
     let sum: f64 = (1..=100).map(|k| if k % 2 == 1 { term(k) } else { -term(k) }).sum();

@@ -85,7 +85,7 @@ fn a_result_that_contains_itself_twice_is_an_endless_script() {
 
 #[test]
 fn a_script_pays_for_the_data_that_its_commands_process() {
-    // This loop is too short to be endless by its instructions.
+    // The instruction count of this loop alone stays within the work budget.
     let copy = r#"in background: redis-cli -p 7000 eval "for i = 1, 100000 do redis.call('copy', KEYS[1], '{b}2', 'replace') end" 1 {b}"#;
     let steps = [
         "send on 7000 setrange {b} 1000000 x",
@@ -153,7 +153,7 @@ fn copies_on_replicas_and_in_files_count() {
     assert_last_step_exceeds(REPLICATED, &[FIVE_MB]);
     let journaled = format!("[config]\nappendonly = true\n{MASTERS}");
     assert_last_step_exceeds(&journaled, &[FIVE_MB, "wait 2s", "send on 7000 setbit {b} 0 1"]);
-    // The stream piles up in front of a paused replica, although the data stays small.
+    // The replication stream accumulates for a paused replica even though the dataset stays small.
     let overwrite = format!("send 2000 times on 7000 set {{b}} {}", "x".repeat(10_000));
     run(&plan(REPLICATED, &[&overwrite], "8mb"));
     assert_last_step_exceeds(REPLICATED, &["pause 7003", &overwrite]);
@@ -197,7 +197,7 @@ fn an_invalid_budget_is_rejected() {
     for budget in ["lots", "-1gb", "1kb", "99999999999gb"] {
         let text = format!("memory-budget = '{budget}'\n{}", text(MASTERS, &["wait 1s"]));
         let error = scenario::load("a.toml", text.as_bytes(), &[]).unwrap_err().render();
-        assert!(error.contains("expected a size from `1mb` to `1024gb`"), "{error}");
+        assert!(error.contains("must be between `1mb` and `1024gb`"), "{error}");
     }
 }
 

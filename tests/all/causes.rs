@@ -1,4 +1,4 @@
-//! Records answer "why": each leads back to what began it, and decisions carry their evidence.
+//! Tests that each record links to its cause, and that decisions include their evidence.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -20,7 +20,7 @@ use redis_cluster_sim::world::{
 
 const LOCALHOST: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
 
-/// What is kept of a record.
+/// The parts of a record that these tests inspect.
 #[derive(Debug, Clone, PartialEq)]
 enum Kept {
     Notice(NodeNo, Notice),
@@ -29,7 +29,7 @@ enum Kept {
     Other,
 }
 
-/// What was recorded, by the event during which it was, with that event's cause.
+/// Records grouped by event, together with the cause of each event.
 #[derive(Default)]
 struct Records {
     events: BTreeMap<EventId, (EventId, Vec<Kept>)>,
@@ -67,7 +67,7 @@ impl Observer for Records {
 }
 
 impl Records {
-    /// The first notice of a node that fits, with its event.
+    /// Returns the first notice from node `of` that matches the predicate, and its event.
     fn first(&self, of: NodeNo, fits: impl Fn(Notice) -> bool) -> Option<(EventId, Notice)> {
         self.events.iter().find_map(|(&event, (_, kept))| {
             kept.iter().find_map(|kept| match *kept {
@@ -77,8 +77,8 @@ impl Records {
         })
     }
 
-    /// Whether an event was caused by an earlier one, or is that: a node may have saved what it had
-    /// decided before it told others.
+    /// Returns true if `event` is `to` or was transitively caused by it. The chain can have several
+    /// steps, because a node may save its config before it broadcasts a decision.
     fn leads_back(&self, mut event: EventId, to: EventId) -> bool {
         while event > to {
             event = self.events[&event].0;
@@ -86,7 +86,7 @@ impl Records {
         event == to
     }
 
-    /// How often clients did something, and how often nothing that they heard had made them do it.
+    /// Returns the number of client actions, and how many of them were not triggered by a reply.
     fn acts(&self) -> (usize, usize) {
         let heard = |cause| {
             let (_, kept) = &self.events[cause];
@@ -100,7 +100,7 @@ impl Records {
             all += 1;
             match *cause {
                 EventId::OUTSIDE => unheard += 1,
-                ref cause => assert!(heard(cause), "they act on what they hear"),
+                ref cause => assert!(heard(cause), "a client action should be caused by a reply"),
             }
         }
         (all, unheard)
@@ -137,12 +137,12 @@ fn records_say_why_a_node_is_in_fail_and_who_elected_its_successor() {
 
     let fails = |notice| matches!(notice, Notice::Fail { about, .. } if about == names[0]);
     for no in (1..6).map(NodeNo) {
-        let (mut event, mut notice) = records.first(no, fails).expect("all hear of it");
+        let (mut event, mut notice) = records.first(no, fails).expect("every node should mark the master as FAIL");
         if let Notice::Fail { by: FailEvidence::Message(from), .. } = notice {
-            // The message that it came by leads to the node that has counted.
+            // Follow the FAIL message back to the node that reached the quorum.
             let (cause, kept) = &records.events[&event];
             assert!(kept.contains(&Kept::Delivered { from: node(&from), to: no }));
-            let counted = records.first(node(&from), fails).expect("it has told others");
+            let counted = records.first(node(&from), fails).expect("the sender should have marked the master as FAIL");
             assert!(records.leads_back(*cause, counted.0));
             (event, notice) = counted;
         }
@@ -153,7 +153,7 @@ fn records_say_why_a_node_is_in_fail_and_who_elected_its_successor() {
         assert_eq!((reporters.len(), needed), (2, 2));
         for reporter in reporters {
             let suspects = |notice| matches!(notice, Notice::Pfail { .. });
-            let (before, notice) = records.first(node(reporter), suspects).expect("they do");
+            let (before, notice) = records.first(node(reporter), suspects).expect("a reporter should have flagged PFAIL");
             assert!(before < event);
             let Notice::Pfail { why: Suspicion::Silent { unanswered, allowed }, .. } = notice
             else {
@@ -164,7 +164,7 @@ fn records_say_why_a_node_is_in_fail_and_who_elected_its_successor() {
     }
 
     let promoted = |notice| matches!(notice, Notice::Promoted { .. });
-    let (event, notice) = records.first(NodeNo(3), promoted).expect("it takes over");
+    let (event, notice) = records.first(NodeNo(3), promoted).expect("the replica should be promoted");
     let Notice::Promoted { over, epoch, by: Mandate::Votes { from, needed } } = notice else {
         panic!("{notice:?}");
     };
@@ -173,11 +173,11 @@ fn records_say_why_a_node_is_in_fail_and_who_elected_its_successor() {
     assert!(voters.len() >= 2);
     for voter in voters {
         let vote = Notice::Vote { to: names[3], epoch };
-        let (given, _) = records.first(node(voter), |notice| notice == vote).expect("they did");
+        let (given, _) = records.first(node(voter), |notice| notice == vote).expect("a voter should have a vote on record");
         assert!(given < event);
     }
     let down = |notice| matches!(notice, Notice::State { ok: false, .. });
-    let (_, notice) = records.first(NodeNo(1), down).expect("slots were not served");
+    let (_, notice) = records.first(NodeNo(1), down).expect("the cluster should have been down");
     assert_eq!(notice, Notice::State { ok: false, why: Coverage::OwnerFailed(names[0]) });
 }
 
@@ -195,7 +195,7 @@ fn redis_cli_acts_on_what_it_hears_once_it_was_started() {
     pass(&mut stage, Span::secs(20));
     assert!(!stage.tools.are_at_work());
     let (acts, unheard) = records.borrow().acts();
-    assert!(acts > 50 && unheard == 1, "{unheard} of {acts} follow no reply: only the start does");
+    assert!(acts > 50 && unheard == 1, "{unheard} of {acts} actions follow no reply, expected 1");
 }
 
 #[test]

@@ -1,4 +1,5 @@
-//! Challenges: each can be done with its best solution, and not by doing nothing; and only steps that it allows count.
+//! Tests that each challenge is solved by its reference solution, is not solved by an empty one,
+//! and rejects steps that it does not allow.
 
 use redis_cluster_sim::lesson::challenge::{AttemptResult, Challenge};
 
@@ -12,7 +13,8 @@ fn tried(challenge: &Challenge, steps: &str) -> AttemptResult {
     attempt.unwrap_or_else(|rejected| panic!("{}: {rejected}", challenge.name))
 }
 
-/// The scenario of a challenge with more steps, as the page writes them.
+/// Returns the scenario of a challenge with `steps` inserted, in the format that the web page
+/// generates.
 fn with_steps(challenge: &Challenge, steps: &[&str]) -> String {
     let steps: String = steps.iter().map(|step| format!("  \"{step}\",\n")).collect();
     let text = challenge.ground.replacen("steps = [\n", &format!("steps = [\n{steps}"), 1);
@@ -53,7 +55,7 @@ fn a_challenge_cannot_be_won_by_editing_what_it_is_judged_by() {
     let looked =
         with_steps(&challenge, &["after 2s redis-cli -p 7001 cluster nodes", "after 5s kill 7001"]);
     let AttemptResult::Done(feat) = judge(&looked) else { panic!("{:?}", judge(&looked)) };
-    assert_eq!(feat.steps, 1, "to look is free");
+    assert_eq!(feat.steps, 1, "read-only steps should not count");
 }
 
 #[test]
@@ -69,5 +71,5 @@ fn steps_that_are_not_allowed_are_named_with_their_place() {
     assert!(challenge.judge("mine.toml", text.as_bytes()).is_err());
     let text = with_steps(&challenge, &["after 5s stop 7001"]);
     let said = challenge.judge("mine.toml", text.as_bytes()).unwrap_err().to_string();
-    assert!(said.contains("mine.toml:") && said.contains("without such a step"), "{said}");
+    assert!(said.contains("mine.toml:") && said.contains("not allowed in this challenge"), "{said}");
 }

@@ -1,5 +1,5 @@
-//! Clusters under every fault the engine knows, drawn at random: nothing panics, the run repeats
-//! itself, watching it changes nothing, and when all is mended the network is quiet again.
+//! Injects random faults of every kind, and checks that nothing panics, that runs are deterministic
+//! with or without an observer, and that all nodes run again once the faults are cleared.
 
 use std::cell::Cell;
 use std::net::{IpAddr, Ipv4Addr};
@@ -22,7 +22,7 @@ const LOCALHOST: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
 const NODES: u32 = 6;
 const FAULTS: u32 = 60;
 
-/// Sees everything and counts it.
+/// An observer that counts all records.
 struct Watcher(Rc<Cell<u64>>);
 
 impl Observer for Watcher {
@@ -31,7 +31,7 @@ impl Observer for Watcher {
     }
 
     fn record(&mut self, record: &Record<'_>, _: &Ids) {
-        assert!(record.cause < record.event, "a cause comes before its effect: {record:?}");
+        assert!(record.cause < record.event, "a cause must precede its effect: {record:?}");
         self.0.set(self.0.get() + 1);
     }
 }
@@ -41,10 +41,11 @@ fn cluster(seed: u64) -> World {
     World::new(Setup { event_budget: 5_000_000, ..Setup::cluster(Seed(seed), 3, 1, &config) })
 }
 
-/// How many kinds of faults there are.
+/// The number of `Fault` variants.
 const KINDS: u32 = 27;
 
-/// The number of a fault's kind. The compiler asks here for each new one; [`draw`] makes it.
+/// Returns the index of a fault's variant. The match is exhaustive so that a new variant causes a
+/// compile error here; add it to [`draw`] as well.
 fn kind(fault: &Fault) -> u32 {
     match fault {
         Fault::Start(_) => 0,
@@ -77,7 +78,7 @@ fn kind(fault: &Fault) -> u32 {
     }
 }
 
-/// A fault of this kind.
+/// Generates a random fault of the given kind.
 fn draw(kind: u32, draws: &mut SmallStream) -> Fault {
     let [node, other] = [0; 2].map(|_| NodeNo(draws.below(NODES)));
     let [from, to] = [0; 2].map(|_| match draws.below(NODES + 1) {
@@ -118,13 +119,13 @@ fn draw(kind: u32, draws: &mut SmallStream) -> Fault {
 }
 
 fn disturb(world: &mut World, draws: &mut SmallStream) -> ClientNo {
-    // More nodes come back than die, or soon none would be left.
+    // Favour recovery over failure, or soon no node would be running.
     let kind = match draws.below(2) {
         0 => draws.below(KINDS),
         _ => [0, 5, 14][draws.below(3) as usize],
     };
     let fault = draw(kind, draws);
-    // What is impossible at the moment is refused, which is as good.
+    // A fault that does not apply in the current state returns an error, which is fine here.
     let _ = world.apply(&fault);
     let client = world.client_connect(LOCALHOST, 7000 + draws.below(NODES) as u16);
     let words = [
@@ -141,7 +142,8 @@ fn disturb(world: &mut World, draws: &mut SmallStream) -> ClientNo {
 }
 
 fn mend(world: &mut World, clients: Vec<ClientNo>) {
-    // Or a command that never got through crashes a node yet. Those that did may take a while.
+    // Close the clients first, so that a delayed command cannot crash a node later. Commands that
+    // were already delivered may take a while to finish.
     clients.into_iter().for_each(|client| world.client_close(client));
     world.heal();
     for from in (0..NODES).map(NodeNo) {
@@ -159,7 +161,7 @@ fn mend(world: &mut World, clients: Vec<ClientNo>) {
     world.run_until(world.now() + Span::secs(30)).unwrap();
     for round in 0..3 {
         for node in (0..NODES).map(NodeNo) {
-            // No node starts from half of a nodes.conf.
+            // A node cannot start from a truncated nodes.conf, so delete the file.
             if round > 0 && world.status(node) != ProcessStatus::Running {
                 let _ = world.lose_config(node);
             }
@@ -169,7 +171,7 @@ fn mend(world: &mut World, clients: Vec<ClientNo>) {
     }
 }
 
-/// The fingerprint of a run, and how many records there were.
+/// Runs one seed, and returns the fingerprint and the number of records.
 fn play(seed: u64, watched: bool) -> (u64, u64) {
     let mut world = cluster(seed);
     let records = Rc::new(Cell::new(0));

@@ -1,4 +1,4 @@
-//! The command line from outside: what it prints where, and its exit codes.
+//! End-to-end tests of the command line: stdout, stderr and exit codes.
 
 use std::io::Read as _;
 use std::path::PathBuf;
@@ -6,9 +6,9 @@ use std::process::{Command, Output, Stdio};
 
 use crate::common;
 
-/// A cluster that forms by itself and is looked at.
+/// A valid scenario that inspects an already formed cluster.
 const FINE: &str = r#"
-title = "A cluster that is there"
+title = "A formed cluster"
 [cluster]
 masters = 3
 formed = true
@@ -20,14 +20,14 @@ fn sim(args: &[&str]) -> Output {
     Command::new(env!("CARGO_BIN_EXE_sim")).args(args).output().unwrap()
 }
 
-/// A file with this text, in the test's own directory.
+/// Writes a file to the temporary directory of the tests and returns its path.
 fn file(name: &str, text: impl AsRef<[u8]>) -> String {
     let path = PathBuf::from(env!("CARGO_TARGET_TMPDIR")).join(name);
     std::fs::write(&path, text).unwrap();
     path.to_str().unwrap().to_owned()
 }
 
-/// [`FINE`] with other steps.
+/// Writes a copy of [`FINE`] with different steps and returns its path.
 fn with_steps(name: &str, steps: &str) -> String {
     file(
         name,
@@ -68,7 +68,7 @@ fn help_that_cannot_be_written_is_said() {
 fn a_limit_that_is_over_before_the_first_step_is_shown_there() {
     let path = with_steps("short.toml", r#"["wait 1ms"]"#);
     let output = sim(&["run", &path, "--set", "limit=20ms", "--set", "cluster.start=cold"]);
-    assert_ends(&output, 3, "the run has reached its limit of 20ms");
+    assert_ends(&output, 3, "the run reached its time limit of 20ms");
     assert_ends(&output, 3, "^^^^^^^^ before this step: the cluster is still starting");
 }
 
@@ -91,7 +91,7 @@ fn a_scenario_is_read_from_standard_input() {
     );
     let wrong = FINE.replace("wait 1s", "explode");
     assert_ends(&with_input(&["run", "-"], &wrong), 2, "<stdin>:7:11");
-    assert_ends(&with_input(&["run", "-"], ""), 2, "this scenario is empty");
+    assert_ends(&with_input(&["run", "-"], ""), 2, "the scenario is empty");
 }
 
 #[test]
@@ -119,10 +119,10 @@ fn a_run_that_goes_well_ends_with_0_and_prints_a_session() {
     assert_ends(&output, 0, "");
     assert!(
         stdout(&output)
-            .starts_with("# A cluster that is there\n# Redis 6.2.3, seed 1\n\n# 00:00:0")
+            .starts_with("# A formed cluster\n# Redis 6.2.3, seed 1\n\n# 00:00:0")
     );
     assert!(stdout(&output).contains("# CONFIG REWRITE executed with success."));
-    assert!(!stdout(&output).contains("Redis is starting"), "the cluster was there before");
+    assert!(!stdout(&output).contains("Redis is starting"), "a formed cluster should not log its startup");
     assert!(output.stderr.is_empty());
 }
 
@@ -142,7 +142,7 @@ fn a_redis_cli_that_ends_before_it_is_aborted_ends_a_run_with_1() {
         r#"["wait 1s", "abort after 11: redis-cli --cluster check 127.0.0.1:7000", "wait 1s"]"#,
     );
     let output = sim(&["run", &path]);
-    assert_ends(&output, 1, "redis-cli ended before it was to be aborted");
+    assert_ends(&output, 1, "redis-cli exited before it could be aborted");
     assert_ends(&output, 1, "never_aborted.toml:7:22");
     assert_ends(&output, 1, "it sent only 10 requests");
     assert!(stdout(&output).ends_with("[OK] All 16384 slots covered.\n"));
@@ -153,7 +153,7 @@ fn what_is_waited_for_in_vain_ends_with_3() {
     let path = with_steps("vain.toml", r#"["wait until 7000 knows 2 within 5s"]"#);
     assert_ends(&sim(&["run", &path]), 3, "timed out after 5s");
     let path = with_steps("limit.toml", r#"["wait until 7000 knows 2"]"#);
-    assert_ends(&sim(&["run", &path, "--set", "limit=20s"]), 3, "its limit of 20s");
+    assert_ends(&sim(&["run", &path, "--set", "limit=20s"]), 3, "its time limit of 20s");
 }
 
 #[test]
@@ -161,7 +161,7 @@ fn the_line_that_nobody_answers_is_pointed_at() {
     let steps = r#"["in background: redis-cli -c -p 7000", "> blpop queue 0", "> get queue",
         "wait for redis-cli"]"#;
     let output = sim(&["run", &with_steps("unanswered.toml", steps)]);
-    assert_ends(&output, 3, "the run has reached its limit of 1h");
+    assert_ends(&output, 3, "the run reached its time limit of 1h");
     assert_ends(
         &output,
         3,
@@ -172,13 +172,13 @@ fn the_line_that_nobody_answers_is_pointed_at() {
 #[test]
 fn a_duration_for_a_point_in_time_is_told_how_to_be_one() {
     let output = sim(&["run", "--until", "1s", &file("until_1s.toml", FINE)]);
-    assert_ends(&output, 2, "did you mean `+1s`");
+    assert_ends(&output, 2, "write `+1s`");
 }
 
 #[test]
 fn a_step_that_cannot_be_done_ends_with_2() {
     let path = with_steps("impossible.toml", r#"["wait 1ms", "at +1us kill 7000"]"#);
-    assert_ends(&sim(&["run", &path]), 2, "the time of this step has passed");
+    assert_ends(&sim(&["run", &path]), 2, "this step is scheduled in the past");
 }
 
 #[test]
@@ -188,8 +188,8 @@ fn a_question_without_an_answer_and_an_answer_without_a_question_end_with_2() {
         r#"["redis-cli --cluster reshard 127.0.0.1:7000", "> 0", "> 0", "> 0", "> 0"]"#,
     );
     let output = sim(&["run", &path]);
-    assert_ends(&output, 2, "an answer is missing");
-    assert_ends(&output, 2, "it asks `How many slots do you want to move (from 1 to 16384)?`");
+    assert_ends(&output, 2, "redis-cli is waiting for input");
+    assert_ends(&output, 2, "it prompts with `How many slots do you want to move (from 1 to 16384)?`");
     let path = with_steps("unread.toml", r#"["redis-cli -p 7000", "> quit", "> ping"]"#);
     assert_ends(&sim(&["run", &path]), 2, "redis-cli exited before it read this input");
     let path = with_steps("monitor.toml", r#"["redis-cli -p 7000 monitor"]"#);
@@ -234,7 +234,7 @@ fn a_lesson_asks_shows_and_judges() {
     let lesson = sim(&["lesson", "1", "--runs", "10"]);
     assert_ends(&lesson, 0, "");
     let said = stdout(&lesson);
-    for part in ["What do you think?", "It is: 7003, its replica", "$ redis-cli", "Your turn"] {
+    for part in ["Make a prediction", "The answer is: 7003, its replica", "$ redis-cli", "Your turn"] {
         assert!(said.contains(part), "{part}: {said}");
     }
     let mine = file("mine.toml", "");
@@ -248,7 +248,7 @@ fn a_lesson_asks_shows_and_judges() {
     assert_ends(&sim(&["lesson", "1", "--check", &mine]), 0, "");
 }
 
-/// What a program prints when this is typed.
+/// Runs `sim` with `typed` on stdin.
 fn with_typed(args: &[&str], typed: &str) -> Output {
     let input = std::fs::File::open(file(&format!("typed_{}", typed.len()), typed)).unwrap();
     Command::new(env!("CARGO_BIN_EXE_sim")).args(args).stdin(input).output().unwrap()
@@ -258,29 +258,29 @@ fn with_typed(args: &[&str], typed: &str) -> Output {
 fn a_lesson_asks_again_until_there_is_an_answer() {
     let said = stdout(&with_typed(&["lesson", "1", "--runs", "0"], "\n4\n7O03\n2\n"));
     assert_eq!(said.matches("1 to 3: ").count(), 4, "{said}");
-    assert!(said.contains("1 to 3: 2\nRight.\n") && !said.contains("It is: "), "{said}");
+    assert!(said.contains("1 to 3: 2\nCorrect.\n") && !said.contains("The answer is: "), "{said}");
     let wrong = stdout(&with_typed(&["lesson", "1", "--runs", "0"], "3\n"));
-    assert!(wrong.contains("1 to 3: 3\nIt is: 7003, its replica\n"), "{wrong}");
+    assert!(wrong.contains("1 to 3: 3\nThe answer is: 7003, its replica\n"), "{wrong}");
 }
 
 #[test]
 fn a_lesson_shows_clients_only_where_its_script_speaks_of_them() {
     let said = |lesson| stdout(&sim(&["lesson", lesson, "--runs", "0"]));
     assert!(!said("1").contains("slot-seconds") && said("3").contains("slot-seconds"));
-    assert_eq!(said("1").matches("Who will answer for its keys?").count(), 1);
+    assert_eq!(said("1").matches("Which node will serve its keys?").count(), 1);
 }
 
 #[test]
 fn a_goal_that_is_not_reached_names_what_the_lesson_waits_for() {
     let ground = sim(&["lesson", "4", "--ground", "-"]);
     let text = stdout(&ground);
-    assert!(text.starts_with("# Begin again, kill the same two, and keep the cluster alive.\n"));
-    assert!(text.contains("# Do it without these steps: start, restart.\n"), "{text}");
+    assert!(text.starts_with("# Start over and kill the same two nodes, but keep the cluster available.\n"));
+    assert!(text.contains("# Do not use these steps: start, restart.\n"), "{text}");
     let check = sim(&["lesson", "4", "--check", &file("ground_4.toml", text)]);
     assert_ends(&check, 1, "");
     assert_eq!(
         stdout(&check),
-        "Not yet: the lesson waits for `7000 stopped`, and 7000 is running.\n"
+        "Not yet: the goal is `7000 stopped`, but 7000 is running.\n"
     );
 }
 
@@ -291,12 +291,12 @@ fn what_comes_with_the_program_is_named_where_its_file_is_missing() {
         Command::new(env!("CARGO_BIN_EXE_sim")).args(args).current_dir(folder).output().unwrap()
     };
     for name in ["scenarios/node_down.toml", "node_down", "node_down.toml"] {
-        assert_ends(&elsewhere(&["run", name]), 2, "hint: it comes with the program: `@node_down`");
+        assert_ends(&elsewhere(&["run", name]), 2, "hint: use `@node_down` for the built-in scenario");
     }
-    assert_ends(&elsewhere(&["run", "no-such.toml"]), 2, "a scenario is a file in TOML");
+    assert_ends(&elsewhere(&["run", "no-such.toml"]), 2, "expected a scenario file in TOML format");
     let listing = elsewhere(&["new", "--from", "no-such.txt", "-"]);
-    assert_ends(&listing, 2, "`redis-cli cluster nodes` prints");
-    assert_ends(&elsewhere(&["lesson", "kill"]), 2, "there is no lesson `kill`");
+    assert_ends(&listing, 2, "the output of `redis-cli cluster nodes`");
+    assert_ends(&elsewhere(&["lesson", "kill"]), 2, "error: no lesson `kill`");
 }
 
 #[test]
@@ -341,11 +341,11 @@ fn a_wrong_scenario_or_option_ends_with_2() {
         (vec!["run", env!("CARGO_TARGET_TMPDIR")], "Is a directory"),
         (vec!["run", &fine, "--seed", "x"], "invalid value 'x'"),
         (vec!["run", &fine, "--set", "sed=1"], "did you mean `seed`?"),
-        (vec!["run", &fine, "--set", "seed"], "no `=` in it"),
-        (vec!["run", &fine, "--until", "soon"], "`--until soon`: not a time"),
-        (vec!["run", &fine, "--log", "7009"], "`--log 7009`: no node is called this"),
-        (vec!["lesson", "99"], "they are numbered from 1 to 13"),
-        (vec!["lesson", &fine], "is no lesson"),
+        (vec!["run", &fine, "--set", "seed"], "expected `KEY=VALUE`"),
+        (vec!["run", &fine, "--until", "soon"], "`--until soon`: invalid time"),
+        (vec!["run", &fine, "--log", "7009"], "`--log 7009`: no such node"),
+        (vec!["lesson", "99"], "lessons are numbered from 1 to 13"),
+        (vec!["lesson", &fine], "is not a lesson"),
         (vec!["lesson", "3", "--check", &fine], "has no goal"),
         (vec!["run"], "SCENARIO"),
         (vec!["runn", &fine], "run"),
@@ -422,7 +422,7 @@ fn log_lines_of_several_nodes_say_whose_they_are_and_those_of_one_look_as_in_its
         let rest = line.strip_prefix(node).and_then(|rest| rest.strip_prefix(" | "));
         rest.is_some_and(|rest| common::log_line(rest).is_some())
     };
-    // The step `log 7000`, then `log all`, which shows the rest.
+    // `log 7000` prints lines without a prefix. `log all` then prints the remaining lines.
     let by_steps = lines(&[]);
     let of_one = by_steps.iter().take_while(is_bare).count();
     assert!(of_one > 0 && of_one < by_steps.len());
@@ -491,13 +491,13 @@ fn files_are_checked_to_the_last_also_if_nobody_reads_about_the_good_ones() {
 #[cfg(unix)]
 fn a_file_that_never_ends_is_no_scenario() {
     let output = sim(&["check", "/dev/zero"]);
-    assert_ends(&output, 2, "cannot read /dev/zero: more than 16777216 bytes");
+    assert_ends(&output, 2, "cannot read /dev/zero: the file is larger than 16777216 bytes");
 }
 
 #[test]
 fn what_is_so_is_said_when_it_should_not_be() {
     let path = with_steps("negated.toml", r#"["expect not cluster ok"]"#);
-    assert_ends(&sim(&["run", &path]), 1, "^^^ found: 7000, 7001, 7002 say ok");
+    assert_ends(&sim(&["run", &path]), 1, "^^^ found: 7000, 7001, 7002 report ok");
 }
 
 #[test]
@@ -576,7 +576,7 @@ steps = [
 fn scenarios_that_come_along_run_by_their_names() {
     let printed = stdout(&sim(&["examples", "node_down"]));
     assert_eq!(printed, std::fs::read_to_string("scenarios/node_down.toml").unwrap());
-    assert_ends(&sim(&["run", "@found/replica_gets_slots", "--quiet"]), 1, "is broken");
+    assert_ends(&sim(&["run", "@found/replica_gets_slots", "--quiet"]), 1, "was violated");
     assert_ends(&sim(&["run", "@node_donw"]), 2, "did you mean `node_down`?");
 }
 

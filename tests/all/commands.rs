@@ -1,4 +1,4 @@
-//! Commands in whole virtual clusters: what outlives a process, what reaches a replica, what blocks.
+//! Tests of commands that need a whole cluster: persistence, replication and blocking.
 
 use std::fs;
 use std::path::Path;
@@ -9,8 +9,8 @@ use redis_cluster_sim::resp::Reply;
 use redis_cluster_sim::time::Span;
 use redis_cluster_sim::world::{ClientEvent, NodeNo};
 
-/// Three masters and a replica of each, up and in agreement. `{b}` is a key of node 0, `k` of node 1,
-/// `{a}` of node 2.
+/// Returns a converged cluster of three masters with one replica each. Node 0 owns the key `{b}`,
+/// node 1 owns `k`, and node 2 owns `{a}`.
 fn cluster(configure: fn(&mut Config)) -> Cluster {
     let mut cluster = Plan { configure, ..Plan::default() }.form();
     cluster.run(Span::secs(5));
@@ -43,7 +43,7 @@ fn config_rewrite_outlives_the_process() {
         pair[1].text().unwrap().to_owned()
     };
     assert_eq!(get(&mut cluster, "cluster-node-timeout"), "2500");
-    assert_eq!(get(&mut cluster, "cluster-migration-barrier"), "3", "only what was rewritten");
+    assert_eq!(get(&mut cluster, "cluster-migration-barrier"), "3", "a change after CONFIG REWRITE should be lost");
 }
 
 #[test]
@@ -91,8 +91,8 @@ fn migrate_moves_a_key_over_the_network_11_16() {
     assert_eq!(cluster.ask(client, "GET {b}"), Reply::bulk("v"));
     cluster.run(Span::secs(1));
     let digest = |cluster: &mut Cluster, node| cluster.command(node, "DEBUG DIGEST");
-    assert_eq!(digest(&mut cluster, 0), digest(&mut cluster, 3), "the replica deleted it, too");
-    assert_eq!(digest(&mut cluster, 1), digest(&mut cluster, 4), "… and the other has it");
+    assert_eq!(digest(&mut cluster, 0), digest(&mut cluster, 3), "the source's replica should delete the key");
+    assert_eq!(digest(&mut cluster, 1), digest(&mut cluster, 4), "the target's replica should have the key");
 }
 
 #[test]
@@ -116,7 +116,7 @@ fn migrate_tries_once_more_when_the_connection_breaks_11_16() {
     cluster.send(client, "MIGRATE 127.0.0.1 7001 {b} 0 1000");
     cluster.run(Span::millis(100));
     cluster.world.kill(NodeNo(1)).unwrap();
-    // At the second attempt no process listens any more.
+    // The retry finds that the target is no longer listening.
     let event = cluster.next(client, Span::millis(100));
     let Some(ClientEvent::Reply(reply)) = event else { panic!("{event:?}") };
     assert_eq!(reply.error(), Some("IOERR error or timeout writing to target instance"));
@@ -156,7 +156,7 @@ fn a_dead_key_is_dead_at_the_replica_too() {
     assert_eq!(cluster.ask(reader, "GET {b}"), Reply::bulk("v"));
     cluster.run(Span::secs(2));
     assert_eq!(cluster.ask(reader, "GET {b}"), Reply::Nil);
-    assert_eq!(cluster.ask(reader, "DBSIZE"), Reply::Int(0), "the master has it deleted");
+    assert_eq!(cluster.ask(reader, "DBSIZE"), Reply::Int(0), "the master should propagate the deletion");
 }
 
 #[test]
@@ -177,7 +177,8 @@ fn a_replica_that_is_cut_off_can_be_told_not_to_answer() {
     assert!(cluster.ask(client, "EXEC").error().unwrap().starts_with("EXECABORT"));
 }
 
-/// All commands of the recordings that change keys, in their order, on keys of one slot.
+/// Returns the recorded key commands in order, except those with quoted arguments. All their keys
+/// hash to one slot.
 fn changes() -> Vec<String> {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data/replies");
     let mut changes = Vec::new();

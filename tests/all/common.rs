@@ -1,5 +1,4 @@
-//! What several tests need: running scenarios in this process, and masking what differs from run to
-//! run.
+//! Shared helpers for running scenarios in-process and masking output that varies between runs.
 
 use std::path::{Path, PathBuf};
 
@@ -9,13 +8,15 @@ use redis_cluster_sim::runner::record::{Ending, Summary};
 use redis_cluster_sim::scenario::plan::Plan;
 use redis_cluster_sim::{runner, scenario};
 
-/// A file of the project.
+/// Resolves a path relative to the repository root.
 pub(crate) fn path(name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join(name)
 }
 
-/// What stands above the script of many scenarios: three masters with a replica each. `node_timeout` is in
-/// milliseconds, `config` are more directives. Other keys of `[cluster]` can follow.
+/// Returns a scenario header for three masters with one replica each.
+///
+/// `node_timeout` is in milliseconds, and `config` holds extra directives. The header ends inside
+/// `[cluster]`, so the caller can append more keys to that table.
 pub(crate) fn three_masters(node_timeout: u64, config: &str) -> String {
     format!(
         "[config]\ncluster-node-timeout = {node_timeout}\n{config}\n\
@@ -23,7 +24,7 @@ pub(crate) fn three_masters(node_timeout: u64, config: &str) -> String {
     )
 }
 
-/// Reads a scenario of the project.
+/// Loads a scenario from the repository.
 #[track_caller]
 pub(crate) fn load(name: &str, overrides: &[&str]) -> Plan {
     let overrides: Vec<String> = overrides.iter().map(|pair| (*pair).to_owned()).collect();
@@ -31,12 +32,12 @@ pub(crate) fn load(name: &str, overrides: &[&str]) -> Plan {
     scenario::load(name, &bytes, &overrides).unwrap_or_else(|error| panic!("{}", error.render()))
 }
 
-/// Runs a plan, however that ends.
+/// Runs a plan and returns its transcript and summary, even if the run fails.
 pub(crate) fn try_run(plan: &Plan) -> (String, Summary) {
     try_run_with(plan, |transcript| transcript)
 }
 
-/// Runs a plan, however that ends, with remarks that fit into this width, as `sim run` prints them.
+/// Like [`try_run`], but wraps comments to `width` as `sim run` does.
 pub(crate) fn run_within(width: Width, plan: &Plan) -> (String, Summary) {
     try_run_with(plan, |transcript| transcript.within(width))
 }
@@ -53,7 +54,7 @@ fn try_run_with(
     (anstream::adapter::strip_str(&text).to_string(), finished.summary)
 }
 
-/// Runs a plan that goes well.
+/// Runs a plan and asserts that it succeeds.
 #[track_caller]
 pub(crate) fn run(plan: &Plan) -> (String, Summary) {
     let (text, summary) = try_run(plan);
@@ -64,7 +65,7 @@ pub(crate) fn run(plan: &Plan) -> (String, Summary) {
     (text, summary)
 }
 
-/// A transcript whose log lines look as in the logs, without the names of their nodes.
+/// Strips the node name prefix from the log lines in a transcript.
 pub(crate) fn without_names(text: &str) -> String {
     let bare = |line: &str| match line.split_once(" | ") {
         Some((_, rest)) if log_line(rest).is_some() => format!("{rest}\n"),
@@ -73,7 +74,8 @@ pub(crate) fn without_names(text: &str) -> String {
     text.lines().map(bare).collect()
 }
 
-/// A log line's parts: process id, role, date, and the rest. `None` if it is no log line.
+/// Splits a Redis log line into PID, role, timestamp and message. Returns `None` for any other
+/// line.
 pub(crate) fn log_line(line: &str) -> Option<(&str, &str, &str, &str)> {
     let (pid, rest) = line.split_once(':')?;
     let (role, rest) = rest.split_once(' ')?;
@@ -81,12 +83,13 @@ pub(crate) fn log_line(line: &str) -> Option<(&str, &str, &str, &str)> {
     if !is_pid || !matches!(role, "C" | "M" | "S" | "X") {
         return None;
     }
-    // `27 May 2021 04:44:38.997`
+    // The timestamp looks like `27 May 2021 04:44:38.997`.
     let (date, rest) = rest.split_at_checked(24)?;
     date.ends_with(|c: char| c.is_ascii_digit()).then_some((pid, role, date, rest.trim_start()))
 }
 
-/// Returns every file with this extension below `folder`, which is relative to the repository, with its text.
+/// Returns the path and contents of every file with this extension under `folder`, which is
+/// relative to the repository root.
 pub(crate) fn files_below(folder: &str, extension: &str) -> Vec<(PathBuf, String)> {
     let entries = walkdir::WalkDir::new(path(folder)).sort_by_file_name().into_iter();
     let files = entries.map(|entry| entry.unwrap().into_path());
@@ -94,7 +97,7 @@ pub(crate) fn files_below(folder: &str, extension: &str) -> Vec<(PathBuf, String
     files.map(|file| (file.clone(), std::fs::read_to_string(file).unwrap())).collect()
 }
 
-/// Returns every Rust file of the libraries and the program, with its text.
+/// Returns the path and contents of every Rust file in `src` and `crates`.
 pub(crate) fn sources() -> Vec<(PathBuf, String)> {
     let sources = [files_below("src", "rs"), files_below("crates", "rs")].concat();
     assert!(sources.len() > 500, "only {} source files", sources.len());

@@ -1,5 +1,5 @@
-//! What is named as the cause of something is what has mattered: with nothing else it happens, and without it
-//! it does not.
+//! Checks causal analysis with counterfactual runs: the reported causes must be sufficient for the
+//! effect, and each of them must be necessary.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,11 +12,11 @@ use redis_cluster_sim::world::{Fault, NodeNo};
 
 use crate::common;
 
-/// What can happen to a node.
+/// Step templates for the faults to inject.
 const BLOWS: [&str; 4] = ["kill {}", "pause {}", "partition {} | rest", "segfault {}"];
 const NODES: u32 = 6;
 
-/// Something that happens to a node, in seconds after the last one.
+/// A fault that is injected `after + 1` seconds after the previous one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct Blow {
     node: u32,
@@ -24,21 +24,22 @@ struct Blow {
     after: usize,
 }
 
-/// What a node comes to believe or to be.
+/// A state change that a fault can cause.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Effect {
-    /// It has the other one in FAIL.
+    /// The first node marks the second as FAIL.
     Failure(NodeNo, NodeNo),
-    /// It takes the place of the other one.
+    /// The first node is promoted to replace the second.
     Succession(NodeNo, NodeNo),
-    /// It refuses clients.
+    /// The node's cluster state changes to `fail`.
     Refusal(NodeNo),
 }
 
-/// Every effect, with the nodes that were hit by what is named as its causes.
+/// Maps each effect to the nodes whose faults are reported as its causes.
 type Effects = BTreeMap<Effect, BTreeSet<u32>>;
 
-/// What comes of some of the blows. The others leave their time.
+/// Returns the effects of injecting only the faults on the nodes in `kept`. The other faults are
+/// skipped without changing the timing.
 fn effects(blows: &[Blow], kept: &BTreeSet<u32>) -> Effects {
     let mut steps = String::new();
     for blow in blows {
@@ -74,7 +75,8 @@ fn effects(blows: &[Blow], kept: &BTreeSet<u32>) -> Effects {
     effects
 }
 
-/// Three different nodes are hit in every order that matters, each time in other ways.
+/// Generates schedules of faults on three distinct nodes, varying the order, the kinds of fault and
+/// the delays.
 fn plans() -> Vec<Vec<Blow>> {
     let mut plans = Vec::new();
     for first in 0..NODES {
@@ -106,7 +108,8 @@ fn so_it_has_whichever_nodes_are_hit() {
     assert!(enough > 150 && needed > 100, "{enough} {needed}");
 }
 
-/// Takes causes away, and everything else; returns how often that was tried.
+/// Reruns each schedule with only the reported causes, and then without each cause. Returns the
+/// number of sufficiency checks and necessity checks.
 fn try_all(plans: impl Iterator<Item = Vec<Blow>>) -> (usize, usize) {
     let (mut enough, mut needed) = (0, 0);
     for blows in plans {
@@ -120,10 +123,11 @@ fn try_all(plans: impl Iterator<Item = Vec<Blow>>) -> (usize, usize) {
         for (effect, named) in &whole {
             assert!(
                 happens(named.clone(), effect),
-                "{blows:?}: {named:?} is enough for {effect:?}"
+                "{blows:?}: {named:?} should be sufficient for {effect:?}"
             );
             enough += 1;
-            // A node that refuses clients may have more than one reason to.
+            // The cluster can be down for several independent reasons, so no single cause is
+            // necessary.
             if !matches!(effect, Effect::Refusal(_)) {
                 for one in named {
                     let others: BTreeSet<u32> =

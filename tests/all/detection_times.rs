@@ -1,16 +1,16 @@
-//! How long it takes until a crash is noticed, and until its end is, compared with real clusters: three
-//! masters, DEBUG SEGFAULT of one, which is started again soon, later or late.
+//! Compares the time to detect a crash, and to clear FAIL afterwards, with real clusters. One of
+//! three masters crashes with DEBUG SEGFAULT and is restarted after a short, medium or long delay.
 
 use crate::bands::{Real, describe, misfits, on_one_host, sweep};
 use redis_cluster_sim::sweep::{Distribution, Results};
 
-/// Real figures, by timeout and quantity.
+/// Measurements of real clusters, by node timeout and quantity.
 const REAL: &str = include_str!("../data/detection.csv");
 
-/// How many virtual clusters there are for each timeout and kind of restart.
+/// The number of simulated runs per node timeout and restart delay.
 const SEEDS: u64 = 1_000;
 
-/// What is measured, and what the figures call it.
+/// Pairs of a quantity name in the CSV file and the corresponding sweep measure.
 const MEASURES: [(&str, &str); 10] = [
     ("pfail-first", "segfault -> pfail first"),
     ("pfail-last", "segfault -> pfail last"),
@@ -24,11 +24,12 @@ const MEASURES: [(&str, &str); 10] = [
     ("cleared-last", "restart -> cleared last"),
 ];
 
-/// When the node is started again after it is in FAIL: what the figures call it, and the shortest and
-/// the longest delay, each in tenths of a timeout and further milliseconds.
+/// The delays between FAIL and the restart: the name in the CSV file, the minimum and the maximum.
+/// Each bound is a pair of tenths of the node timeout and extra milliseconds.
 ///
-/// The delays of late restarts were not written down; how long the node stayed in FAIL then shows
-/// them. So the upper end of FAIL to cleared is what was put in, no finding.
+/// The delays of the late restarts were not recorded, and are inferred from how long the node
+/// stayed in FAIL. The maximum time from FAIL to cleared is therefore an input, not an independent
+/// result.
 const RESTARTS: [(&str, Delay, Delay); 3] =
     [("soon", (0, 500), (0, 500)), ("later", (5, 0), (15, 0)), ("late", (25, 500), (25, 1_200))];
 
@@ -59,7 +60,7 @@ fn crash_and_restart(timeout: u64, from: Delay, to: Delay) -> String {
     on_one_host(timeout, "masters = 3\nformed = true\nspread = \"300ms\"", &steps)
 }
 
-/// Compares all that is known of a timeout.
+/// Compares every quantity that was measured for this node timeout.
 #[track_caller]
 fn assert_like_real(timeout: u64) {
     let measures = MEASURES.map(|(_, measure)| measure);
@@ -68,7 +69,8 @@ fn assert_like_real(timeout: u64) {
         let results = sweep(&crash_and_restart(timeout, from, to), &measures, 0, SEEDS);
         (class, runs as usize, results)
     });
-    // Where all real runs are taken together, each kind has its share; so it has of ours.
+    // The pooled real figures mix the three restart delays, so mix the simulated runs in the same
+    // proportions.
     let total: usize = sweeps.iter().map(|(_, runs, _)| runs).sum();
     let mut wrong = Vec::new();
     let mut compare = |name: &str, ours: Distribution| {
@@ -90,25 +92,25 @@ fn assert_like_real(timeout: u64) {
 }
 
 #[test]
-#[ignore = "a thousand crashes: for a release build"]
+#[ignore = "simulates 1,000 crashes; use a release build"]
 fn a_crash_is_noticed_and_forgotten_as_by_real_nodes_with_a_timeout_of_1_s() {
     assert_like_real(1_000);
 }
 
 #[test]
-#[ignore = "a thousand crashes: for a release build"]
+#[ignore = "simulates 1,000 crashes; use a release build"]
 fn a_crash_is_noticed_and_forgotten_as_by_real_nodes_with_a_timeout_of_3_s() {
     assert_like_real(3_000);
 }
 
 #[test]
-#[ignore = "a thousand crashes: for a release build"]
+#[ignore = "simulates 1,000 crashes; use a release build"]
 fn a_crash_is_noticed_and_forgotten_as_by_real_nodes_with_a_timeout_of_5_s() {
     assert_like_real(5_000);
 }
 
 #[test]
-#[ignore = "a thousand crashes: for a release build"]
+#[ignore = "simulates 1,000 crashes; use a release build"]
 fn a_crash_is_noticed_and_forgotten_as_by_real_nodes_with_a_timeout_of_15_s() {
     assert_like_real(15_000);
 }

@@ -1,5 +1,5 @@
-//! The same scenario and seed give the same bytes, always; another seed gives other timings and the
-//! same end.
+//! Tests that the same scenario and seed always produce identical output, and that a different seed
+//! changes the timings but not the outcome.
 
 use std::process::Command;
 
@@ -57,7 +57,7 @@ fn looking_at_a_run_does_not_change_it() {
     }
 }
 
-/// A scenario whose steps ask only for what has to be so in the end.
+/// Runs a crash-and-restart scenario whose expectations do not depend on timing.
 fn ends_with(seed: u64) -> (String, Summary) {
     let text = r#"
         [config]
@@ -96,5 +96,5 @@ fn another_seed_gives_other_timings_and_the_same_end() {
     let mut texts: Vec<&String> = runs.iter().map(|(text, _)| text).collect();
     texts.sort();
     texts.dedup();
-    assert_eq!(texts.len(), 5, "the times that are printed differ");
+    assert_eq!(texts.len(), 5, "each seed should print different times");
 }

@@ -1,23 +1,24 @@
-//! Failovers of whole virtual clusters (§8, Appendix A, §15).
+//! Failover tests on whole simulated clusters (§8, Appendix A, §15).
 
 use crate::virtual_cluster::{Cluster, Plan};
 use redis_cluster_sim::resp::Reply;
 use redis_cluster_sim::time::{Span, Time};
 use redis_cluster_sim::world::{ClientEvent, NodeNo, ProcessStatus};
 
-/// Three masters (0, 1, 2) and their replicas (3, 4, 5), in sync, node timeout 2 s.
+/// Returns a cluster of three masters (0, 1, 2) with synced replicas (3, 4, 5) and a node timeout
+/// of 2 s.
 fn calm() -> Cluster {
     let mut cluster = Plan::default().form();
     cluster.run(Span::secs(15));
     cluster
 }
 
-/// A key of the slots of master 0.
+/// A key in slot 0, which master 0 owns.
 const KEY: &str = "{06S}";
 
 #[track_caller]
 fn assert_between(what: &str, at: Option<Time>, since: Time, low: u64, high: u64) {
-    let after = at.unwrap_or_else(|| panic!("never: {what}")).since(since).as_millis();
+    let after = at.unwrap_or_else(|| panic!("{what} never happened")).since(since).as_millis();
     assert!((low..=high).contains(&after), "{what} after {after} ms");
 }
 
@@ -39,7 +40,7 @@ fn a_dead_master_is_replaced_by_its_replica_and_comes_back_as_one() {
     assert_between("demotion", change, restarted, 1, 150);
     assert!(
         cluster.said(0, restarted, "Full resync from master").is_some(),
-        "it forgot its history"
+        "the restarted master should need a full resync"
     );
     assert_eq!(cluster.info(0, "master_link_status"), "up");
     let cleared = "master without slots is reachable again.";
@@ -55,8 +56,8 @@ fn a_manual_failover_loses_nothing_and_blocks_writes_for_ten_seconds_15_13() {
     let slow = cluster.connect(0);
     let reader = cluster.connect(0);
     assert_eq!(cluster.ask(slow, &format!("SET {KEY} before")), Reply::ok());
-    // Voters that sleep make the failover wait, so that a write finds the master paused and still
-    // responsible.
+    // Pause the voters to stall the failover, so that a write reaches the master while it has
+    // paused its clients but still owns the slot.
     let start = cluster.world.now();
     cluster.world.pause(NodeNo(1)).unwrap();
     cluster.world.pause(NodeNo(2)).unwrap();
@@ -65,8 +66,8 @@ fn a_manual_failover_loses_nothing_and_blocks_writes_for_ten_seconds_15_13() {
     let paused_at = cluster.said(0, start, "Manual failover requested by replica").unwrap();
     cluster.send(slow, &format!("SET {KEY} during"));
     cluster.run(Span::millis(20));
-    assert_eq!(cluster.world.client_take(slow), None, "it is held back");
-    assert_eq!(cluster.ask(reader, &format!("GET {KEY}")), Reply::bulk("before"), "reads are not");
+    assert_eq!(cluster.world.client_take(slow), None, "the write should be blocked");
+    assert_eq!(cluster.ask(reader, &format!("GET {KEY}")), Reply::bulk("before"), "reads should work");
     cluster.world.resume(NodeNo(1)).unwrap();
     cluster.world.resume(NodeNo(2)).unwrap();
     cluster.run(Span::millis(400));
@@ -74,7 +75,7 @@ fn a_manual_failover_loses_nothing_and_blocks_writes_for_ten_seconds_15_13() {
     assert_eq!(cluster.info(0, "role"), "slave");
     let moved = Reply::Error("MOVED 0 127.0.0.1:7003".to_owned());
     let late = cluster.connect(0);
-    assert_eq!(cluster.ask(late, &format!("SET {KEY} after")), moved, "redirected at once");
+    assert_eq!(cluster.ask(late, &format!("SET {KEY} after")), moved, "expected a redirect");
     assert_eq!(cluster.ask(reader, "PING"), Reply::Status("PONG".to_owned()));
     match cluster.next(slow, Span::secs(20)) {
         Some(ClientEvent::Reply(reply)) if reply == moved => {
@@ -108,7 +109,7 @@ fn force_does_without_the_master_15_31() {
     let began = cluster.said(3, start, "Starting a failover election");
     assert_between("the election", began, start, 0, 102);
     assert!(cluster.serves(3));
-    assert!(cluster.said(0, start, "Failover auth granted").is_none(), "it is asleep");
+    assert!(cluster.said(0, start, "Failover auth granted").is_none(), "the paused master should not vote");
 }
 
 #[test]
@@ -118,10 +119,10 @@ fn takeover_does_without_a_majority_15_31() {
         cluster.world.kill(NodeNo(node)).unwrap();
     }
     cluster.run(Span::secs(5));
-    assert!(!cluster.serves(3), "no majority, no vote");
+    assert!(!cluster.serves(3), "a replica cannot be elected without a majority");
     for node in [3, 4, 5] {
         assert_eq!(cluster.command(node, "CLUSTER FAILOVER TAKEOVER"), Reply::ok());
-        assert!(cluster.serves(node), "at once");
+        assert!(cluster.serves(node), "a takeover should be immediate");
     }
     cluster.run(Span::secs(6));
     let info = cluster.command(4, "CLUSTER INFO");
@@ -142,7 +143,7 @@ fn two_masters_of_five_at_once_are_both_replaced() {
         let set = lines.iter().find_map(|line| line.text.strip_prefix("configEpoch set to "));
         set.unwrap().to_owned()
     };
-    assert_ne!(epoch(5), epoch(6), "never two winners of one epoch");
+    assert_ne!(epoch(5), epoch(6), "two elections must not be won in the same epoch");
 }
 
 #[test]
@@ -156,7 +157,8 @@ fn a_shard_that_lost_its_master_and_its_replica_stays_down_until_the_master_is_b
     cluster.run(Span::secs(6));
     let error = cluster.command(1, "GET other").error().map(str::to_owned);
     assert_eq!(error.as_deref(), Some("CLUSTERDOWN The cluster is down"));
-    // The replica alone may not: its link was never up in this process's life.
+    // The restarted replica cannot fail over, because its replication link has never been up since
+    // it started.
     cluster.world.start(NodeNo(3)).unwrap();
     cluster.run(Span::secs(14));
     assert!(!cluster.serves(3), "trap 15.14");
@@ -170,7 +172,7 @@ fn a_shard_that_lost_its_master_and_its_replica_stays_down_until_the_master_is_b
 
 #[test]
 fn a_replica_migrates_to_a_master_that_lost_its_last_one() {
-    // Master 2 has one replica, 8; master 0 has 3, 6, and master 1 has 4, 7, and also 5.
+    // Master 0 has replicas 3 and 6, master 1 has 4, 5 and 7, and master 2 has only 8.
     let mut cluster = Plan { replicas_each: 2, ..Plan::default() }.form_as(|formation| {
         let moved = formation.masters[2].replicas.remove(0);
         formation.masters[1].replicas.push(moved);
@@ -183,7 +185,7 @@ fn a_replica_migrates_to_a_master_that_lost_its_last_one() {
         .filter(|&node| cluster.said(node, killed, "Migrating to orphaned master").is_some())
         .collect();
     let [migrant] = migrated[..] else { panic!("{migrated:?}") };
-    assert!([4, 5, 7].contains(&migrant), "one of the master that has most: {migrant}");
+    assert!([4, 5, 7].contains(&migrant), "{migrant} is not a replica of the master with the most replicas");
     assert_eq!(cluster.info(migrant, "master_port"), "7002");
     assert_eq!(cluster.info(migrant, "master_link_status"), "up");
     let failed = (0..8).filter_map(|node| cluster.said(node, killed, "as failing")).min();
@@ -216,7 +218,7 @@ fn a_partitioned_master_steps_down_when_it_is_reached_again_15_26() {
     cluster.world.partition(&[vec![NodeNo(0)]]);
     cluster.run(Span::secs(14));
     assert!(cluster.serves(3));
-    assert!(cluster.said(0, start, "Cluster state changed: fail").is_some(), "it is alone");
+    assert!(cluster.said(0, start, "Cluster state changed: fail").is_some(), "master 0 is in the minority");
     let healed = cluster.world.now();
     cluster.world.heal();
     cluster.run(Span::secs(15));
@@ -224,7 +226,7 @@ fn a_partitioned_master_steps_down_when_it_is_reached_again_15_26() {
     assert_eq!(cluster.info(0, "role"), "slave");
     assert_eq!(cluster.info(0, "master_link_status"), "up");
     let refused = "Requested offset for second ID was";
-    assert!(cluster.said(3, healed, refused).is_some(), "it was fed pings while it was alone");
+    assert!(cluster.said(3, healed, refused).is_some(), "replication pings should have advanced the old master's offset");
 }
 
 #[test]
@@ -346,7 +348,7 @@ fn a_replica_that_loads_a_large_data_set_looks_up_only_now_and_then_15_37() {
     let client = cluster.connect(5);
     cluster.send(client, "PING");
     cluster.run(Span::millis(5));
-    assert_eq!(cluster.world.client_take(client), None, "amid a part");
+    assert_eq!(cluster.world.client_take(client), None, "no reply is expected while a chunk is loading");
     cluster.run(Span::millis(25));
     let refusal = Reply::Error("LOADING Redis is loading the dataset in memory".to_owned());
     assert_eq!(cluster.world.client_take(client), Some(ClientEvent::Reply(refusal)));
@@ -355,7 +357,7 @@ fn a_replica_that_loads_a_large_data_set_looks_up_only_now_and_then_15_37() {
     let ticks = cluster.world.stats().ticks;
     cluster.run(Span::millis(200));
     let others = cluster.world.stats().ticks - ticks;
-    assert!((9..=11).contains(&others), "five of six nodes: {others}");
+    assert!((9..=11).contains(&others), "only five of the six nodes should run their cron: {others} ticks");
     cluster.run(Span::secs(1));
     let done = cluster.said(5, start, "MASTER <-> REPLICA sync: Finished with success");
     assert_between("the end of loading", done, loading, 400, 430);
@@ -379,7 +381,7 @@ fn closed_links_deliver_old_pings_after_a_heal_15_25() {
         .packets
         .iter()
         .filter(|(at, from, _, as_master)| *at > late && *from == NodeNo(0) && *as_master);
-    assert!(stale.count() > 0, "it was a replica for half a second already");
+    assert!(stale.count() > 0, "expected packets that still announce the demoted node as a master");
 }
 
 #[test]

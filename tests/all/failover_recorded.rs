@@ -1,8 +1,8 @@
-//! What nodes log in failovers, line by line, against logs of real nodes.
+//! Compares the logs of simulated failovers with the logs of real nodes, line by line.
 //!
-//! The same steps are taken at the same times. Compared is what every node wrote, in order, without
-//! what is random or a matter of luck: ids, numbers, which node was the first to notice a failure, how
-//! often a dead master was tried again.
+//! Each test repeats the steps of a recorded session with the same timing. The comparison masks
+//! whatever is nondeterministic: node IDs, most numbers, which node detects a failure first, and
+//! how often a replica retries a dead master.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -14,10 +14,10 @@ use redis_cluster_sim::resp::Reply;
 use redis_cluster_sim::time::Span;
 use redis_cluster_sim::world::NodeNo;
 
-/// Lines of one node: role letter and text.
+/// The log of one node, as pairs of role letter and message.
 type Log = Vec<(char, String)>;
 
-/// The logs of a recording, by node.
+/// Loads the log of each node in a recording.
 fn recorded(name: &str, nodes: u32) -> Vec<Log> {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data/recorded").join(name);
     (0..nodes)
@@ -28,7 +28,8 @@ fn recorded(name: &str, nodes: u32) -> Vec<Log> {
         .collect()
 }
 
-/// `11012:M 23 Nov 2026 14:43:54.156 # Cluster state changed: ok`; not the lines of signal handlers.
+/// Parses a line such as `11012:M 23 Nov 2026 14:43:54.156 # Cluster state changed:
+/// ok`. Returns `None` for lines written by signal handlers.
 fn parse(line: &str) -> Option<(char, String)> {
     let (_, rest) = line.split_once(':')?;
     let (role, rest) = rest.split_once(' ')?;
@@ -36,7 +37,7 @@ fn parse(line: &str) -> Option<(char, String)> {
     Some((role, rest.splitn(6, ' ').nth(5)?.to_owned()))
 }
 
-/// Takes out of logs what is random or a matter of luck.
+/// Masks the nondeterministic parts of the logs.
 fn masked(logs: &[Log]) -> Vec<Vec<String>> {
     let names: BTreeMap<String, String> = logs
         .iter()
@@ -49,30 +50,30 @@ fn masked(logs: &[Log]) -> Vec<Vec<String>> {
     logs.iter().map(|log| mask_log(log, &names)).collect()
 }
 
-/// Lines that are not compared, by their start.
+/// Prefixes of the lines that are excluded from the comparison.
 const IGNORED: [&str; 12] = [
-    // 6.2.14 has other words for these, or 6.2.3 has none.
+    // The recordings are from 6.2.14. In 6.2.3 these lines differ or do not exist.
     "WARNING",
     "Done loading RDB",
     "Redis version=",
-    // Whether two votes arrive together is luck.
+    // This line depends on whether two votes arrive together.
     "Currently unable to failover: Waiting for votes",
-    // A dead master is tried again and again; whether the first attempt finds a socket that is just
-    // being closed is luck.
+    // A replica keeps reconnecting to a dead master, and its first attempt races with the socket
+    // being closed.
     "Reconnecting to MASTER",
     "Connecting to MASTER",
     "MASTER <-> REPLICA sync started",
     "Non blocking connect for SYNC fired",
     "Error condition on socket",
     "Error reply to PING",
-    // Whether a master first hears of its successor or first sees it leave is luck.
+    // A master may learn of the failover before or after its replica disconnects.
     "Connection with replica",
     "Connection with master lost.",
 ];
 
 fn mask_log(log: &Log, names: &BTreeMap<String, String>) -> Vec<String> {
     let mut lines: Vec<String> = Vec::new();
-    // Whether a master that is about to be replaced still gets to vote for that is luck.
+    // In a manual failover, the old master's vote races with its demotion, so that vote is ignored.
     let mut successor = None;
     for (role, text) in log {
         if IGNORED.iter().any(|start| text.starts_with(start)) {
@@ -89,7 +90,7 @@ fn mask_log(log: &Log, names: &BTreeMap<String, String>) -> Vec<String> {
         for (id, name) in names {
             text = text.replace(id, name);
         }
-        // Which node is the first to have enough reports is luck.
+        // Any node may be the first to reach the quorum.
         if let Some(about) = text.strip_prefix("Marking node ") {
             text = format!("FAIL {}", about.replace(" as failing (quorum reached).", ""));
         } else if text.starts_with("FAIL message received from") {
@@ -100,7 +101,7 @@ fn mask_log(log: &Log, names: &BTreeMap<String, String>) -> Vec<String> {
     lines
 }
 
-/// Replaces 40 digits by `ID` and numbers by `N`, but for ports and epochs.
+/// Replaces 40-digit hex IDs with `ID`, and numbers other than ports and epochs with `N`.
 fn mask_numbers(text: &str) -> String {
     let is_part = |c: char| c.is_ascii_alphanumeric() || c == '.';
     let mut masked = String::new();
@@ -134,7 +135,7 @@ fn virtual_logs(cluster: &Cluster) -> Vec<Log> {
     logs
 }
 
-/// Nodes with the ids of those of a recording, and nothing configured to be saved.
+/// Creates standalone nodes with the same IDs as the nodes in a recording.
 fn apart(real: &[Log], configure: fn(&mut Config)) -> Cluster {
     let ids: Vec<NodeId> = real
         .iter()
@@ -143,13 +144,13 @@ fn apart(real: &[Log], configure: fn(&mut Config)) -> Cluster {
     Plan { configure, ..Plan::default() }.apart(&ids)
 }
 
-/// The id in the line that a new node writes.
+/// Extracts the node ID from the line that a node logs on its first start.
 fn new_id(text: &str) -> Option<&str> {
     text.strip_prefix("No cluster configuration found, I'm ")
 }
 
-/// Makes a cluster of three masters as `redis-cli` would: epochs, slots, introductions. Returns the
-/// masters' ids.
+/// Forms a cluster of three masters as `redis-cli` would: sets the config epochs, assigns the slots
+/// and sends CLUSTER MEET. Returns the IDs of the masters.
 fn create(cluster: &mut Cluster, nodes: u32, base: u16) -> Vec<String> {
     for node in 0..nodes {
         cluster.world.start(NodeNo(node)).unwrap();
@@ -181,7 +182,7 @@ fn create(cluster: &mut Cluster, nodes: u32, base: u16) -> Vec<String> {
     (0..3).map(|node| id(cluster.command(node, "CLUSTER MYID"))).collect()
 }
 
-/// Sixty keys, each to every master; two of three are refused.
+/// Sends SET for each of 60 keys to all three masters. Only the slot owner accepts it.
 fn write_keys(cluster: &mut Cluster) {
     for key in 0..60 {
         for node in 0..3 {
@@ -194,7 +195,7 @@ fn write_keys(cluster: &mut Cluster) {
 fn assert_same(ours: &[Log], real: &[Log]) {
     let (ours, mut real) = (masked(ours), masked(real));
     for (node, (ours, real)) in ours.iter().zip(&mut real).enumerate() {
-        // The recording ends with the end of all processes.
+        // Drop the trailing lines caused by shutting down the real cluster.
         real.truncate(real.iter().rposition(|line| !is_farewell(line)).map_or(0, |at| at + 1));
         for (number, (ours, real)) in ours.iter().zip(real.iter()).enumerate() {
             assert_eq!(ours, real, "line {number} of node {node}");

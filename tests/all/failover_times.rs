@@ -1,22 +1,24 @@
-//! How long a failover takes, measured on many virtual clusters and compared with real ones on one
-//! host: SIGKILL of one of three masters, and other faults of other clusters.
+//! Compares the distribution of failover times with real clusters on one host. The main case kills
+//! one of three masters with SIGKILL; the others vary the cluster and the fault.
 
 use crate::bands::{Real, describe, misfits, on_one_host, sweep};
 use redis_cluster_sim::sweep::Distribution;
 use redis_cluster_sim::time::Span;
 
-/// For each master, and for each other master that looks at it: together a thousand.
+/// Seeds for each of the six pairs of victim and observer, or about 1,000 runs in total.
 const SEEDS: u64 = 167;
 
-/// Kills a master at some moment. Real clusters were looked at through one of the other masters.
+/// Builds a scenario that kills a master at a random time. The real clusters were observed through
+/// one of the other masters.
 fn kill_a_master(node_timeout: u64, victim: u64) -> String {
-    // All are up before a short timeout is over.
+    // Start all nodes within 300 ms, which is less than the shortest node timeout.
     let cluster = "masters = 3\nreplicas-per-master = 1\nformed = true\nspread = \"300ms\"";
     let steps = format!(r#""wait 13s..14s", "kill {}", "wait 10s""#, 7_000 + victim);
     on_one_host(node_timeout, cluster, &steps)
 }
 
-/// Compares with real clusters: PFAIL, FAIL, promotion, ok.
+/// Compares the times to PFAIL, FAIL, promotion and `cluster_state:ok` with real figures, each
+/// given as (min, median, p90, max).
 #[track_caller]
 fn assert_like_real(node_timeout: u64, real: [(u64, u64, u64, u64); 4]) {
     let mut times: [Vec<_>; 4] = Default::default();
@@ -35,7 +37,7 @@ fn assert_like_real(node_timeout: u64, real: [(u64, u64, u64, u64); 4]) {
     let names = ["PFAIL", "FAIL", "promoted", "ok"];
     let mut wrong = Vec::new();
     for ((name, times), (min, median, p90, max)) in names.iter().zip(times).zip(real) {
-        assert_eq!(times.len() as u64, 6 * SEEDS, "every cluster recovers");
+        assert_eq!(times.len() as u64, 6 * SEEDS, "every cluster should recover");
         let ours: Distribution = times.into_iter().collect();
         let real = Real { min, median, p90, max, runs: None };
         println!("{}", describe(name, &ours, real));
@@ -45,7 +47,7 @@ fn assert_like_real(node_timeout: u64, real: [(u64, u64, u64, u64); 4]) {
 }
 
 #[test]
-#[ignore = "a thousand failovers: for a release build"]
+#[ignore = "simulates 1,000 failovers; use a release build"]
 fn a_failover_takes_as_long_as_a_real_one_with_a_timeout_of_2_s() {
     assert_like_real(
         2_000,
@@ -59,7 +61,7 @@ fn a_failover_takes_as_long_as_a_real_one_with_a_timeout_of_2_s() {
 }
 
 #[test]
-#[ignore = "a thousand failovers: for a release build"]
+#[ignore = "simulates 1,000 failovers; use a release build"]
 fn a_failover_takes_as_long_as_a_real_one_with_a_timeout_of_500_ms() {
     assert_like_real(
         500,
@@ -72,11 +74,12 @@ fn a_failover_takes_as_long_as_a_real_one_with_a_timeout_of_500_ms() {
     );
 }
 
-/// Failovers and crashes of other clusters: a line for each real one, a column for each time, in
+/// Measurements of real failovers and crashes, with one row per run and one column per event, in
 /// milliseconds.
 const REAL: &str = include_str!("../data/failovers.csv");
 
-/// Columns of `REAL` that count from the first fault on, and the events that they tell of.
+/// The columns of `REAL` that are measured from the first fault, and the corresponding sweep
+/// events.
 const SINCE_FAULT: [(&str, &str); 7] = [
     ("pfail-first", "pfail first"),
     ("pfail-last", "pfail last"),
@@ -87,29 +90,29 @@ const SINCE_FAULT: [(&str, &str); 7] = [
     ("ok", "ok last"),
 ];
 
-/// The same for those that count from its end on.
+/// The columns of `REAL` that are measured from the end of the fault.
 const SINCE_END: [(&str, &str); 3] = [
     ("cleared-first", "cleared first"),
     ("cleared-last", "cleared last"),
     ("restart-ok", "ok self"),
 ];
 
-/// A cluster that redis-cli makes, and what is done to it at some moment.
+/// A cluster created by redis-cli, and a fault to inject at a random time.
 struct Case {
-    /// What the real figures call it.
+    /// The name of this case in the CSV file.
     name: &'static str,
     node_timeout: u64,
     masters: u64,
     replicas_per_master: u64,
-    /// The first fault.
     fault: &'static str,
-    /// What ends it, if anything does.
+    /// The event that ends the fault, if any.
     end: Option<&'static str>,
     steps: &'static str,
     clusters: u64,
 }
 
-/// How many virtual clusters there are for a case: more where a rare time was met by a real one.
+/// The number of simulated runs per case. Cases whose real sample contains a rare outlier use
+/// `MANY_CLUSTERS`.
 const CLUSTERS: u64 = 300;
 const MANY_CLUSTERS: u64 = 3_000;
 
@@ -118,7 +121,8 @@ impl Case {
         let nodes = self.masters * (1 + self.replicas_per_master);
         let addresses: String =
             (7_000..7_000 + nodes).map(|port| format!(" 127.0.0.1:{port}")).collect();
-        // Like the real ones, they all start together, and are left alone until all replicas are there.
+        // As in the real runs, all nodes start together and the fault waits until the replicas are
+        // set up.
         let steps = format!(
             r#"
             "wait 0s..1s",
@@ -133,7 +137,7 @@ impl Case {
         on_one_host(self.node_timeout, &format!("masters = {nodes}"), &steps)
     }
 
-    /// The real times of a column.
+    /// Returns the real measurements in a column for this case.
     fn real(&self, column: &str) -> Distribution {
         let mut lines = REAL.lines().filter(|line| !line.starts_with('#'));
         let place = lines.next().unwrap().split(',').position(|name| name == column);
@@ -155,7 +159,7 @@ impl Case {
             .map(|(from, (column, to))| (*column, format!("{from} -> {to}"), self.real(column)))
             .filter(|(_, _, real)| real.count() > 0)
             .collect();
-        assert!(!known.is_empty(), "nothing is known of {}", self.name);
+        assert!(!known.is_empty(), "no real measurements for {}", self.name);
         let measures: Vec<&str> = known.iter().map(|(_, measure, _)| measure.as_str()).collect();
         let results = sweep(&self.scenario(), &measures, 0, self.clusters);
         let mut wrong = Vec::new();
@@ -173,7 +177,7 @@ impl Case {
 }
 
 #[test]
-#[ignore = "3,000 failovers: for a release build"]
+#[ignore = "simulates 3,000 failovers; use a release build"]
 fn five_masters_notice_and_replace_a_dead_one_as_fast_as_real_ones() {
     Case {
         name: "one-of-five",
@@ -189,7 +193,7 @@ fn five_masters_notice_and_replace_a_dead_one_as_fast_as_real_ones() {
 }
 
 #[test]
-#[ignore = "300 failovers: for a release build"]
+#[ignore = "simulates 300 failovers; use a release build"]
 fn seven_masters_notice_and_replace_a_dead_one_as_fast_as_real_ones() {
     Case {
         name: "one-of-seven",
@@ -205,7 +209,7 @@ fn seven_masters_notice_and_replace_a_dead_one_as_fast_as_real_ones() {
 }
 
 #[test]
-#[ignore = "300 failovers: for a release build"]
+#[ignore = "simulates 300 failovers; use a release build"]
 fn the_first_of_two_replicas_takes_over_as_soon_as_a_real_one() {
     Case {
         name: "two-replicas",
@@ -214,7 +218,7 @@ fn the_first_of_two_replicas_takes_over_as_soon_as_a_real_one() {
         replicas_per_master: 2,
         fault: "kill",
         end: None,
-        // Long enough for a second attempt.
+        // Wait long enough for a second election.
         steps: r#""let victim = any master", "kill {victim}", "wait 13s""#,
         clusters: CLUSTERS,
     }
@@ -222,7 +226,7 @@ fn the_first_of_two_replicas_takes_over_as_soon_as_a_real_one() {
 }
 
 #[test]
-#[ignore = "300 failovers: for a release build"]
+#[ignore = "simulates 300 failovers; use a release build"]
 fn a_frozen_master_is_replaced_and_comes_back_as_soon_as_a_real_one() {
     Case {
         name: "frozen",
@@ -238,7 +242,7 @@ fn a_frozen_master_is_replaced_and_comes_back_as_soon_as_a_real_one() {
 }
 
 #[test]
-#[ignore = "300 failovers: for a release build"]
+#[ignore = "simulates 300 failovers; use a release build"]
 fn a_master_that_dies_with_a_replica_of_another_is_replaced_as_soon_as_a_real_one() {
     Case {
         name: "with-a-replica",
@@ -260,7 +264,7 @@ fn a_master_that_dies_with_a_replica_of_another_is_replaced_as_soon_as_a_real_on
 }
 
 #[test]
-#[ignore = "300 crashes: for a release build"]
+#[ignore = "simulates 300 crashes; use a release build"]
 fn four_masters_notice_and_forget_a_crash_as_fast_as_real_ones() {
     Case {
         name: "one-of-four",
@@ -276,7 +280,7 @@ fn four_masters_notice_and_forget_a_crash_as_fast_as_real_ones() {
 }
 
 #[test]
-#[ignore = "300 restarts: for a release build"]
+#[ignore = "simulates 300 restarts; use a release build"]
 fn a_master_that_is_back_at_once_is_ok_as_soon_as_a_real_one_and_nobody_takes_over() {
     let case = Case {
         name: "back-at-once",

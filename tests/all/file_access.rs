@@ -1,4 +1,4 @@
-//! The files that a scenario may read and that a command may write.
+//! Tests of which files a scenario may read and a command may write.
 
 use std::fs;
 use std::os::unix::fs::symlink;
@@ -117,7 +117,7 @@ fn reading_the_files_of_a_scenario_always_ends() {
     assert!(Command::new("mkfifo").arg(project.path("pipe")).status().unwrap().success());
     let pattern = format!("include loop{}", "/*".repeat(30));
     let cases = [
-        ("cycle.conf", "files include one another"),
+        ("cycle.conf", "recursive `include`"),
         ("0.conf", "at most 1000 files"),
         (&pattern, "at most 1000 files"),
         ("pipe", "not a regular file"),
@@ -136,7 +136,7 @@ fn reading_the_files_of_a_scenario_always_ends() {
 #[test]
 fn no_command_overwrites_an_input_or_an_unrelated_file() {
     let scenario = "redis-conf = 'redis.conf'\ncluster = { masters = 3, formed = true }\nscript.steps = ['wait 1s']";
-    // Recognised as every kind of result, so that only the check for inputs protects it.
+    // This content passes for every kind of output file, so only the input check protects it.
     let conf = "# <title>sim <testsuite median p90 # the end of the session\n";
     let project =
         Project::with(&[("a.toml", scenario), ("redis.conf", conf), ("letter.txt", "Dear Ann")]);
@@ -182,7 +182,7 @@ fn a_recording_replaces_an_earlier_one_unless_it_is_being_served() {
     project.sim("serve a.toml --save a.toml -- true").assert(2, &["is an input"]);
 }
 
-/// A new command must not write a file past the checks of `cli::output`.
+/// Ensures that new commands cannot bypass the overwrite checks in `cli::output`.
 #[test]
 fn only_the_output_module_and_the_harness_of_real_servers_write_files() {
     let calls =

@@ -1,4 +1,4 @@
-//! The search for weaknesses: what it finds depends on the seeds alone, and can be replayed.
+//! Tests that fuzzing results depend only on the seeds, and that findings can be replayed.
 
 mod causes;
 mod defects;
@@ -28,7 +28,7 @@ fn tally(seeds: impl Iterator<Item = u64>) -> Tally {
     campaign().run(seeds.map(Seed).collect::<Vec<_>>()).unwrap()
 }
 
-/// The same, by one thread.
+/// Runs `work` in a thread pool with a single thread.
 fn alone<T: Send>(work: impl FnOnce() -> T + Send) -> T {
     rayon::ThreadPoolBuilder::new().num_threads(1).build().unwrap().install(work)
 }
@@ -45,7 +45,7 @@ fn plans_come_to_the_same_however_they_are_divided() {
 }
 
 #[test]
-#[ignore = "it cuts many plans down: cargo test --profile ci --test all fuzz:: -- --ignored"]
+#[ignore = "shrinks many test cases: cargo test --profile ci --test all fuzz:: -- --ignored"]
 fn every_finding_is_a_scenario_that_breaks_what_it_says() {
     let tally = tally(0..40);
     let findings: Vec<Finding> = campaign().findings(&tally, &mut Cut::new(), || true);
@@ -60,11 +60,11 @@ fn every_finding_is_a_scenario_that_breaks_what_it_says() {
     }
     let different: BTreeSet<_> =
         findings.iter().map(|finding| (&finding.signature, finding.kinds)).collect();
-    assert_eq!(different.len(), findings.len(), "each of them once");
+    assert_eq!(different.len(), findings.len(), "findings should be unique");
 }
 
 #[test]
-#[ignore = "it cuts many plans down: cargo test --profile ci --test all fuzz:: -- --ignored"]
+#[ignore = "shrinks many test cases: cargo test --profile ci --test all fuzz:: -- --ignored"]
 fn what_was_found_stays_so_when_more_plans_are_run() {
     let mut cut = Cut::new();
     let before = campaign().findings(&tally(0..30), &mut cut, || true);
@@ -86,7 +86,7 @@ fn a_finding_says_what_has_led_to_it() {
     let before = told.lines().map_while(|line| line.strip_prefix('#'));
     let words: Vec<&str> = before.flat_map(str::split_whitespace).collect();
     let before = words.join(" ");
-    for said in ["that breaks", "0.000 redis-cli -p 7001 cluster failover", "is a replica of"] {
+    for said in ["which violates", "0.000 redis-cli -p 7001 cluster failover", "becomes a replica of"] {
         assert!(before.contains(said), "{told}");
     }
 }

@@ -1,10 +1,10 @@
-//! Logs of virtual nodes against logs of real ones.
+//! Compares the logs of simulated nodes with the logs of real ones.
 //!
-//! `tests/data/golden` holds the logs of two recorded sessions with unmodified Redis 6.2.3, with and
-//! without an append-only file, and the same session as a scenario. Each node must write the same
-//! lines in the same order. What may differ is listed in [`normalise`], with the reason.
+//! `tests/data/golden` holds the logs of two sessions with unmodified Redis 6.2.3, one with AOF and
+//! one without, and a scenario that repeats the session. Each node must log the same lines in the
+//! same order, after [`normalise`] has masked the parts that vary between runs.
 //!
-//! [`versions`] does the same for later versions of Redis and for Valkey.
+//! The [`versions`] module covers later versions of Redis and Valkey.
 
 use std::collections::BTreeMap;
 
@@ -14,7 +14,7 @@ mod versions;
 
 const NODES: [&str; 4] = ["22000", "22001", "22002", "22003"];
 
-/// Each node's log, line by line.
+/// Log lines by node name.
 type Logs = BTreeMap<&'static str, Vec<String>>;
 
 fn recorded(variant: &str) -> Logs {
@@ -22,7 +22,7 @@ fn recorded(variant: &str) -> Logs {
         .into_iter()
         .map(|node| {
             let path = common::path(&format!("tests/data/golden/{variant}/node-{node}.log"));
-            // A crash report holds bytes of memory.
+            // Crash reports contain raw memory, which may not be valid UTF-8.
             let bytes = std::fs::read(path).unwrap();
             let text = String::from_utf8_lossy(&bytes);
             (node, text.lines().map(str::to_owned).collect())
@@ -45,7 +45,7 @@ fn simulated(appendonly: &str) -> Logs {
         .collect()
 }
 
-/// A log without what may differ between two runs of the same session.
+/// Masks the parts of the logs that vary between runs of the same session.
 fn normalise(logs: &Logs) -> Logs {
     let names = names(logs);
     let normal = |lines: &Vec<String>| {
@@ -55,7 +55,8 @@ fn normalise(logs: &Logs) -> Logs {
     logs.iter().map(|(node, lines)| (*node, normal(lines))).collect()
 }
 
-/// Node ids are random: the id of a node is what its log says behind "I'm".
+/// Returns the random ID of each node, taken from its "I'm ..." log line, paired with the node's
+/// name.
 fn names(logs: &Logs) -> Vec<(String, &'static str)> {
     let id = |lines: &Vec<String>| {
         let line = lines.iter().find(|line| line.contains(", I'm ")).unwrap();
@@ -64,9 +65,9 @@ fn names(logs: &Logs) -> Vec<(String, &'static str)> {
     logs.iter().map(|(node, lines)| (id(lines), *node)).collect()
 }
 
-/// The crash report tells of addresses, registers and memory, which a virtual process does not have.
-/// It begins at the first line that is none of the log, and ends where the next process starts (whose
-/// first line continues the last one of the report).
+/// Removes the crash report, because a simulated process has no registers or memory to dump. The
+/// report ends at the first line of the next process, which is appended to the unterminated last
+/// line of the report.
 fn without_crash_report(lines: &[String]) -> Vec<String> {
     let mut kept = Vec::new();
     let mut in_report = false;
@@ -82,18 +83,18 @@ fn without_crash_report(lines: &[String]) -> Vec<String> {
     kept
 }
 
-/// The lines of a crash report that virtual nodes write, too.
+/// Returns true for the crash report lines that simulated nodes also write.
 fn is_said_by_both(line: &str) -> bool {
     ["crashed by signal: 11", "Accessing address: 0xffffffffffffffff", CRASHED_AT]
         .iter()
         .any(|said| line.contains(said))
 }
 
-/// What stands in front of an address in the program, which differs from start to start.
+/// The text that precedes the instruction address, which changes on every start.
 const CRASHED_AT: &str = "Crashed running the instruction at: ";
 
 fn normal_line(line: &str, names: &[(String, &'static str)]) -> Option<String> {
-    // Dates and process ids are those of the run.
+    // Drop the timestamp and PID, which differ between runs.
     let Some((_, role, _, text)) = common::log_line(line) else {
         assert!(line.trim().is_empty(), "not a log line: {line}");
         return None;
@@ -108,8 +109,8 @@ fn normal_line(line: &str, names: &[(String, &'static str)]) -> Option<String> {
     if let Some((before, _)) = text.split_once(CRASHED_AT) {
         text = format!("{before}{CRASHED_AT}ADDRESS");
     }
-    // Two survivors see the same node fail within the same milliseconds. Which of them is the first to
-    // tell the other is chance.
+    // Both survivors detect the failure within milliseconds of each other, so either may be the
+    // first to broadcast FAIL.
     if let Some((_, rest)) = text.split_once("Marking node ") {
         text = format!("* {} is marked FAIL", rest.split(' ').next().unwrap());
     } else if let Some((_, rest)) =
@@ -125,8 +126,8 @@ fn assert_same(recorded: &Logs, simulated: &Logs) {
     let (recorded, simulated) = (normalise(recorded), normalise(simulated));
     for node in NODES {
         let (real, virtual_) = (recorded[node].join("\n"), simulated[node].join("\n"));
-        assert_eq!(virtual_, real, "node {node}: simulated, then recorded");
-        assert!(recorded[node].len() > 10, "node {node} has a log");
+        assert_eq!(virtual_, real, "node {node}: left is simulated, right is recorded");
+        assert!(recorded[node].len() > 10, "the log of node {node} is too short");
     }
 }
 

@@ -1,5 +1,4 @@
-//! What is said when a node's reply, a list of writes or a listener is not as a scenario expects, and
-//! that it is not said when it is.
+//! Tests of expectations on replies, writes and pub/sub listeners, and of their failure messages.
 
 use std::ops::ControlFlow;
 
@@ -11,7 +10,7 @@ use redis_cluster_sim::{runner, scenario};
 
 use crate::common;
 
-/// Two masters and a replica of each. `key` is a key of 7001.
+/// Runs `steps` on two masters with one replica each. Node 7001 owns the key `key`.
 fn run(steps: &[&str]) -> (String, Summary) {
     let steps: Vec<String> = steps.iter().map(|step| format!("'''{step}''',\n")).collect();
     let text = format!(
@@ -36,11 +35,11 @@ fn goes_well(steps: &[&str]) -> String {
 fn fails(steps: &[&str], ending: Ending, label: &str) {
     let (_, summary) = run(steps);
     assert_eq!(summary.ending, ending);
-    let failure = summary.failure.expect("it says why");
+    let failure = summary.failure.expect("the run should report a failure");
     assert!(failure.label.contains(label), "{}", failure.label);
 }
 
-/// Counts how often the sink is told that time passes.
+/// A sink that counts progress callbacks.
 struct Ticker(u32);
 
 impl Sink for Ticker {
@@ -94,7 +93,7 @@ fn replies_are_held_against_what_they_have_to_be() {
     fails(&["expect on all ping different"], unmet, "7000: PONG; 7001: PONG");
     for negation in ["", "not "] {
         let misspelt = format!("expect {negation}7000 info rolle = master");
-        let said = "INFO has no line `rolle`; did you mean `role`?";
+        let said = "INFO has no field `rolle`; did you mean `role`?";
         fails(&[&misspelt], unmet, said);
         let misspelt = format!("wait until {negation}7000 info rolle = master within 1s");
         fails(&[&misspelt], Ending::InVain, said);
@@ -102,7 +101,7 @@ fn replies_are_held_against_what_they_have_to_be() {
     fails(&["expect not on 7000 ping = PONG"], unmet, "found: 7000: PONG");
     fails(&["kill 7000", "expect on 7000 ping = PONG"], unmet, "7000: connection refused");
     fails(&["kill 7000", "expect not on 7000 ping = PONG"], unmet, "7000: connection refused");
-    fails(&["kill all", "expect not all info role = slave"], unmet, "no node runs");
+    fails(&["kill all", "expect not all info role = slave"], unmet, "no node is running");
     fails(
         &["send 9 times via 7000 set {n} {n}", "expect 10 times via 7000 get {n} = {n}"],
         unmet,
@@ -144,7 +143,7 @@ fn what_does_not_come_true_is_waited_for_in_vain() {
     fails(
         &["pause 7000", "wait until on 7000 ping = PONG within 2s"],
         in_vain,
-        "there was no answer",
+        "no reply: 7000 is paused",
     );
     fails(
         &["listen on 7000 subscribe a", "wait until listeners heard hello within 2s"],
@@ -184,7 +183,7 @@ fn nodes_get_names_while_the_scenario_runs() {
     assert!(text.contains("$ redis-cli -c -p 7001 get 7001\n\""), "{text}");
     assert!(!text.contains('{'), "{text}");
     let impossible = Ending::Impossible;
-    fails(&["kill 7002 7003", "let any = any replica"], impossible, "no running node matches");
+    fails(&["kill 7002 7003", "let any = any replica"], impossible, "only running nodes are considered");
     fails(
         &["let a = replica of 7000", "let b = master of {a}", "kill {b}", "kill {b}"],
         impossible,
@@ -206,7 +205,7 @@ fn a_backup_asks_each_master_for_its_data_set_cli_16() {
             "SYNC sent to master, writing {bytes} bytes to '/var/tmp/redis-node-127.0.0.1-{port}-"
         )
     };
-    // As many bytes as 6.2.14 wrote with these keys, less one: its version text is longer.
+    // Redis 6.2.14 wrote one byte more for the same keys, because its version string is longer.
     for (bytes, port) in [(192, 7000), (175, 7001)] {
         assert!(printed.contains(&line(bytes, port)), "{printed}");
     }
@@ -269,11 +268,11 @@ fn several_names_in_a_step_may_stand_for_several_nodes() {
         "heal",
         "kill {owner} {heir} 7000",
     ]);
-    // Whether they do is known when the step is done.
+    // Two variables that name the same node are only detected at run time.
     let names = ["let heir = replica of 7000", "let owner = master of {heir}"];
     let impossible = Ending::Impossible;
     fails(&[names[0], names[1], "kill {owner} 7000"], impossible, "again here");
-    fails(&[names[0], names[1], "cut 7000 -> {owner}"], impossible, "from a node to itself");
+    fails(&[names[0], names[1], "cut 7000 -> {owner}"], impossible, "no network path to itself");
 }
 
 #[test]
@@ -289,17 +288,18 @@ fn a_number_that_got_a_name_stays_what_it_was() {
     fails(
         &["kill 7000", "let epoch = cluster_my_epoch of 7000"],
         Ending::Impossible,
-        "7000 does not run",
+        "7000 is not running",
     );
 }
 
 const WAIT: &str = "wait until ";
 
-/// Everything that a run says, but for questions.
+/// A sink that collects all records of a run, except for expectations and waits that finish
+/// immediately.
 #[derive(Default)]
 struct Account {
     said: Vec<String>,
-    /// Of each wait, whether it was over at once.
+    /// For each `wait until` step, whether its condition already held.
     at_once: Vec<bool>,
 }
 
@@ -326,8 +326,9 @@ fn account(plan: &Plan) -> Account {
     account
 }
 
-/// Takes questions out of a scenario: all of them, then every other one, then the rest. Commands stay
-/// that do something, although their reply is expected.
+/// Asserts that removing read-only checks from a scenario does not change the run. Removes all of
+/// them, then the even ones, then the odd ones. Expectations on commands with side effects are
+/// kept.
 fn asking_changes_nothing(name: &str) {
     let plan = common::load(name, &[]);
     let whole = account(&plan);
@@ -353,7 +354,7 @@ fn asking_changes_nothing(name: &str) {
     }
 }
 
-/// All scenarios that come along, but for a day of partitions.
+/// Returns the bundled scenarios, except `antirez_partitions`, which simulates a whole day.
 fn scenarios() -> Vec<String> {
     let mut names = Vec::new();
     for directory in ["scenarios", "scenarios/redis-suite"] {
@@ -376,12 +377,13 @@ fn asking_changes_neither_the_run_nor_what_is_reported_later() {
 }
 
 #[test]
-#[ignore = "some minutes: cargo test --profile ci --test all inquiries:: -- --ignored"]
+#[ignore = "takes minutes: cargo test --profile ci --test all inquiries:: -- --ignored"]
 fn asking_changes_nothing_in_any_scenario() {
     scenarios().iter().for_each(|name| asking_changes_nothing(name));
 }
 
-/// While a process loads its keys, no observer knows which ones it will have.
+/// While a node is loading its dataset, the audit cannot know which keys it will have, so writes
+/// count as unknown rather than lost.
 #[test]
 fn asking_while_a_master_loads_its_keys_takes_no_write_away() {
     let text = r#"

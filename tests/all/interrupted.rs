@@ -1,4 +1,4 @@
-//! redis-cli that dies on its way, and redis-cli in the background.
+//! Tests of aborting redis-cli partway through a command, and of running it in the background.
 
 use std::ops::ControlFlow;
 
@@ -10,19 +10,19 @@ use redis_cluster_sim::{runner, scenario};
 
 use crate::common;
 
-/// Three masters: their ports, ids and slots.
+/// The port, ID and slots of each of three masters.
 const NODES: [(u16, &str, &str); 3] = [
     (21701, "110c0352be94d74f10fe4ba4c95f25090564849b", "10-5460"),
     (21702, "d8012c25d37199bd64128028892c4c2a70f79ac2", "0-9 5461-10922"),
     (21703, "3598fb31ee337ac0644ee296ded57a7f8a7dc084", "10923-16383"),
 ];
 
-/// Slots 10 and 11 move from the first to the second node.
+/// A command that moves slots 10 and 11 from the first node to the second.
 const RESHARD: &str = "redis-cli --cluster reshard 127.0.0.1:21701 \
     --cluster-from 110c0352be94d74f10fe4ba4c95f25090564849b \
     --cluster-to d8012c25d37199bd64128028892c4c2a70f79ac2 --cluster-slots 2 --cluster-yes";
 
-/// A scenario in which [`NODES`] are a cluster already, and these steps follow.
+/// Builds a plan that starts [`NODES`] as an existing cluster and then runs `steps`.
 fn plan(steps: &[&str], overrides: &[&str]) -> Plan {
     let mut text = String::from("[config]\ncluster-node-timeout = 3000\n");
     for (port, id, _) in NODES {
@@ -43,7 +43,7 @@ fn plan(steps: &[&str], overrides: &[&str]) -> Plan {
         .unwrap_or_else(|rejected| panic!("{}", rejected.render()))
 }
 
-/// Keeps all records.
+/// A sink that collects all records.
 #[derive(Default)]
 struct Keeper(Vec<Record>);
 
@@ -54,7 +54,7 @@ impl Sink for Keeper {
     }
 }
 
-/// The request at which a run's redis-cli died.
+/// Runs a plan and returns the last request that redis-cli sent before it was aborted.
 fn last_request(plan: &Plan) -> Option<String> {
     let mut keeper = Keeper::default();
     runner::run(plan, &runner::Options::default(), &mut keeper);
@@ -67,7 +67,7 @@ fn last_request(plan: &Plan) -> Option<String> {
 #[track_caller]
 fn fails(plan: &Plan, ending: Ending, message: &str, label: &str) {
     let (text, summary) = common::try_run(plan);
-    let failure = summary.failure.unwrap_or_else(|| panic!("it went well:\n{text}"));
+    let failure = summary.failure.unwrap_or_else(|| panic!("expected the run to fail:\n{text}"));
     assert_eq!(summary.ending, ending, "{failure:?}");
     assert_eq!((failure.message.as_str(), failure.label.as_str()), (message, label));
 }
@@ -83,7 +83,8 @@ fn requests_are_counted_as_recordings_of_the_wire_list_them() {
         let abort = format!("abort after {count}: {RESHARD}");
         last_request(&plan(&[&abort], &[&format!("seed={seed}")])).unwrap()
     };
-    // The order in which the first node lists the others is a matter of luck.
+    // The order of the first node's listing depends on the seed, so find a seed that matches the
+    // recording.
     let seed = (1..50).find(|&seed| last(3, seed) == requests[2]).unwrap();
     for (number, request) in requests.iter().enumerate() {
         assert_eq!(last(number + 1, seed), *request);
@@ -91,7 +92,8 @@ fn requests_are_counted_as_recordings_of_the_wire_list_them() {
     assert_eq!(last_request(&plan(&[&format!("abort after 20: {RESHARD}")], &[])), None);
 }
 
-/// A reshard of a slot with three keys, two of which go first, dies; then a fix, with these answers.
+/// Builds a plan that aborts a reshard after `count` requests, and then runs `--cluster fix` with
+/// `answers` as input. The slot holds three keys, which migrate in batches of two.
 fn mend(count: usize, answers: &[&str]) -> Plan {
     let abort = format!("abort after {count}: {RESHARD} --cluster-pipeline 2");
     let before = [
@@ -132,8 +134,8 @@ fn whatever_request_a_reshard_dies_at_a_fix_mends_it() {
         }
         assert!(text.contains(&format!("aborted after request {count}: ")), "{text}");
     }
-    // Once the source was told that the slot is not its own any more, no master serves it until the
-    // target is told, too: the next in the list, or the last.
+    // `fix` prompts only if the slot has no owner, which happens when the source has received
+    // `SETSLOT NODE` and the target has not. The target is next or last in the node list.
     assert!(asked == [15] || asked == [15, 16], "{asked:?}");
 }
 
@@ -158,7 +160,7 @@ fn the_last_request_is_carried_out_although_nobody_reads_the_reply() {
 #[test]
 fn a_fault_that_never_comes_is_a_failure() {
     let check = "abort after 11: redis-cli --cluster check 127.0.0.1:21701";
-    let message = "redis-cli ended before it was to be aborted";
+    let message = "redis-cli exited before it could be aborted";
     fails(&plan(&[check], &[]), Ending::Unexpected, message, "it sent only 10 requests");
 }
 
@@ -174,9 +176,9 @@ fn what_dies_needs_the_answers_to_what_it_asks_before() {
     assert!(text.contains("(from 1 to 16384)? 2\n"), "{text}");
     assert!(text.contains("Source node #1: all\n"), "{text}");
 
-    let label = "it asks `What is the receiving node ID?`";
+    let label = "it prompts with `What is the receiving node ID?`";
     let steps = &steps[..2];
-    fails(&plan(steps, &[]), Ending::Impossible, "an answer is missing", label);
+    fails(&plan(steps, &[]), Ending::Impossible, "redis-cli is waiting for input", label);
 
     let early = reshard(3);
     let (text, _) = common::run(&plan(&[&early], &[]));
@@ -191,7 +193,7 @@ fn what_dies_needs_the_answers_to_what_it_asks_before() {
     );
 }
 
-/// Slots 10 to 29 move in the background.
+/// Returns a step that moves slots 10 to 29 in the background.
 fn background() -> String {
     format!("in background: {RESHARD}").replace("--cluster-slots 2", "--cluster-slots 20")
 }
@@ -221,7 +223,7 @@ fn a_script_goes_on_while_redis_cli_works_in_the_background() {
     ]
     .map(|part| text.find(part).unwrap_or_else(|| panic!("no {part:?} in\n{text}")));
     assert!(places.is_sorted(), "{places:?}\n{text}");
-    // The reply of the command between was not torn apart.
+    // Background output must not be interleaved with the foreground command and its reply.
     assert_eq!(
         text.matches("$ redis-cli -p 21701 get x\n(error) MOVED 16287").count(),
         1,
@@ -279,7 +281,7 @@ fn redis_cli_in_the_background_can_be_waited_for_in_vain() {
 
 #[test]
 fn a_question_in_the_background_needs_its_answer_too() {
-    // Whether a fix asks anything depends on what it finds.
+    // Validation cannot predict this prompt, because it depends on the state of the cluster.
     let fix = "in background: redis-cli --cluster fix 127.0.0.1:21701";
     let steps = [
         "redis-cli -p 21701 cluster delslots 20",
@@ -288,9 +290,9 @@ fn a_question_in_the_background_needs_its_answer_too() {
         fix,
         "wait for redis-cli",
     ];
-    let question = "it asks `Fix these slots by covering with a random node? (type 'yes' to \
+    let question = "it prompts with `Fix these slots by covering with a random node? (type 'yes' to \
         accept):`";
-    fails(&plan(&steps, &[]), Ending::Impossible, "an answer is missing", question);
+    fails(&plan(&steps, &[]), Ending::Impossible, "redis-cli is waiting for input", question);
 }
 
 #[test]
@@ -318,7 +320,7 @@ fn records_tell_what_died_and_what_was_in_the_background() {
     let [aborted] = of("aborted")[..] else { panic!("{text}") };
     assert_eq!(aborted["requests"], 2);
     assert_eq!(aborted["last"], "127.0.0.1:21701 <- CLUSTER NODES");
-    // It is in the background even if it is over before the script goes on.
+    // The last command counts as a background command even though it exits before the next step.
     let exits: Vec<_> = of("exited").iter().map(|exit| exit["background"].clone()).collect();
     assert_eq!(exits, [serde_json::Value::Null, true.into(), true.into()]);
     let commands: Vec<_> = of("command").iter().map(|command| command["text"].clone()).collect();

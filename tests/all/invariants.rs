@@ -1,4 +1,4 @@
-//! Invariants of what clients have written, held against whole runs.
+//! Tests of the invariant checker on whole runs.
 
 use redis_cluster_sim::invariants::{Invariant, Report};
 use redis_cluster_sim::runner::record::Silence;
@@ -6,7 +6,7 @@ use redis_cluster_sim::runner::{self, Options};
 
 use crate::common;
 
-/// What comes of a script in which clients write, with or without an append-only file.
+/// Runs `steps` under a write workload, with or without AOF, and returns the invariant report.
 fn after(steps: &str, appendonly: bool) -> Report {
     let head = common::three_masters(1_000, &format!("appendonly = {appendonly}"));
     let text = format!(
@@ -20,14 +20,14 @@ fn after(steps: &str, appendonly: bool) -> Report {
 
 fn ways(report: &Report, invariant: Invariant) -> Vec<&'static str> {
     let its = report.breaches().filter(|breach| breach.invariant == invariant);
-    its.map(|breach| breach.way).collect()
+    its.map(|breach| breach.id()).collect()
 }
 
 #[test]
 fn what_all_replicas_have_is_lost_if_a_master_comes_back_without_data() {
     let steps =
         r#""wait 5s", "kill 7000", "start 7000", "wait 2s", "stop workload shop", "wait 1m""#;
-    let way = "a master came back without it before a replica took over";
+    let way = "master-restarted-without-write";
     for (appendonly, expected) in [(false, &[way][..]), (true, &[])] {
         let report = after(steps, appendonly);
         assert_eq!(ways(&report, Invariant::ReplicatedWritesSurvive), expected);
@@ -55,19 +55,19 @@ fn a_key_of_a_slot_that_moves_is_in_one_place() {
         after(&steps, false)
     };
     let one_copy = Invariant::OneCopyOfEachKey;
-    assert_eq!(ways(&with(" copy"), one_copy), ["both masters have a key"]);
+    assert_eq!(ways(&with(" copy"), one_copy), ["key-on-both-masters"]);
     let report = with("");
     assert_eq!((ways(&report, one_copy), report.count(one_copy)), (Vec::new(), 1));
 }
 
-/// What is found out about a whole scenario.
+/// Runs a scenario and returns its invariant report.
 fn judged(text: &str) -> Report {
     let plan = redis_cluster_sim::scenario::load("test", text.as_bytes(), &[]).unwrap();
     let options = Options { judged: true, ..Options::default() };
     runner::run(&plan, &options, &mut Silence).report.unwrap()
 }
 
-/// So many masters with a replica each, and a script.
+/// Runs `steps` on `masters` masters with one replica each, and returns the invariant report.
 fn cluster(masters: u32, node_timeout: u32, more: &str, steps: &[&str]) -> Report {
     let steps: String = steps.iter().map(|step| format!("{step:?},")).collect();
     judged(&format!(
@@ -77,8 +77,8 @@ fn cluster(masters: u32, node_timeout: u32, more: &str, steps: &[&str]) -> Repor
     ))
 }
 
-/// Five masters, two of which are replaced. The replica of a third one hears of that from the old masters only, or from
-/// all.
+/// Fails over two of five masters and then kills a third. If `is_cut` is set, the replica of the
+/// third receives no packets from the two new masters.
 fn elected_by_those_it_knows(is_cut: bool) -> Report {
     let cut = if is_cut { "cut 7005 7006 -> 7009 for 12s" } else { "wait 1ms" };
     let steps = [cut, "send on 7005 7006 cluster failover", "wait 1s", "kill 7004", "wait 10s"];
@@ -88,7 +88,7 @@ fn elected_by_those_it_knows(is_cut: bool) -> Report {
 #[test]
 fn a_majority_is_counted_of_all_masters_and_not_of_those_that_the_replica_knows() {
     let elected = Invariant::ElectedByMajority;
-    let way = "it counts other masters than there are, and a minority has voted";
+    let way = "elected-with-stale-master-set";
     assert_eq!(ways(&elected_by_those_it_knows(true), elected), [way]);
     let report = elected_by_those_it_knows(false);
     assert_eq!(ways(&report, elected), [""; 0]);
@@ -120,7 +120,7 @@ fn a_master_does_not_become_the_majority_by_giving_slots_to_its_neighbours() {
 #[test]
 fn a_replica_that_was_the_master_a_second_ago_has_to_take_over() {
     let masters = Invariant::ShardsGetNewMasters;
-    let way = "its replicas take their data for too old";
+    let way = "replica-data-too-old";
     for (link, expected) in [("cut 7004 -> 7001 for 1500ms", &[way][..]), ("wait 1ms", &[])] {
         let steps =
             [link, "redis-cli -p 7004 cluster failover force", "wait 1s", "kill 7004", "wait 2m"];
@@ -147,16 +147,16 @@ fn replicas_that_follow_each_other_are_seen_before_that_is_mended() {
         "wait 3s",
     ];
     let report = cluster(3, 5_000, "", &steps);
-    let way = "a master is taken for a replica of its own replica";
+    let way = "master-seen-in-cycle";
     assert_eq!(ways(&report, Invariant::ReplicasFollowMasters), [way]);
-    let way = "their owner was taken for the replica that it had been";
+    let way = "unassigned-by-stale-message";
     assert_eq!(ways(&report, Invariant::OwnedSlotsStayAssigned), [way]);
 }
 
 #[test]
 fn a_path_that_is_cut_for_good_in_one_direction_silences_nothing() {
     let masters = Invariant::ShardsGetNewMasters;
-    // The replica of the dead master is refused all votes, and two others cannot talk.
+    // The replica of the dead master is denied all votes, while an unrelated path stays cut.
     let steps = [
         "cut 7005 -> 7004",
         "wait 1m",
@@ -167,7 +167,7 @@ fn a_path_that_is_cut_for_good_in_one_direction_silences_nothing() {
         "wait 2m",
     ];
     let report = cluster(3, 5_000, "", &steps);
-    assert_eq!(ways(&report, masters), ["votes are refused: a slot has a newer owner"]);
+    assert_eq!(ways(&report, masters), ["denied-newer-slot-owner"]);
     let harmless = cluster(3, 5_000, "", &["cut 7005 -> 7004", "wait 1m", "kill 7000", "wait 2m"]);
     assert!(harmless.is_clean(), "{harmless:?}");
     for invariant in [masters, Invariant::DeadNodesAreDetected, Invariant::NodesComeToAgree] {

@@ -1,12 +1,12 @@
-//! How long it takes until nodes that meet through one of them all know each other, compared with real
-//! nodes.
+//! Compares with real clusters how long gossip takes until all nodes know each other, after they
+//! have all met the same node.
 
 use crate::bands::{on_one_host, sweep};
 use redis_cluster_sim::sweep::Distribution;
 use redis_cluster_sim::time::Span;
 
-/// Nodes that are started one after the other and then all told to meet the first one, as the real
-/// ones were.
+/// Builds a scenario that starts the nodes one by one and then has each of them meet the first
+/// node, as in the real runs.
 fn join(nodes: u64, node_timeout: u64) -> String {
     let ports = 7_000..7_000 + nodes;
     let start = |port| format!("\"start {port}\", \"wait 5ms..15ms\",\n");
@@ -17,17 +17,17 @@ fn join(nodes: u64, node_timeout: u64) -> String {
     on_one_host(node_timeout, &format!("masters = {nodes}"), &steps)
 }
 
-/// The times of so many virtual clusters.
+/// Returns the distribution of join times over `clusters` simulated runs.
 #[track_caller]
 fn times(nodes: u64, node_timeout: u64, clusters: u64) -> Distribution {
     let ours = sweep(&join(nodes, node_timeout), &["known"], 0, clusters).distribution(0);
-    assert_eq!(ours.count() as u64, clusters, "all come to know each other");
+    assert_eq!(ours.count() as u64, clusters, "all nodes should discover each other");
     let at = |per_cent| ours.percentile(per_cent).unwrap().as_millis();
     println!("{nodes} nodes, {node_timeout} ms: {:?}", [0, 25, 50, 75, 100].map(at));
     ours
 }
 
-/// Compares the median with that of real clusters, whose times vary a lot.
+/// Asserts that the simulated median is within 15% of the real one. The real times vary widely.
 #[track_caller]
 fn assert_like_real(nodes: u64, node_timeout: u64, clusters: u64, real: &[u64]) {
     let real: Distribution = real.iter().map(|&ms| Span::millis(ms)).collect();
@@ -36,9 +36,9 @@ fn assert_like_real(nodes: u64, node_timeout: u64, clusters: u64, real: &[u64]) 
     assert!(ours.abs_diff(real) * 100 <= real * 15, "{ours} instead of {real}");
 }
 
-/// 24 clusters of 6.2.3.
+/// The real times come from 24 clusters running Redis 6.2.3.
 #[test]
-#[ignore = "many nodes: for a release build"]
+#[ignore = "large clusters; use a release build"]
 fn thirty_nodes_know_each_other_as_soon_as_real_ones_with_a_timeout_of_5_s() {
     let real = [
         3_590, 3_620, 4_220, 5_280, 5_430, 5_510, 5_610, 6_000, 6_010, 6_220, 6_480, 6_860, 7_200,
@@ -47,9 +47,9 @@ fn thirty_nodes_know_each_other_as_soon_as_real_ones_with_a_timeout_of_5_s() {
     assert_like_real(30, 5_000, 200, &real);
 }
 
-/// 24 clusters of 6.2.3, and 16 of 6.2.14.
+/// The real times come from 24 clusters running Redis 6.2.3 and 16 running 6.2.14.
 #[test]
-#[ignore = "many nodes: for a release build"]
+#[ignore = "large clusters; use a release build"]
 fn thirty_nodes_know_each_other_as_soon_as_real_ones_with_a_timeout_of_15_s() {
     let real = [
         9_160, 10_620, 15_840, 16_150, 16_460, 16_550, 16_680, 16_890, 18_170, 18_440, 19_350,
@@ -61,9 +61,10 @@ fn thirty_nodes_know_each_other_as_soon_as_real_ones_with_a_timeout_of_15_s() {
     assert_like_real(30, 15_000, 200, &real);
 }
 
-/// One cluster on a quiet machine. Twelve on two busy processors took 12 to 15 s or 20 to 23 s.
+/// The real time comes from one cluster on an idle machine. Twelve more runs on two busy CPUs took
+/// either 12 to 15 s or 20 to 23 s.
 #[test]
-#[ignore = "many nodes: for a release build"]
+#[ignore = "large clusters; use a release build"]
 fn a_hundred_nodes_know_each_other_as_soon_as_real_ones_with_a_timeout_of_15_s() {
     assert_like_real(100, 15_000, 40, &[17_300]);
 }

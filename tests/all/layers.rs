@@ -1,11 +1,11 @@
-//! Checks the order of the modules within each crate. Cargo checks the order of the crates.
+//! Checks the layering of the modules within each crate. Cargo already enforces it between crates.
 
 use std::path::Path;
 
 use crate::common::{self, files_below};
 
-/// The modules of each crate, lowest layer first. A module may use those in earlier layers; modules in one layer are
-/// independent. The scenario crate is one layer.
+/// The modules of each crate, lowest layer first. A module may only import from lower layers, not
+/// from its own. The scenario crate is not layered.
 const LAYERS: [(&str, &[&[&str]]); 6] = [
     (
         "crates/store/src",
@@ -52,7 +52,8 @@ const LAYERS: [(&str, &[&[&str]]); 6] = [
     ),
 ];
 
-/// Returns the numbered lines of a file without comments and unit tests, which may use anything.
+/// Returns the lines of a file with their numbers, skipping comments and unit tests, which are
+/// exempt from the layering.
 fn production_lines<'c>(file: &Path, code: &'c str) -> impl Iterator<Item = (&'c str, usize)> {
     let file = file.strip_prefix(common::path("")).unwrap();
     let is_test = file.iter().any(|part| part == "tests" || part == "tests.rs");
@@ -123,7 +124,8 @@ fn the_architecture_page_names_only_paths_that_exist() {
     }
 }
 
-/// Released paths that the released tests do not use. The test is that this compiles.
+/// Checks at compile time that released paths still resolve, for paths that no released test
+/// imports.
 #[allow(unused_imports)]
 mod old_paths {
     use redis_cluster_sim::admin::filters::{Filter, PROGRAMS};

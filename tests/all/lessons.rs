@@ -1,5 +1,5 @@
-//! The lessons that come along: each goes as it says, whatever the seed; its goal can be reached, and is not reached by doing nothing;
-//! its figures can be measured.
+//! Tests that each bundled lesson passes with any seed, that its goal is reachable but not met by
+//! default, and that its figures can be measured.
 
 use redis_cluster_sim::lesson::{GoalResult, ground, judge, measured};
 use redis_cluster_sim::rng::Seed;
@@ -12,12 +12,12 @@ use redis_cluster_sim::sweep::Sweep;
 
 fn lesson(shipped: &Shipped) -> Lesson {
     let plan = load(&shipped.name(), shipped.text(), &[]);
-    plan.unwrap_or_else(|rejected| panic!("{}", rejected.render())).lesson.expect("it is a lesson")
+    plan.unwrap_or_else(|rejected| panic!("{}", rejected.render())).lesson.expect("a `[lesson]` table")
 }
 
 fn goes_as_it_says(seeds: std::ops::Range<u64>) {
     for shipped in Shipped::lessons() {
-        let plan = load(&shipped.name(), shipped.text(), &[]).expect("it is right");
+        let plan = load(&shipped.name(), shipped.text(), &[]).expect("the lesson should load");
         for seed in seeds.clone().map(Seed) {
             let options = Options { seed: Some(seed), without_logs: true, ..Options::default() };
             let summary = runner::run(&plan, &options, &mut Silence).summary;
@@ -44,7 +44,8 @@ fn each_lesson_goes_as_it_says_with_any_luck() {
     goes_as_it_says(0..300);
 }
 
-/// What reaches the goals of those lessons that have one: steps for the first minute of the ground, in front of its last wait.
+/// A solution for each lesson that has a goal. The steps are inserted before the final `wait 1m` of
+/// the starter scenario.
 const SOLUTIONS: [(&str, &[&str]); 6] = [
     ("lessons/01-kill-a-master", &["kill 7004"]),
     ("lessons/02-ask-two-nodes", &["cut 7000 -> 7001 7002 and 7001 7002 -> 7000"]),
@@ -66,10 +67,10 @@ fn each_goal_is_reached_by_its_solution_and_not_by_doing_nothing() {
     let goals: Vec<_> = goals.collect();
     assert!(goals.iter().map(|(shipped, _)| shipped.name()).eq(SOLUTIONS.map(|(name, _)| name)));
     for ((shipped, goal), (name, steps)) in goals.iter().zip(SOLUTIONS) {
-        let ground = ground(name, shipped.text()).expect("it is right");
+        let ground = ground(name, shipped.text()).expect("the lesson should have a starter scenario");
         let steps: String = steps.iter().map(|step| format!("  \"{step}\",\n")).collect();
         let solved = ground.replace("  \"wait 1m\",\n", &format!("{steps}  \"wait 1m\",\n"));
-        let verdict = |text: &str| judge(goal, name, text.as_bytes()).expect("it is right");
+        let verdict = |text: &str| judge(goal, name, text.as_bytes()).expect("the scenario should load");
         assert!(matches!(verdict(&ground), GoalResult::NotYet(_)), "{name}");
         assert_eq!(verdict(&solved), GoalResult::Reached, "{name}");
     }

@@ -1,4 +1,5 @@
-//! Extreme values and interruptions: what is accepted ends, and what is refused says why.
+//! Tests of extreme values and interruptions: accepted input must terminate, and rejected input
+//! must get a clear error.
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
@@ -7,10 +8,10 @@ use std::time::Duration;
 
 use redis_cluster_sim::scenario;
 
-/// Six nodes that are a cluster already.
+/// A scenario header for a formed cluster of six nodes.
 const CLUSTER: &str = "[cluster]\nmasters = 3\nreplicas-per-master = 1\nformed = true\n";
 
-/// What is said of a scenario that is refused.
+/// Returns the rendered diagnostics for an invalid scenario.
 #[track_caller]
 fn refused(text: &str) -> String {
     match scenario::load("a.toml", text.as_bytes(), &[]) {
@@ -25,7 +26,7 @@ fn steps(steps: &str) -> String {
 
 #[test]
 fn what_could_last_longer_than_the_run_is_refused() {
-    const MESSAGE: &str = "this step could last until after the time limit";
+    const MESSAGE: &str = "this step could run past the time limit";
     for step in [
         "wait 0s..18446744073709551615us",
         "wait 1s..61m",
@@ -49,20 +50,20 @@ fn a_refusal_names_the_value_that_is_wrong() {
         (steps("'redis-cli -p -1 ping'"), "port -1 is out of range", 1),
         (
             one("", "masters = 6\nformed = true\nzones = ['a<', 'b']"),
-            "this is no name of a zone",
+            "invalid zone name",
             1,
         ),
         (one("", "masters = 6\nformed = true\nzones = ['a<', 'b']"), "no node is in zone", 0),
         (one("", "masters = 1\nreplicas-per-master = 65535"), "replicas-per-master = 65535", 1),
-        (one("start = 9999-12-31T23:59:59Z\n", "masters = 1"), "not between 1970-01-02 and", 1),
-        (one("start = 1970-01-01T00:00:00Z\n", "masters = 1"), "not between 1970-01-02 and", 1),
+        (one("start = 9999-12-31T23:59:59Z\n", "masters = 1"), "must be between 1970-01-02 and", 1),
+        (one("start = 1970-01-01T00:00:00Z\n", "masters = 1"), "must be between 1970-01-02 and", 1),
     ] {
         let said = refused(&text);
         assert_eq!(said.matches(message).count(), times, "{message}: {said}");
     }
 }
 
-/// A scenario in which a key has this value, and all others do no harm.
+/// Builds a minimal valid scenario and sets `key` in `table` to `value`.
 fn with(table: &str, key: &str, value: &str) -> String {
     let tables = [
         ("", "title", "'t'"),
@@ -90,7 +91,7 @@ fn with(table: &str, key: &str, value: &str) -> String {
     text
 }
 
-/// `value` is accepted, or refused in a few lines that name the place.
+/// Asserts that `value` is either accepted, or rejected with a short error that has a location.
 #[track_caller]
 fn is_judged(table: &str, key: &str, value: &str) {
     const SHORT: usize = 6_000;
@@ -161,7 +162,7 @@ fn no_output_replaces_an_input_or_another_kind_of_file() {
     let csv = path("limits.csv");
     for format in ["csv", "json", "svg", "table", "csv"] {
         let args = ["sweep", &mine, "--seeds", "0..1", "--format", format, "--output", &csv];
-        assert_eq!(sim(&args).status.code(), Some(0), "{format} replaces the form before");
+        assert_eq!(sim(&args).status.code(), Some(0), "{format} should overwrite the previous result");
     }
     let html = path("limits.html");
     for _ in 0..2 {
@@ -169,7 +170,7 @@ fn no_output_replaces_an_input_or_another_kind_of_file() {
     }
 }
 
-/// Whether a process handles SIGINT by now.
+/// Returns true once the process has installed its SIGINT handler.
 fn is_ready(process: u32) -> bool {
     let status = std::fs::read_to_string(format!("/proc/{process}/status")).unwrap_or_default();
     let caught = status.lines().find_map(|line| line.strip_prefix("SigCgt:"));
@@ -204,10 +205,10 @@ fn an_interrupted_sweep_prints_what_it_has() {
     let seeds = rows.lines().filter_map(|row| row.strip_prefix("run,")?.split(',').next());
     let seeds: Vec<u64> = seeds.map(|seed| seed.parse().unwrap()).collect();
     assert_eq!(output.status.code(), Some(130), "{said}");
-    assert!(seeds.iter().copied().eq((7..).take(seeds.len())), "without a gap");
+    assert!(seeds.iter().copied().eq((7..).take(seeds.len())), "the seeds should be consecutive");
     let (before, after) = said.split_once(" of 9,999,993 seeds").expect(&said);
     let done = before.rsplit(' ').next().unwrap().replace(',', "");
     assert_eq!(done, seeds.len().to_string(), "{said}");
-    assert!(after.contains("the file is left as it was"), "{said}");
+    assert!(after.contains("the output file was left unchanged"), "{said}");
     assert_eq!(std::fs::read_to_string(earlier).unwrap(), "row,seed,ending\n");
 }

@@ -1,4 +1,5 @@
-//! The output of CLUSTER NODES is read in whatever form people have it, or refused with its line named.
+//! Tests that CLUSTER NODES output is parsed however it was pasted, and that errors point at the
+//! offending line.
 
 mod diagnosis;
 mod forms;
@@ -12,21 +13,21 @@ use redis_cluster_sim::runner::record::{Ending, Silence};
 use redis_cluster_sim::runner::{self, Options};
 use redis_cluster_sim::scenario::{self, draft};
 
-/// Six masters with a replica each on six machines.
+/// A listing of six masters with one replica each, on six hosts.
 const NODES: &str = include_str!("../../examples/nodes.txt");
 
 fn cluster(text: &str) -> ListedCluster {
     read(text).unwrap_or_else(|mistakes| panic!("{mistakes:?}\n{text}"))
 }
 
-/// What is wrong with a text, and the words that are pointed at.
+/// Returns the first parse error and the text that it points at.
 fn mistake(text: &str) -> (Problem, &str) {
-    let mut mistakes = read(text).expect_err("it is wrong");
+    let mut mistakes = read(text).expect_err("the listing should be invalid");
     let mistake = mistakes.remove(0);
     (mistake.problem, &text[mistake.place])
 }
 
-/// A cluster without what depends on how it was written.
+/// Returns the fields of each node that do not depend on the listing's format.
 fn essence(text: &str) -> Vec<(NodeId, SocketAddr, ListedRole, u64, bool)> {
     let nodes = cluster(text).nodes.into_iter();
     nodes.map(|node| (node.id, node.address, node.role, node.config_epoch, node.is_up)).collect()
@@ -113,7 +114,7 @@ fn the_greatest_current_epoch_that_is_stated_counts() {
         epoch(&format!("cluster_current_epoch:8\r\ncluster_my_epoch:2\r\n{NODES}")),
         Some(8)
     );
-    assert_eq!(epoch(&cluster(&conf(6)).to_string()), Some(6), "and it is written again");
+    assert_eq!(epoch(&cluster(&conf(6)).to_string()), Some(6), "after a round trip");
 }
 
 #[test]
@@ -157,7 +158,7 @@ fn slots_on_their_way_belong_to_who_still_has_them() {
 
 #[test]
 fn each_node_is_believed_about_itself_and_else_who_knows_the_greater_epoch() {
-    // The first replica of 10.0.0.3:6379 has taken over, and not all nodes know it.
+    // The replica of 10.0.0.3:6379 has been promoted, but only one of the two listings shows it.
     let (master, heir) =
         ("a811017039eca875b437ec5e75ef6ca595a13e3b", "efc66127e25f6bcfd0d0dc4bf54f6290e0b8b937");
     let later: String = NODES
@@ -188,7 +189,7 @@ fn each_node_is_believed_about_itself_and_else_who_knows_the_greater_epoch() {
             .replacen("80 ", "80 myself,", 1)
             .replacen("81 ", "81 myself,", 1)
     });
-    assert_eq!(essence(&mine), essence(NODES), "only the line of each about itself");
+    assert_eq!(essence(&mine), essence(NODES), "with `myself` on every line");
 }
 
 #[test]
@@ -206,7 +207,7 @@ fn what_is_cut_off_is_never_taken_for_whole() {
     let whole = NODES.trim_end();
     for end in 0..whole.len() {
         let (left, lost) = whole.split_at(end);
-        // Whole lines of replicas that are missing at the end leave no trace.
+        // Truncation is undetectable if it only removes whole replica lines from the end.
         let at_end_of_line = left.ends_with('\n') || lost.starts_with('\n');
         let only_replicas = lost.trim().lines().all(|line| line.contains(" slave "));
         assert_eq!(read(left).is_ok(), at_end_of_line && only_replicas, "{left}");

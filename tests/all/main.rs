@@ -1,10 +1,11 @@
-//! The integration tests: one program, so that a change of the simulator links once.
+//! The integration tests, built as one binary so that a change to the simulator needs only one link
+//! step.
 //!
-//! `cargo test --test all scenarios::` runs the tests of one module. Those that are marked `ignore` take long in a
-//! debug build or need a real Redis; each says with which command it runs.
+//! `cargo test --test all scenarios::` runs the tests of one module. Ignored tests are either slow
+//! in a debug build or need a real Redis; their `ignore` reason explains how to run them.
 #![allow(unreachable_pub, reason = "a test program exports nothing")]
 
-// What tests share.
+// Shared helpers.
 mod bands;
 mod common;
 mod support;

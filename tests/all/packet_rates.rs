@@ -1,5 +1,5 @@
-//! An idle cluster sends as many pings as a real one (§4.8, and measurements of larger clusters on
-//! loopback).
+//! Tests that an idle cluster sends PINGs at the same rate as a real one (§4.8). The expected rates
+//! were measured on loopback.
 
 use redis_cluster_sim::node::config::Config;
 use redis_cluster_sim::node::packet::MessageType;
@@ -10,7 +10,7 @@ use redis_cluster_sim::world::{Setup, World};
 const WARM_UP: Span = Span::secs(60);
 const MEASURED: Span = Span::secs(120);
 
-/// Pings that a node of an idle cluster sends in a second.
+/// Returns the PINGs sent per node and second in an idle cluster.
 fn ping_rate(masters: u16, replicas_each: u16, node_timeout: Millis) -> f64 {
     let config = Config { port: 7000, node_timeout, ..Config::default() };
     let mut world: World = World::new(Setup::cluster(Seed(1), masters, replicas_each, &config));

@@ -1,4 +1,4 @@
-//! `sim page` from outside. What the page does in a browser is tested by `.ci/page`.
+//! End-to-end tests of `sim page`. `.ci/page` tests the generated page in a browser.
 
 use std::path::PathBuf;
 use std::process::{Command, Output};
@@ -53,7 +53,7 @@ fn what_cannot_be_written_or_drawn_is_said_before_anything_runs() {
     assert_refused(&page(scenario, &file("no/such/folder.html"), &[]), "error: cannot write ");
     assert_refused(&page(scenario, "/dev/full", &[]), "error: cannot write /dev/full: No space");
     let stranger = page(scenario, &file("stranger.html"), &["--nodes", "7000,9999"]);
-    assert_refused(&stranger, "`--nodes 9999`: no node is called this");
+    assert_refused(&stranger, "`--nodes 9999`: no such node");
     assert_refused(&stranger, "one of: 7000, 7001, 7002, 7003, 7004, 7005");
     let wrong = page(scenario, &file("wrong.html"), &["--beside", "cluster.master=5"]);
     assert_refused(&wrong, "unknown key `master`");
@@ -61,7 +61,7 @@ fn what_cannot_be_written_or_drawn_is_said_before_anything_runs() {
     assert_refused(&missing, "cannot read no-such.toml");
 }
 
-/// How many nodes have no room on a page.
+/// Counts the nodes that the page omits.
 fn left_out(html: &str) -> usize {
     html.matches(r#""left_out":true"#).count()
 }
@@ -105,7 +105,7 @@ fn slots_that_move_with_all_their_keys_begin_to_and_arrive_or_fail() {
     let of = |begins: bool| {
         html.matches(&format!(r#""from":0,"to":1,"slots":1000,"begins":{begins}"#)).count()
     };
-    assert_eq!((of(true), of(false)), (1, 1), "the destination died");
-    assert!(html.contains(r#""from":0,"to":4,"slots":1000,"begins":true"#), "its successor");
-    assert!(html.contains(r#""runs":[[0,999]],"from":0,"to":4"#), "gets them");
+    assert_eq!((of(true), of(false)), (1, 1), "the first migration should start and end once");
+    assert!(html.contains(r#""from":0,"to":4,"slots":1000,"begins":true"#), "no retry");
+    assert!(html.contains(r#""runs":[[0,999]],"from":0,"to":4"#), "the slots did not move");
 }

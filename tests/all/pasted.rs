@@ -1,8 +1,8 @@
-//! Scenarios as people have them: from word processors, web pages and runbooks, in any encoding.
+//! Tests of scenarios pasted from word processors, web pages and runbooks, in various encodings.
 
 use crate::common;
 
-/// What a scenario in `tests/data/pasted` prints.
+/// Runs a scenario from `tests/data/pasted` and returns its transcript.
 fn printed(name: &str) -> String {
     common::run(&common::load(&format!("tests/data/pasted/{name}.toml"), &[])).0
 }

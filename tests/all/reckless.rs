@@ -1,5 +1,5 @@
-//! A reckless administrator: types any command with any argument at any node, edits nodes.conf by hand
-//! and turns the clocks. Single nodes may die of it; the program never does.
+//! Fuzzes nodes with random commands, corrupted nodes.conf files and clock jumps. A simulated node
+//! may crash, but the simulator must never panic.
 
 use std::net::{IpAddr, Ipv4Addr};
 use std::panic::catch_unwind;
@@ -13,13 +13,13 @@ use redis_cluster_sim::time::{Millis, Span};
 use redis_cluster_sim::world::{ClientEvent, NodeNo, Setup, World};
 
 const LOCALHOST: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
-/// Five make up a cluster, the last is a plain server.
+/// Five cluster nodes and one standalone server.
 const NODES: u32 = 6;
-/// Nodes start this often, from the files that the last ones left, as edited.
+/// How many times the cluster is restarted from its corrupted files.
 const ROUNDS: u32 = 4;
 const DEEDS: u32 = 60;
 
-/// What is typed; a word that begins with `#` stands for many.
+/// Command templates. A word that starts with `#` is replaced with a random value of that kind.
 const SENTENCES: &[&str] = &[
     "#command #any",
     "#command #any #any",
@@ -116,7 +116,7 @@ const SENTENCES: &[&str] = &[
     "xadd #key maxlen #number * #any #any",
 ];
 
-/// Numbers at the edges of what something can hold, and what is none.
+/// Boundary values and malformed numbers.
 const NUMBERS: &[&str] = &[
     "0",
     "1",
@@ -209,7 +209,8 @@ const WORDS: &[&str] = &[
 
 const KEYS: &[&str] = &["a", "b", "{a}b", "{a}c", "foo", "key:1", "list", "set", "hash"];
 
-/// Types commands at random, with the names that the servers have printed.
+/// Generates random commands, using the command names, config options and node IDs that the servers
+/// report.
 struct Administrator {
     draws: SmallStream,
     commands: Vec<String>,
@@ -256,7 +257,7 @@ impl Administrator {
         sentence.split(' ').map(|word| self.word(word)).collect()
     }
 
-    /// Changes a few words and lines of a nodes.conf.
+    /// Randomly corrupts a few words and lines of a nodes.conf.
     fn edit(&mut self, text: &str) -> String {
         let mut lines: Vec<String> = text.lines().map(str::to_owned).collect();
         for _ in 0..self.draws.below(4) {
@@ -280,11 +281,11 @@ impl Administrator {
     }
 }
 
-/// The cluster as formed, or what starts from these disks.
+/// Builds a formed cluster, or one that boots from `disks` if given.
 fn world(seed: u64, disks: Option<Vec<Disk>>) -> World {
     let config = Config { port: 7_000, node_timeout: Millis(1_000), ..Config::default() };
     let mut setup = Setup::cluster(Seed(seed), 2, 2, &config);
-    // One of the replicas is no replica but the plain server.
+    // Turn the last replica into the standalone server.
     setup.nodes[NODES as usize - 1].config.mode = Mode::Standalone;
     setup.formed = setup.formed.filter(|_| disks.is_none());
     if let Some(formation) = &mut setup.formed {
@@ -296,14 +297,14 @@ fn world(seed: u64, disks: Option<Vec<Disk>>) -> World {
     World::new(Setup { event_budget: 2_000_000, ..setup })
 }
 
-/// Starts every node that does not run.
+/// Starts every stopped node.
 fn start_all(world: &mut World) {
     for node in (0..NODES).map(NodeNo) {
         let _ = world.start(node);
     }
 }
 
-/// What a node answers within a second, if it does.
+/// Sends a command and returns the reply, or `None` if there is none within a second.
 fn ask(world: &mut World, node: u32, words: &[&str]) -> Option<Reply> {
     let client = world.client_connect(LOCALHOST, 7_000 + node as u16);
     world.client_send(client, args(words.iter().copied()));
@@ -327,7 +328,7 @@ fn texts(reply: Option<Reply>) -> Vec<String> {
 }
 
 impl Administrator {
-    /// One command, or something done to a clock or a process.
+    /// Performs one random action: a clock jump, starting the stopped nodes, or a few commands.
     fn act(&mut self, world: &mut World) {
         let node = NodeNo(self.draws.below(NODES));
         match self.draws.below(12) {
@@ -353,7 +354,7 @@ impl Administrator {
         }
     }
 
-    /// What the nodes have on their disks now, edited.
+    /// Returns a copy of each node's disk with a corrupted nodes.conf.
     fn disks(&mut self, world: &World) -> Vec<Disk> {
         let disks = (0..NODES).map(|node| {
             let disk = world.disk(NodeNo(node)).cloned().unwrap_or_default();
@@ -397,10 +398,10 @@ fn play(seed: u64) {
     }
 }
 
-/// Plays with each seed, also after one has gone wrong, and says which did.
+/// Runs all seeds, continuing after a panic, and reports the seeds that failed.
 fn play_all(seeds: impl Iterator<Item = u64>) {
     let failed: Vec<u64> = seeds.filter(|&seed| catch_unwind(|| play(seed)).is_err()).collect();
-    assert!(failed.is_empty(), "the program fell over with the seeds {failed:?}");
+    assert!(failed.is_empty(), "the simulator panicked with seeds {failed:?}");
 }
 
 #[test]
@@ -412,7 +413,7 @@ fn whatever_is_typed_takes_single_nodes_at_most() {
 #[ignore = "takes minutes"]
 #[allow(
     clippy::disallowed_methods,
-    reason = "a longer search names other seeds: `SEEDS=1000-9000`"
+    reason = "`SEEDS=1000-9000` selects other seeds for a longer run"
 )]
 fn whatever_is_typed_takes_single_nodes_at_most_many_times() {
     let seeds = std::env::var("SEEDS").unwrap_or_default();

@@ -1,4 +1,4 @@
-//! Faults that come and go while the script goes on.
+//! Tests of delayed and temporary faults, which run concurrently with the script.
 
 use redis_cluster_sim::runner::record::Ending;
 
@@ -49,9 +49,9 @@ fn each_kind_of_fault_ends_by_itself() {
                 "wait until 7001 running within 1s",
                 "wait until cluster ok within 1m",
                 "wait until nodes agree within 1m",
-                // It would fail if the one before were still in force, or had not come.
+                // Repeating the fault fails if the first one is still active.
                 fault,
-                "send on 7000 cluster bumpepoch", // for the slow disk
+                "send on 7000 cluster bumpepoch", // Gives the slow disk something to sync.
                 "wait 4s",
             ],
         );
@@ -66,7 +66,7 @@ fn what_a_fault_has_cut_is_mended_and_nothing_else() {
             "cut 7000 -> 7005",
             "partition 7000 | rest for 1s",
             "wait 2s",
-            "heal 7000 -> 7005", // this fails if it was mended
+            "heal 7000 -> 7005", // Fails if this path is already healed.
             "expect cluster ok",
         ],
     );
@@ -77,12 +77,12 @@ fn a_step_that_the_script_does_not_wait_for_has_failed() {
     fails(
         &["after 5s kill 7000", "wait 4s"],
         Ending::Unexpected,
-        "this step was never done: it is due at +5s, but the script ends at +4s at `after 5s kill 7000`",
+        "this step never ran: it is due at +5s, but the script ends at +4s at `after 5s kill 7000`",
     );
     fails(
         &["after 1s kill 7000", "after 2s kill 7000", "wait 4s"],
         Ending::Impossible,
-        "this cannot be done to node 7000: the node is not running at `after 2s kill 7000`",
+        "cannot apply this fault to node 7000: the node is not running at `after 2s kill 7000`",
     );
 }
 
@@ -125,7 +125,7 @@ fn who_has_not_got_to_its_point_can_be_let_live() {
             "wait 4s",
         ],
         Ending::Impossible,
-        "this cannot be done to node 7001: no earlier step is waiting for the node to reach a point at `after 3s disarm 7001`",
+        "cannot apply this fault to node 7001: no earlier step is waiting for the node to reach a crash point at `after 3s disarm 7001`",
     );
 }
 
@@ -145,7 +145,7 @@ fn redis_cli_can_die_beside_the_script() {
     fails(
         &["after 1s abort after 99: redis-cli --cluster check 127.0.0.1:7000", "wait 5s"],
         Ending::Unexpected,
-        "redis-cli ended before it was to be aborted: it sent only 16 requests at \
+        "redis-cli exited before it could be aborted: it sent only 16 requests at \
          `after 1s abort after 99: redis-cli --cluster check 127.0.0.1:7000`",
     );
 }

@@ -1,4 +1,4 @@
-//! Several faults at once: each does what it does, and takes back no more than its own.
+//! Tests that overlapping faults all take effect, and that ending one leaves the others in place.
 
 use redis_cluster_sim::runner::record::Ending;
 
@@ -46,7 +46,7 @@ fn a_fault_that_passes_mends_nothing_that_another_has_cut() {
                 "cut 7000 -> 7005",
                 "cut 7005 -> 7000",
                 passing,
-                "heal 7000 -> 7005", // each of them fails if it was mended
+                "heal 7000 -> 7005", // Fails if this path is already healed.
                 "heal 7005 -> 7000",
                 "wait until cluster ok within 1m",
                 "wait until 7000 sees 7005 connected within 1m",
@@ -60,7 +60,7 @@ fn a_node_that_is_cut_off_is_not_cut_off_again() {
     fails(
         &["partition 7000 | rest", "wait 3s", "swizzle 7000 every 1s"],
         Ending::Impossible,
-        "this cuts nothing: all these paths are cut already at `swizzle 7000 every 1s`",
+        "this step has no effect: all these paths are already cut at `swizzle 7000 every 1s`",
     );
 }
 
@@ -69,7 +69,7 @@ fn partitions_that_nothing_met_have_failed() {
     fails(
         &["kill all", "wait 30s", "random partitions every 1s for 1s until 1m"],
         Ending::Unexpected,
-        "this fault had no effect: nothing was sent on these paths while it was in force at `random \
+        "this fault had no effect: nothing was sent on these paths while the fault was active at `random \
          partitions every 1s for 1s until 1m`",
     );
 }
@@ -87,7 +87,7 @@ fn a_step_about_many_nodes_has_done_something_if_one_of_them_has_met_it() {
     fails(
         &["slow disk 7001 7002 50ms", "wait 1s"],
         Ending::Unexpected,
-        "this fault had no effect: the node synced nothing meanwhile at `slow disk 7001 7002 50ms`",
+        "this fault had no effect: the node never synced to disk during the fault at `slow disk 7001 7002 50ms`",
     );
 }
 
@@ -111,7 +111,7 @@ fn a_pause_in_which_no_time_passes_has_failed() {
     fails(
         &["pause 7000", "resume 7000"],
         Ending::Unexpected,
-        "this fault had no effect: no time has passed while it was paused at `pause 7000`",
+        "this fault had no effect: no time passed while the node was paused at `pause 7000`",
     );
     goes_well(&CLUSTER, &["pause 7000", "wait 1ms", "resume 7000", "wait 1s"]);
 }
@@ -119,10 +119,10 @@ fn a_pause_in_which_no_time_passes_has_failed() {
 #[test]
 fn a_clock_is_not_set_to_a_time_before_all_computers() {
     fails(
-        // Which node that is becomes known in the run only.
+        // Use a variable, so that the error is detected at run time instead of during validation.
         &["let old = owner of slot 0", "clock {old} -1000000h"],
         Ending::Impossible,
-        "the clock would be out of range: what it would show is not between the years 1970 and 2099 at \
+        "the clock would be out of range: the date must be between the years 1970 and 2099 at \
          `clock {old} -1000000h`",
     );
 }

@@ -1,17 +1,18 @@
-//! What is left on a disk when a process is killed, the power fails, or an old copy is put back.
+//! Tests of what stays on disk after a kill, a power loss or a restore from a snapshot.
 
 use redis_cluster_sim::runner::record::Ending;
 
 use super::{fails, goes_well, run};
 use crate::common;
 
-/// Three masters and a replica of each, with an append-only file that is synced in some way.
+/// Returns a scenario header for three masters with one replica each, with AOF enabled and the
+/// given fsync policy.
 fn cluster(appendfsync: &str, disk: &str) -> String {
     let config = format!("appendonly = true\nappendfsync = '{appendfsync}'\nsave = ''");
     common::three_masters(2_000, &config) + &format!("[disk]\n{disk}\n[script]\nsteps = ")
 }
 
-/// How many of three writes are left when the power fails right after the last one.
+/// Returns how many of three writes survive a power loss right after the last one.
 fn left(appendfsync: &str, disk: &str) -> usize {
     let printed = goes_well(
         &cluster(appendfsync, disk),
@@ -32,7 +33,7 @@ fn left(appendfsync: &str, disk: &str) -> usize {
 #[test]
 fn a_power_failure_loses_of_the_append_only_file_what_was_not_synced() {
     assert_eq!(left("always", ""), 3);
-    assert_eq!(left("everysec", ""), 2, "the last write came in the second of the one before");
+    assert_eq!(left("everysec", ""), 2, "the last write should not be synced yet");
     assert_eq!(left("no", ""), 0);
 }
 
@@ -50,7 +51,7 @@ fn a_kill_loses_nothing_of_the_append_only_file() {
     );
 }
 
-/// 7001 loses its power after it has voted and written that, and before it has synced it.
+/// Steps in which 7001 loses power after writing its vote to nodes.conf, but before the fsync.
 const POWER_FAILS: [&str; 5] = [
     "send on 7001 cluster saveconfig",
     "power-off 7001 before fsync",
@@ -74,8 +75,8 @@ fn output_that_does_not_wait_for_the_disk_has_left_before_the_vote_is_on_it_0_1_
         let printed = goes_well(&cluster("always", disk), &steps);
         printed.contains("Failover election won")
     };
-    assert!(!won("save-first = true"), "7001 has died before its vote left");
-    assert!(won("save-first = false"), "its vote counts, and it will not remember it");
+    assert!(!won("save-first = true"), "7001 should die before sending its vote");
+    assert!(won("save-first = false"), "the vote should be sent before it is synced");
 }
 
 #[test]
@@ -111,7 +112,7 @@ fn a_disk_that_is_slow_no_more_is_as_all_disks_are() {
             let took = line.rsplit_once('(').and_then(|(_, took)| took.strip_suffix("ms)"));
             took.map_or(0, |took| took.parse::<u64>().unwrap())
         };
-        // The network takes the rest.
+        // Round down to 10 ms to discard the network latency.
         saves.map(|line| millis(line) / 10 * 10).collect()
     };
     assert_eq!(took("", &["200ms", "0ms"]), [0, 200, 0]);
@@ -124,7 +125,7 @@ fn a_disk_that_is_slow_no_more_is_as_all_disks_are() {
         let (ending, printed, failure) = run(&cluster("everysec", disk), &steps);
         let last = takes.last().unwrap();
         let said = format!(
-            "this changes nothing: a sync of node 7000 takes {already} already at `slow disk 7000 {last}`"
+            "this step has no effect: a disk sync on node 7000 already takes {already} at `slow disk 7000 {last}`"
         );
         assert_eq!((ending, failure), (Ending::Impossible, said), "{printed}");
     };
@@ -212,15 +213,15 @@ fn a_node_with_an_empty_disk_knows_nobody_and_nothing() {
 
 #[test]
 fn a_disk_that_is_so_already_is_not_restored_or_emptied() {
-    let cannot = "this cannot be done to node 7000: ";
+    let cannot = "cannot apply this fault to node 7000: ";
     fails(
         &["snapshot 7000", "kill 7000", "restore 7000"],
         Ending::Impossible,
-        &format!("{cannot}its disk is as it was when the snapshot was made at `restore 7000`"),
+        &format!("{cannot}the node's disk has not changed since the snapshot at `restore 7000`"),
     );
     fails(
         &["kill 7000", "lose disk 7000", "lose disk 7000"],
         Ending::Impossible,
-        &format!("{cannot}its disk is empty already at `lose disk 7000`"),
+        &format!("{cannot}the node's disk is already empty at `lose disk 7000`"),
     );
 }

@@ -1,4 +1,5 @@
-//! Facts that were measured on real clusters and have to come out by themselves.
+//! Tests that behaviour measured on real clusters emerges from the simulation without being
+//! modelled explicitly.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,20 +8,20 @@ use redis_cluster_sim::runner::record::Ending;
 use super::{CLUSTER, goes_well, run};
 use crate::common;
 
-/// A time of day in milliseconds.
+/// Parses `HH:MM:SS.mmm` into milliseconds since midnight.
 fn millis(time: &str) -> u64 {
     let mut parts = time.split([':', '.']).map(|part| part.parse::<u64>().unwrap());
     let mut next = || parts.next().unwrap();
     ((next() * 60 + next()) * 60 + next()) * 1_000 + next()
 }
 
-/// When a step was done.
+/// Returns the time of a step in the transcript, in milliseconds since midnight.
 fn done(printed: &str, step: &str) -> u64 {
     let is_it = |line: &&str| line.split(' ').skip(2).collect::<Vec<_>>().join(" ") == step;
     millis(printed.lines().find(is_it).unwrap().split(' ').nth(1).unwrap())
 }
 
-/// Log lines: the process id of the node, the time (in milliseconds of the day), and the text.
+/// Returns the PID, time (milliseconds since midnight) and message of each log line.
 fn lines(printed: &str) -> Vec<(String, u64, String)> {
     let parse = |line: &str| {
         let (pid, _, date, text) = common::log_line(line)?;
@@ -29,14 +30,15 @@ fn lines(printed: &str) -> Vec<(String, u64, String)> {
     printed.lines().filter_map(parse).collect()
 }
 
-/// When a line with this text was written first after some time.
+/// Returns the time of the first line at or after `since` that contains `text`.
 fn first(lines: &[(String, u64, String)], since: u64, text: &str) -> Option<u64> {
     lines.iter().find(|(_, at, line)| *at >= since && line.contains(text)).map(|(_, at, _)| *at)
 }
 
 #[test]
 fn a_peer_that_can_reach_me_is_never_pfail_6_1() {
-    // Others learn that 7001's bus is at a port where no process listens. It still talks to them.
+    // 7001 announces a bus port that nothing listens on. Its peers cannot connect to it, but still
+    // receive its packets.
     let unreachable = "send on 7001 config set cluster-announce-bus-port 17999";
     for seed in 0..20 {
         let head = format!("seed = {seed}\n{}", *CLUSTER);
@@ -66,19 +68,20 @@ fn a_restarted_master_with_slots_says_ok_after_2_s_6_6() {
     }
 }
 
-/// One time that a node said `fail` once more after a heal.
+/// A period after a heal during which a node returned to `cluster_state:fail`.
 #[derive(Debug)]
 struct Flip {
-    /// Whether the node is the one that had been cut off.
+    /// True if this is the node that was partitioned.
     healed: bool,
     pid: String,
-    /// How long after the heal it began.
+    /// The time from the heal to the start of the period.
     after_ms: u64,
     lasted_ms: u64,
 }
 
-/// Cuts a node off for about 19 s, with a timeout of 3 s. Gives what nodes said of the cluster's state
-/// in the 40 s after the heal, once the cut-off node had said `ok`.
+/// Isolates a node for 19 s with a node timeout of 3 s, and heals the partition. Then runs the
+/// steps in `behind_heal`, waits 40 s, and returns every period of `cluster_state:fail` that began
+/// after the heal.
 fn flips_after_a_heal(network: &str, seed: u64, node: &str, behind_heal: &[&str]) -> Vec<Flip> {
     let head = format!("seed = {seed}\n{network}\n{}", CLUSTER.replace("= 2000", "= 3000"));
     let others: Vec<String> =
@@ -104,13 +107,14 @@ fn flips_after_a_heal(network: &str, seed: u64, node: &str, behind_heal: &[&str]
                 flips.push(Flip { healed, pid, after_ms, lasted_ms });
             }
         }
-        assert!(failed.is_empty(), "all are ok in the end");
+        assert!(failed.is_empty(), "every node should end in the ok state");
     }
     flips
 }
 
-/// Holds flips against what real nodes did: they said `fail` 7.5 to 9.4 s after the heal, when kernels
-/// tried once more, and for 39 to 1,350 ms (72 times in 24 heals), until the next packet of a master.
+/// Compares the flips with 72 flips observed in 24 real heals. The real ones began 7.5 to 9.4 s
+/// after the heal, when TCP retransmitted, and lasted 39 to 1,350 ms, until the next packet from a
+/// master.
 #[track_caller]
 fn are_as_measured(flips: &[Flip]) {
     assert!(flips.iter().all(|flip| (5_000..10_000).contains(&flip.after_ms)), "{flips:?}");
@@ -122,16 +126,16 @@ fn are_as_measured(flips: &[Flip]) {
     assert!(lasted.iter().all(|lasted| *lasted < 4_500), "{lasted:?}");
 }
 
-/// What others sent to a master while it was cut off comes late: that its replica is a replica still,
-/// so that no master serves its old slots, until the next packet of the new master. This came
-/// in 12 real heals of 12, and no other node said `fail`.
+/// Packets sent to a partitioned master arrive late and still describe its promoted replica as a
+/// replica. The old master then sees no owner for its former slots until the next packet from the
+/// new master. This happened in all 12 real heals, and no other node changed state.
 #[test]
 fn stale_packets_make_a_healed_master_say_fail_once_more_and_nobody_else_3_9_2() {
     let is_replica = ["wait until 7000 info role = slave within 5s"];
     let mut all = Vec::new();
     for seed in 0..40 {
         let flips = flips_after_a_heal("", seed, "7000", &is_replica);
-        assert!(!flips.is_empty(), "seed {seed}: it happens");
+        assert!(!flips.is_empty(), "seed {seed}: expected at least one flip");
         assert!(flips.iter().all(|flip| flip.healed), "seed {seed}: {flips:?}");
         all.extend(flips);
     }
@@ -143,9 +147,9 @@ fn stale_packets_make_a_healed_master_say_fail_once_more_and_nobody_else_3_9_2()
     are_as_measured(&all);
 }
 
-/// A replica that was cut off and is promoted soon after the heal: what it sent before comes late to
-/// all others. It says that the new master is a replica, so they take its slots away until they hear
-/// from it again. This came in 12 real heals of 12, and all five others said `fail`.
+/// A partitioned replica is promoted soon after the heal, and then its delayed packets arrive. They
+/// describe it as a replica, so its peers unassign its slots until they receive a newer packet.
+/// This happened on all five peers in all 12 real heals.
 #[test]
 fn stale_packets_of_a_new_master_make_all_others_say_fail_once_more_3_9_2() {
     let promoted = [
@@ -154,8 +158,8 @@ fn stale_packets_of_a_new_master_make_all_others_say_fail_once_more_3_9_2() {
         "wait until 7003 info role = master within 5s",
     ];
     let mut all = Vec::new();
-    // While a failover spreads, some hear of the old master's new role before the claim of the new one,
-    // and say `fail` for that moment. Of 180 real manual failovers 4 did so.
+    // Ignore the brief flips during the failover itself, which occur when a node learns of the
+    // demotion before the promotion. They appeared in 4 of 180 real manual failovers.
     let stale = |network: &str, seed: u64| {
         let mut flips = flips_after_a_heal(network, seed, "7003", &promoted);
         flips.retain(|flip| flip.after_ms > 3_000 || flip.lasted_ms > 100);
@@ -173,7 +177,7 @@ fn stale_packets_of_a_new_master_make_all_others_say_fail_once_more_3_9_2() {
     are_as_measured(&all);
 }
 
-/// When a node asked for votes, and in which epochs.
+/// Returns the time and log message (which includes the epoch) of each election in a log.
 fn elections(log: &str) -> Vec<(u64, String)> {
     let mut lines = lines(log);
     lines.retain(|(_, _, text)| text.contains("Starting a failover election"));
@@ -209,9 +213,10 @@ fn two_replicas_may_ask_in_the_same_epoch_and_the_loser_comes_back_after_4_timeo
         let losers = tied.into_iter().filter(|one| one.len() > 1);
         waits.extend(losers.map(|one| one[1].0 - one[0].0));
     }
-    // In 20 of them, when this was written; other delays may make it some more or fewer.
+    // The expected count is about 20. The margin allows for changes to the simulated delays.
     assert!((14..=26).contains(&ties), "{ties} of 100 runs");
-    assert!(waits.len() >= ties, "a replica loses each time: {} of {ties}", waits.len());
-    // Four timeouts from when it was to start, then another delay of 500 to 1000 ms and a tick.
+    assert!(waits.len() >= ties, "every tie should have a loser: {} of {ties}", waits.len());
+    // The retry comes four node timeouts after the scheduled start, plus a new delay of 500 to 1000
+    // ms and one cron tick.
     assert!(waits.iter().all(|wait| (4_000..5_250).contains(wait)), "{waits:?}");
 }

@@ -1,4 +1,4 @@
-//! Faults as scenarios bring them about, and what they do to clusters.
+//! Tests of the fault steps in scenarios and their effects on a cluster.
 
 mod beside;
 mod composed;
@@ -13,12 +13,13 @@ use redis_cluster_sim::scenario;
 
 use crate::common;
 
-/// Three masters in zones `a`, `b` and `c`, and a replica of each in the next zone.
+/// A scenario header with one master in each of the zones `a`, `b` and `c`. Each master has a
+/// replica in the next zone.
 static CLUSTER: LazyLock<String> = LazyLock::new(|| {
     common::three_masters(2_000, "") + "zones = ['a', 'b', 'c']\n[script]\nsteps = "
 });
 
-/// How a script ended, what it printed, and what was wrong.
+/// Runs a script and returns its ending, its transcript and its failure message (empty on success).
 fn run(head: &str, steps: &[&str]) -> (Ending, String, String) {
     let text = format!("{head}{steps:?}\n");
     let plan = scenario::load("faults.toml", text.as_bytes(), &[])
@@ -51,8 +52,8 @@ fn a_zone_stands_for_its_nodes_and_keeps_replicas_from_their_masters() {
         &[
             "kill zone a",
             "expect 7000 stopped",
-            "expect 7005 stopped", // the replica of 7002, which is in zone c
-            "expect 7003 running", // that of 7000, in zone b
+            "expect 7005 stopped", // Replica of 7002, whose zone is c.
+            "expect 7003 running", // Replica of 7000, placed in zone b.
             "wait until 7003 info role = master within 10s",
             "wait until cluster ok within 10s",
         ],
@@ -104,7 +105,7 @@ fn nobody_hears_that_a_machine_has_lost_its_power() {
     timeline("power-off 7000");
     let (ending, _, _) =
         run(&CLUSTER, &["kill 7000", "wait 500ms", "expect 7001 sees 7000 connected"]);
-    assert_eq!(ending, Ending::Unexpected, "a kernel that runs closes the sockets of the dead");
+    assert_eq!(ending, Ending::Unexpected, "the kernel should close the sockets of a killed process");
 }
 
 #[test]
@@ -118,7 +119,7 @@ fn one_path_is_mended_alone() {
             "heal 7001 -> 7000",
             "heal 7000 -> 7001",
             "wait until 7001 sees 7000 ok within 1m",
-            "heal 7002 -> 7000", // which fails if it was mended, too
+            "heal 7002 -> 7000", // Fails if this path is already healed.
             "heal 7000 -> 7002",
         ],
     );
@@ -147,7 +148,7 @@ fn a_clock_that_jumps_or_drifts_shows_in_the_log() {
         parts[0] * 3600.0 + parts[1] * 60.0 + parts[2]
     };
     let gained = seconds(drifted) - seconds(right);
-    assert!((9.8..10.3).contains(&gained), "a tenth of 100 s: {gained}");
+    assert!((9.8..10.3).contains(&gained), "expected a drift of 10% of 100 s, got {gained}");
 }
 
 #[test]
@@ -155,34 +156,34 @@ fn what_changes_nothing_cannot_be_done() {
     let impossible = |steps: &[&str], failure: &str| fails(steps, Ending::Impossible, failure);
     impossible(
         &["cut 7000 -> 7001", "wait 1s", "cut 7000 -> 7001"],
-        "this cuts nothing: all these paths are cut already at `cut 7000 -> 7001`",
+        "this step has no effect: all these paths are already cut at `cut 7000 -> 7001`",
     );
     impossible(
         &["partition zone a | rest", "wait 1s", "partition zone a | rest"],
-        "this cuts nothing: all these paths are cut already at `partition zone a | rest`",
+        "this step has no effect: all these paths are already cut at `partition zone a | rest`",
     );
     impossible(
         &["partition zone a | rest", "wait 1s", "heal 7001 -> 7002"],
-        "this mends nothing: none of these paths is cut at `heal 7001 -> 7002`",
+        "this step has no effect: none of these paths is cut at `heal 7001 -> 7002`",
     );
     impossible(
         &["delay 7000 -> 7001 0ms"],
-        "this changes nothing: these paths are already like this at `delay 7000 -> 7001 0ms`",
+        "this step has no effect: these paths already have this setting at `delay 7000 -> 7001 0ms`",
     );
     impossible(
         &["drop 0% 7000 -> 7001"],
-        "this changes nothing: these paths are already like this at `drop 0% 7000 -> 7001`",
+        "this step has no effect: these paths already have this setting at `drop 0% 7000 -> 7001`",
     );
     impossible(
         &["clock 7000 drift 0ppm"],
-        "this changes nothing: the clock of node 7000 already runs like this at `clock 7000 drift 0ppm`",
+        "this step has no effect: the clock of node 7000 already has this drift at `clock 7000 drift 0ppm`",
     );
 }
 
 #[test]
 fn a_fault_that_nothing_met_has_failed() {
     let idle =
-        "this fault had no effect: nothing was sent on these paths while it was in force at ";
+        "this fault had no effect: nothing was sent on these paths while the fault was active at ";
     fails(
         &["kill 7000 7001", "wait 30s", "cut 7000 -> 7001", "wait 30s"],
         Ending::Unexpected,
@@ -218,7 +219,7 @@ fn a_held_message_is_released_once() {
     fails(
         &["hold PING 7001 -> 7002", "wait 3s", "release 7001 -> 7002", "release 7001 -> 7002"],
         Ending::Impossible,
-        "this releases nothing: nothing is held on this path now at `release 7001 -> 7002`",
+        "this step has no effect: no messages are held on this path at `release 7001 -> 7002`",
     );
 }
 
@@ -243,19 +244,19 @@ fn what_was_to_be_hit_and_never_came_is_said_with_its_place() {
     fails(
         &["slow disk 7001 50ms", "wait 5s"],
         Ending::Unexpected,
-        &format!("{no}: the node synced nothing meanwhile at `slow disk 7001 50ms`"),
+        &format!("{no}: the node never synced to disk during the fault at `slow disk 7001 50ms`"),
     );
     fails(
         &["drop 3 PING 7001 -> 7002", "drop 1 PING 7001 -> 7002"],
         Ending::Impossible,
-        "this cannot be done to node 7001: an earlier step is already waiting for these messages at \
+        "cannot apply this fault to node 7001: an earlier step is already waiting for these messages at \
          `drop 1 PING 7001 -> 7002`",
     );
     fails(
         &["crash 7001 after vote", "crash 7001 before save"],
         Ending::Impossible,
-        "this cannot be done to node 7001: an earlier step is already waiting for the node to \
-         reach a point at `crash 7001 before save`",
+        "cannot apply this fault to node 7001: an earlier step is already waiting for the node to \
+         reach a crash point at `crash 7001 before save`",
     );
 }
 
@@ -273,7 +274,8 @@ fn a_flapping_or_swizzled_network_is_whole_in_the_end() {
     );
 }
 
-/// 7001 votes for the replica of 7000 and dies at a point; what its nodes.conf says when it is back.
+/// Triggers an election for the replica of 7000, during which `fault` kills the voter 7001. Returns
+/// the `lastVoteEpoch` left in the nodes.conf of 7001.
 fn last_vote_after(fault: &str) -> String {
     let printed = goes_well(
         &CLUSTER,
@@ -293,10 +295,10 @@ fn last_vote_after(fault: &str) -> String {
 
 #[test]
 fn a_crash_between_voting_and_syncing_leaves_what_was_written_0_1_2() {
-    assert_eq!(last_vote_after("crash 7001 after vote"), "0", "it forgets that it voted");
-    assert_eq!(last_vote_after("crash 7001 before fsync"), "7", "the kernel has the file");
-    assert_eq!(last_vote_after("power-off 7001 before fsync"), "0", "which is lost with the power");
-    assert_eq!(last_vote_after("power-off 7001 before send AUTH-ACK"), "7", "it is on disk");
+    assert_eq!(last_vote_after("crash 7001 after vote"), "0", "the vote is not written yet");
+    assert_eq!(last_vote_after("crash 7001 before fsync"), "7", "the vote is in the page cache");
+    assert_eq!(last_vote_after("power-off 7001 before fsync"), "0", "the page cache is lost");
+    assert_eq!(last_vote_after("power-off 7001 before send AUTH-ACK"), "7", "the vote is synced");
 }
 
 #[test]
@@ -364,13 +366,13 @@ fn a_node_that_was_moved_is_found_at_its_new_address() {
     fails(
         &["kill 7003 7004", "move 7004 to 127.0.0.1:7003", "start 7004", "start 7003"],
         Ending::Impossible,
-        "this cannot be done to node 7003: another node that runs has this address at `start 7003`",
+        "cannot apply this fault to node 7003: the address is in use by another running node at `start 7003`",
     );
     fails(
-        // Whether a node runs that is started beside the script is known in the run only.
+        // Validation cannot detect this conflict, because 7001 is started by a delayed step.
         &["kill 7001 7003", "after 1s start 7001", "wait 3s", "move 7003 to 127.0.0.1:7001"],
         Ending::Impossible,
-        "this cannot be done to node 7003: another node that runs has this address at `move 7003 to \
+        "cannot apply this fault to node 7003: the address is in use by another running node at `move 7003 to \
          127.0.0.1:7001`",
     );
 }

@@ -1,4 +1,4 @@
-//! Machines that are shut down in order, and are up again some time later.
+//! Tests of the `reboot` step, which shuts a machine down cleanly and starts it again later.
 
 use redis_cluster_sim::runner::record::Ending;
 
@@ -62,6 +62,6 @@ fn a_machine_whose_server_has_died_can_be_rebooted_and_one_without_power_cannot(
     fails(
         &["power-off 7001", "reboot 7001"],
         Ending::Impossible,
-        "this cannot be done to node 7001: its machine has no power at `reboot 7001`",
+        "cannot apply this fault to node 7001: the node's machine is powered off at `reboot 7001`",
     );
 }

@@ -1,4 +1,4 @@
-//! Findings are named by the rule that ends them.
+//! Tests that a finding is attributed to the version rule that fixes it.
 
 use redis_cluster_sim::fuzz::campaign::{Campaign, Cut};
 use redis_cluster_sim::fuzz::cause::{BreachCause, BreachOrigin, RuleChange};
@@ -11,7 +11,8 @@ use redis_cluster_sim::scenario;
 
 use crate::common;
 
-/// Why a scenario of a folder breaks what it expects to hold, in the way that its title names if it does so in several.
+/// Returns the origin of a scenario's violation. If there are several violations, picks the one
+/// named in the title, or else the first violation of an invariant that the scenario checks.
 fn origin(folder: &str, name: &str, overrides: &[String]) -> BreachOrigin {
     let bytes = std::fs::read(common::path(&format!("{folder}/{name}.toml"))).unwrap();
     let file = scenario::parse(name, &bytes, overrides).unwrap();
@@ -26,7 +27,7 @@ fn origin(folder: &str, name: &str, overrides: &[String]) -> BreachOrigin {
 }
 
 #[test]
-#[ignore = "it runs each weakness some hundred times: cargo test --profile ci --test all fuzz:: -- --ignored"]
+#[ignore = "runs each weakness hundreds of times: cargo test --profile ci --test all fuzz:: -- --ignored"]
 fn each_weakness_of_the_collection_is_known() {
     let mut unknown = Vec::new();
     for entry in std::fs::read_dir(common::path("scenarios/found")).unwrap() {
@@ -41,25 +42,28 @@ fn each_weakness_of_the_collection_is_known() {
 }
 
 #[test]
-#[ignore = "it runs each some hundred times: cargo test --profile ci --test all fuzz:: -- --ignored"]
+#[ignore = "runs each case hundreds of times: cargo test --profile ci --test all fuzz:: -- --ignored"]
 fn a_cause_is_known_also_if_it_is_rare_or_not_the_only_one() {
     for (name, ends) in [
         ("data_of_another_node", "+replicas-know-their-master"),
-        // If 7001 came back later, it would not be there any more when it is replaced in its own epoch.
+        // If 7001 restarted later, it would already be gone when it is replaced in its own epoch.
         ("epoch_dies_with_its_master", "+epochs-are-told"),
         ("epoch_of_a_running_election", "+elections-come-first"),
-        // In newer versions, in which replicas know of open slots, it goes back as well.
+        // The slot also reverts in newer versions, where replicas track open slots.
         ("imported_slots_go_back", "+imports-are-defended"),
         ("moved_without_new_writes", "+imports-come-from-owners"),
-        // With this seed alone.
+        // Reproduces only with this seed.
         ("old_message_from_another_shard", "+left-slots-wait"),
-        // 7003 believes the role in an old message. To drop the whole message would help, too, but no version does.
+        // 7003 accepts the role in a stale message. Dropping the whole message would also fix this,
+        // but no version does that.
         ("old_message_hides_a_master", "+old-roles-are-dropped"),
-        // The node would also follow the right master if it told the others at once that it does.
+        // Broadcasting the role change immediately would also make the node follow the right
+        // master.
         ("own_messages", "+own-messages-are-dropped"),
-        // If masters voted more often, it would have the votes that it needs just then.
+        // If masters could vote more often, the candidate would get the votes it needs at that
+        // moment anyway.
         ("vote_from_before_a_restart", "+votes-need-a-request"),
-        // With one seed in twenty it has another cause.
+        // About one seed in twenty triggers this violation through a different cause.
         ("replica_of_a_dead_node", "+old-roles-are-dropped"),
         ("vote_of_a_replaced_master", "+minorities-do-not-vote"),
         ("rival_in_a_planned_failover", "+candidates-have-voted"),
@@ -119,7 +123,7 @@ fn limits_of_the_protocol_are_known_by_what_they_break() {
 }
 
 #[test]
-#[ignore = "it runs a weakness some hundred times: cargo test --profile ci --test all fuzz:: -- --ignored"]
+#[ignore = "runs a weakness hundreds of times: cargo test --profile ci --test all fuzz:: -- --ignored"]
 fn a_rule_that_was_taken_out_of_a_version_is_new() {
     let overrides = ["cluster.version=redis-7.0", "cluster.rules=[\"-slots-go-to-masters\"]"];
     let found = origin("scenarios/found", "replica_gets_slots", &overrides.map(str::to_owned));
@@ -131,7 +135,7 @@ fn a_rule_that_was_taken_out_of_a_version_is_new() {
 }
 
 #[test]
-#[ignore = "it runs a weakness some hundred times: cargo test --profile ci --test all fuzz:: -- --ignored"]
+#[ignore = "runs a weakness hundreds of times: cargo test --profile ci --test all fuzz:: -- --ignored"]
 fn a_limit_is_known_also_if_a_rule_is_missing_that_it_does_not_need() {
     let overrides = ["cluster.version=redis-7.2", "cluster.rules=[\"-forget-travels\"]"];
     let overrides = overrides.map(str::to_owned);
@@ -140,7 +144,7 @@ fn a_limit_is_known_also_if_a_rule_is_missing_that_it_does_not_need() {
 }
 
 #[test]
-#[ignore = "it cuts plans down: cargo test --profile ci --test all fuzz:: -- --ignored"]
+#[ignore = "shrinks test cases: cargo test --profile ci --test all fuzz:: -- --ignored"]
 fn known_weaknesses_do_not_stand_in_front_of_others() {
     let find = |rules: Vec<RuleChange>| {
         let mut profile = Profile::default();

@@ -1,4 +1,5 @@
-//! The search finds nodes that follow a wrong rule, as soon as the manual says.
+//! Tests that the fuzzer finds each injected defect within the number of test cases that the manual
+//! states.
 
 use redis_cluster_sim::fuzz::campaign::{Campaign, Cut};
 use redis_cluster_sim::fuzz::known::Weakness;
@@ -8,7 +9,8 @@ use redis_cluster_sim::rng::Seed;
 
 use crate::common;
 
-/// A change of the simulator may move a defect to a plan that is so far away.
+/// How many extra seeds to try, because a change to the simulator can shift which seed exposes a
+/// defect.
 const NEAR: u64 = 60;
 
 /// The kind of violation that each defect must cause. The manual lists only the invariant.
@@ -43,7 +45,7 @@ const VIOLATION_IDS: &[(&str, &str)] = &[
 ];
 
 #[test]
-#[ignore = "it takes some hundred plans: cargo test --profile ci --test all fuzz:: -- --ignored"]
+#[ignore = "runs hundreds of test cases: cargo test --profile ci --test all fuzz:: -- --ignored"]
 fn each_breaks_what_the_manual_says_after_as_many_plans() {
     let manual = std::fs::read_to_string(common::path("docs/invariants.md")).unwrap();
     let mut found = Vec::new();
@@ -64,14 +66,14 @@ fn each_breaks_what_the_manual_says_after_as_many_plans() {
                 .keys()
                 .any(|signature| format!("{}: {}", signature.invariant, signature.id()) == expected)
         };
-        assert!((plans - 1..plans + NEAR).any(shows), "{name} does not break {expected}");
+        assert!((plans - 1..plans + NEAR).any(shows), "{name} does not violate {expected}");
         found.push(defect);
     }
     assert_eq!(found, Defect::ALL);
 }
 
 #[test]
-#[ignore = "cutting down takes long: cargo test --profile ci --test all fuzz:: -- --ignored"]
+#[ignore = "shrinking is slow: cargo test --profile ci --test all fuzz:: -- --ignored"]
 fn what_takes_a_wrong_rule_is_no_known_weakness() {
     let mut profile = Profile::default();
     profile.defects = vec![Defect::named("elections-keep-the-epoch").unwrap()];

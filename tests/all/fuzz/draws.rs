@@ -1,4 +1,5 @@
-//! What plans are drawn from, and that seeds go on meaning the same plans.
+//! Tests of fuzzing profiles, and that each seed keeps generating the same test case across
+//! releases.
 
 use redis_cluster_sim::fuzz::campaign::Campaign;
 use redis_cluster_sim::fuzz::kind::FaultKind;
@@ -7,9 +8,10 @@ use redis_cluster_sim::fuzz::trial;
 use redis_cluster_sim::report::fuzz::replay;
 use redis_cluster_sim::rng::Seed;
 
-/// What version 0.1.0 wrote for the default profile, before it could add nodes and change settings.
+/// The default profile as written by version 0.1.0, which could not yet add nodes or change
+/// settings.
 const EARLIER_PROFILE: &str = include_str!("../../data/campaign/profile.toml");
-/// What it drew from that for the seeds 0 to 50.
+/// The test cases that version 0.1.0 generated from that profile for seeds 0 to 50.
 const EARLIER_PLANS: &str = include_str!("../../data/campaign/plans.txt");
 
 fn campaign(profile: &str) -> Campaign {
@@ -90,7 +92,8 @@ fn settings_that_are_drawn_are_those_that_a_node_does_not_have_anyway() {
         let plans = drawn(version);
         assert!(plans.contains(&format!("repl-diskless-sync = {other}")), "{version}");
         assert!(!plans.contains("appendonly"), "{version}");
-        // An upgrade to this version may begin with one that has the other value.
+        // An upgrade test case may start on an older version with a different default, so skip
+        // those.
         let version = format!("version = \"{version}\"");
         let is_own = |plan: &&str| plan.contains(&version);
         let own: Vec<&str> = plans.split("title = ").filter(is_own).collect();

@@ -1,4 +1,5 @@
-//! A search in a version that lacks one of its rules says so, although known weaknesses break the same.
+//! Tests that fuzzing detects a fix that was removed from a version, even when known weaknesses
+//! violate the same invariant.
 
 use redis_cluster_sim::fuzz::campaign::{Campaign, Cut};
 use redis_cluster_sim::fuzz::cause::{BreachCause, RuleChange};
@@ -10,7 +11,7 @@ use redis_cluster_sim::rng::Seed;
 const PLANS: u64 = 2_000;
 const AT_ONCE: u64 = 250;
 
-/// Rules that show in another version than Valkey 9.1, where later rules do their work as well.
+/// Rules that are tested in a version other than Valkey 9.1, where later rules mask their absence.
 const ELSEWHERE: [(&str, &str); 6] = [
     ("epochs-are-told", "redis-8.10"),
     ("followers-tell-all", "redis-8.10"),
@@ -20,7 +21,7 @@ const ELSEWHERE: [(&str, &str); 6] = [
     ("sole-master-decides", "redis-7.2"),
 ];
 
-/// Rules that matter in too few plans of the default profile.
+/// Rules that the default profile exercises too rarely to test.
 const TOO_RARE: [&str; 3] = ["empty-masters-are-replaced", "ties-go-by-id", "winners-tell-later"];
 
 fn is_missed(remedy: RuleChange) -> bool {
@@ -37,7 +38,8 @@ fn is_missed(remedy: RuleChange) -> bool {
     (0..PLANS).step_by(AT_ONCE as usize).any(|first| {
         let seeds: Vec<Seed> = (first..first + AT_ONCE).map(Seed).collect();
         tally.merge(&campaign.run(seeds).unwrap());
-        // Known weaknesses take most of the time, and are cut down after these.
+        // Shrink only the violations attributed to the removed rule, because shrinking the known
+        // weaknesses would dominate the run time.
         let altered = Tally { altered: tally.altered.clone(), ..Tally::default() };
         let findings = campaign.findings(&altered, &mut cut, || true);
         findings.iter().any(|finding| finding.cause == BreachCause::Altered(remedy))
@@ -45,7 +47,7 @@ fn is_missed(remedy: RuleChange) -> bool {
 }
 
 #[test]
-#[ignore = "it runs some ten thousand plans: cargo test --profile ci --test all fuzz:: -- --ignored"]
+#[ignore = "runs tens of thousands of test cases: cargo test --profile ci --test all fuzz:: -- --ignored"]
 fn each_remedy_that_a_version_has_is_missed_when_it_is_left_out() {
     let remedies = Weakness::all().iter().filter_map(|weakness| weakness.ends);
     let remedies = remedies.filter(|it| it.has && !it.versions().is_empty());

@@ -1,39 +1,41 @@
-//! The logs of later versions, line by line.
+//! Compares the logs of later Redis and Valkey versions with real ones, line by line.
 //!
-//! `tests/data/golden/versions` holds the logs of one session with each version, and the session as a scenario: six
-//! servers become a cluster, a master is killed, and it is started again after its replica has taken over. Each virtual
-//! node must write the same lines as the real one, at the same levels. Lines about the same [`Subject`] must be in the
-//! same order.
+//! `tests/data/golden/versions` holds one recorded session per version, and a scenario that repeats
+//! it: six servers form a cluster, a master is killed, and it is restarted after the failover. Each
+//! simulated node must log the same lines at the same levels as the real one. Only lines with the
+//! same [`Subject`] must be in the same order.
 
 use std::collections::BTreeMap;
 
 use super::{Logs, names, normal_line};
 use crate::common;
 
-/// A session with real servers.
+/// A session recorded on real servers.
 struct Recording {
     version: &'static str,
-    /// The port of the first server; those of the others follow.
+    /// The port of the first server. The others use consecutive ports.
     first_port: u16,
-    /// redis-cli deals the replicas out at random. With this seed it gives them to the same masters.
+    /// A seed for which the simulated redis-cli, which assigns replicas at random, picks the same
+    /// masters as in the recording.
     seed: u64,
 }
 
 const NODES: [&str; 6] = ["A", "B", "C", "D", "E", "F"];
 
-/// What a line is about. News of different things come from different processes, over connections of their own, so it is
-/// chance in which order they arrive.
+/// The topic of a log line. Lines on different topics are triggered by different processes over
+/// separate connections, so their relative order is nondeterministic.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Subject {
-    /// What the node does itself, and the conversations with its master and its replicas.
+    /// The node's own actions, including replication with its master and replicas.
     Itself,
-    /// Whether the cluster is ok. That depends on the time since the start, too.
+    /// Changes of the cluster state, which also depend on the node's uptime.
     State,
-    /// What a child process says.
+    /// Output of a forked child process.
     Child,
-    /// What this node says of itself.
+    /// A role or shard change announced by the given peer.
     News(char),
-    /// That this node is back. It answers a ping, while its news come in its own pings.
+    /// The given peer is reachable again. This is triggered by its PONG, whereas its role changes
+    /// arrive in its PINGs.
     Return(char),
 }
 
@@ -62,32 +64,33 @@ impl Subject {
     }
 }
 
-/// Lines that a virtual node need not write, or that it writes at another time.
+/// Lines that a simulated node may omit, or log at a different time.
 const LEFT_OUT: [&str; 8] = [
-    // They are about the machine and the build.
+    // These depend on the host and the build.
     "monotonic clock",
     "WARNING Memory overcommit",
     "Missing implement of connection type",
-    // A node may suspect another one, or hear of a suspicion, before it hears that the failure is certain. That depends
-    // on which nodes are pinged.
+    // A node may or may not log PFAIL, or a failure report, before it receives FAIL. It depends on
+    // which peers were pinged.
     "possibly failing.",
     " as not reachable.",
     " is back online.",
-    // It stands behind a failed attempt to reach a master: see below.
+    // This line follows a failed connection to the master; see `FAILED_ATTEMPT`.
     "did not respond to command during SYNC handshake",
-    // A node may hear of a replica before it hears anything of the master.
+    // A node may receive a packet from a replica before any packet from its master.
     "diverges from existing primary shard id",
 ];
 
-/// Behind these words stands a number that differs from session to session.
+/// Prefixes of the numbers that vary between sessions.
 const NUMBERS_BEHIND: [&str; 15] = [
-    // The build and the machine.
+    // Properties of the build and the host.
     "commit=",
     "modified=",
     "RDB memory usage when created ",
     "keys skipped, ",
     "started by pid ",
-    // The moment: when a cron runs, the random part of a delay, how many PINGs were sent and votes counted until then.
+    // Values that depend on timing: the cron phase, random delays, and the number of PINGs and
+    // votes so far.
     "RDB age ",
     "delayed for ",
     ", offset ",
@@ -95,14 +98,15 @@ const NUMBERS_BEHIND: [&str; 15] = [
     "from master: ID:",
     "from primary: ID:",
     "received so far: ",
-    // The connection of a client.
+    // Details of a client connection.
     "'id=",
     " addr=127.0.0.1:",
     " fd=",
 ];
 
-/// How an attempt to reach a master ends if the master is dead. A replica tries again every second, and how often it does
-/// depends on the moment. Right after the death, the kernel may still accept the connection.
+/// Errors that end an attempt to connect to a dead master. A replica retries every second, so the
+/// number of attempts depends on timing. Right after the kill, the kernel may still accept the
+/// connection.
 const FAILED_ATTEMPT: [&str; 2] =
     ["Error condition on socket for SYNC", "Failed to read response from the server"];
 
@@ -130,7 +134,7 @@ fn simulated(of: &Recording) -> Logs {
     (0..).zip(NODES).map(|(node, name)| (name, read(node))).collect()
 }
 
-/// The lines of each node without what may differ, by their subjects.
+/// Masks the parts of each log that vary between runs, and groups its lines by subject.
 fn normalise(logs: &Logs, first_port: u16) -> BTreeMap<&'static str, String> {
     let names = names(logs);
     let normal = |lines: &[String]| {
@@ -145,7 +149,8 @@ fn normalise(logs: &Logs, first_port: u16) -> BTreeMap<&'static str, String> {
             }
             let line = masked(&line, first_port);
             let subject = Subject::of(&line);
-            // The letter of its role stands in front. Whether a node is a replica already when news arrive is chance.
+            // Strip the role letter from the other subjects, because these lines may be logged
+            // before or after the node becomes a replica.
             let said = if subject == Subject::Itself { &line } else { &line[2..] };
             kept.push((subject, said.to_owned()));
         }
@@ -155,7 +160,7 @@ fn normalise(logs: &Logs, first_port: u16) -> BTreeMap<&'static str, String> {
     logs.iter().map(|(node, lines)| (*node, normal(lines))).collect()
 }
 
-/// Takes the last attempt to reach a master out of a log.
+/// Removes the lines of the most recent attempt to connect to the master.
 fn forget_attempt(kept: &mut Vec<(Subject, String)>) {
     const ATTEMPT: [&str; 3] = ["onnecting to ", "REPLICA sync started", "Non blocking connect"];
     let begins = kept.iter().rposition(|(_, line)| line.contains(ATTEMPT[0])).unwrap();
@@ -180,11 +185,11 @@ fn masked(line: &str, first_port: u16) -> String {
     for (port, node) in (first_port..).zip(NODES) {
         text = text.replace(&port.to_string(), node);
     }
-    // Why a failure is over depends on what the node has heard before.
+    // The reason given for clearing FAIL depends on which packets arrived first.
     if let Some((before, rest)) = text.split_once("Clear FAIL state for node ") {
         text = format!("{before}Clear FAIL state for node {}", &rest[..1]);
     }
-    // Two servers of the recording with Redis 7.0 had to be started a second time.
+    // Two servers in the Redis 7.0 recording had to be started twice.
     text.replace("No cluster configuration found", "Node configuration loaded")
 }
 
@@ -193,8 +198,8 @@ fn assert_same(of: &Recording) {
     let real = normalise(&recorded(of), of.first_port);
     let virtual_ = normalise(&simulated(of), SIMULATED_PORT);
     for node in NODES {
-        assert_eq!(virtual_[node], real[node], "node {node}: simulated, then recorded");
-        assert!(real[node].lines().count() > 15, "node {node} has a log");
+        assert_eq!(virtual_[node], real[node], "node {node}: left is simulated, right is recorded");
+        assert!(real[node].lines().count() > 15, "the log of node {node} is too short");
     }
 }
 

@@ -1,4 +1,4 @@
-//! `sim diagnose` finds what is wrong with a cluster, and what it advises helps.
+//! Tests that `sim diagnose` finds the problems of a cluster and suggests remedies that work.
 
 use redis_cluster_sim::diagnosis::{Diagnosis, Finding, Trouble, Way};
 use redis_cluster_sim::report::diagnosis::DiagnosisReport;
@@ -19,7 +19,7 @@ fn diagnosis(texts: &[&str]) -> Diagnosis {
     Diagnosis::read(&texts).unwrap_or_else(|mistakes| panic!("{mistakes:?}"))
 }
 
-/// Each `from` becomes `to`, which has to change something.
+/// Applies replacements to `HEALTHY`. Panics if a pattern does not occur.
 fn changed(changes: &[(&str, &str)]) -> String {
     changes.iter().fold(HEALTHY.to_owned(), |text, (from, to)| {
         assert!(text.contains(from), "{from}");
@@ -27,7 +27,7 @@ fn changed(changes: &[(&str, &str)]) -> String {
     })
 }
 
-/// The same as another node lists it.
+/// Moves the `myself` flag to the node at `address`, as if that node had produced the listing.
 fn asked_at(text: &str, address: &str) -> String {
     let flags = format!("{address} ");
     text.replace("myself,", "").replace(&flags, &format!("{flags}myself,"))
@@ -45,14 +45,15 @@ fn in_one_line(text: &str) -> String {
     text.split_whitespace().collect::<Vec<_>>().join(" ")
 }
 
-/// The only trouble of a cluster, and what helps.
+/// Asserts that there is exactly one finding, and returns its problem, its remedy and the printed
+/// report.
 fn only(text: &str) -> (Trouble, Way, String) {
     let diagnosis = diagnosis(&[text]);
     let mut findings = diagnosis.findings();
     let said = printed(&diagnosis, &findings);
     assert_eq!(findings.len(), 1, "{said}");
     let finding = findings.remove(0);
-    let way = finding.remedy.unwrap_or_else(|| panic!("nothing helps: {said}")).way;
+    let way = finding.remedy.unwrap_or_else(|| panic!("no remedy: {said}")).way;
     (finding.trouble, way, said)
 }
 
@@ -76,8 +77,8 @@ fn a_dead_master_without_replicas_has_to_start_again() {
     assert_eq!(findings[0].remedy.as_ref().map(|remedy| remedy.way), Some(Way::Start));
     assert!(
         in_one_line(&said).starts_with(
-            "1. Slots 5461-10922 are not served: 10.0.0.2:6379 and 10.0.0.3:6380 are down, the master and its \
-             replica. Start them again."
+            "1. Slots 5461-10922 are unavailable: 10.0.0.2:6379 and 10.0.0.3:6380 are down (a master and its \
+             replica). Restart them."
         ),
         "{said}"
     );
@@ -118,7 +119,7 @@ fn a_move_that_was_broken_off_is_finished() {
 
 #[test]
 fn masters_are_spread_over_hosts() {
-    // The second master and the first replica change their places.
+    // Move the second master to the host of the first.
     let text = changed(&[("10.0.0.2:6379@16379", "10.0.0.1:6381@16381")]);
     let (trouble, way, said) = only(&text);
     assert!(matches!(trouble, Trouble::MastersOnOneHost { of: 3, .. }), "{said}");
@@ -184,7 +185,7 @@ fn listings_that_disagree_are_compared() {
     );
 }
 
-/// What is typed for a finding.
+/// Returns the commands that a finding suggests.
 fn commands(finding: &Finding) -> &[String] {
     finding.remedy.as_ref().map_or(&[], |remedy| &remedy.commands)
 }
@@ -216,7 +217,7 @@ fn each_cause_of_trouble_is_named() {
         panic!("{troubles:?}")
     };
     assert_eq!((down.len(), stuck.len()), (2, 1));
-    // A slot without an owner, and another one on its way.
+    // One slot is unassigned and another is migrating.
     let open = ("0-5460", "0-5460 [93->-2222222222222222222222222222222222222222]");
     let text = changed(&[("5461-10922", "5461-8000 8002-10922"), open]);
     let troubles = diagnosis(&[&text]).troubles();
@@ -225,7 +226,7 @@ fn each_cause_of_trouble_is_named() {
 
 #[test]
 fn no_more_masters_move_than_have_to() {
-    // The first master has moved to the host of the second, and its old process is a replica there.
+    // After a failover of the first shard, its new master shares a host with the second master.
     let text = changed(&[
         (
             "16379 myself,master - 0 0 1 connected 0-5460",
@@ -240,7 +241,7 @@ fn no_more_masters_move_than_have_to() {
     assert_eq!(commands(&findings[0]), ["redis-cli -h 10.0.0.1 -p 6379 cluster failover"]);
 }
 
-/// A shard as redis-cli prints it in the answer to CLUSTER SHARDS.
+/// Formats one shard as redis-cli prints it in a raw CLUSTER SHARDS reply.
 fn shard(slots: &str, nodes: [(char, &str, &str); 2], health: &str) -> String {
     let node = |(digit, host, port): (char, &str, &str), role| {
         let id = digit.to_string().repeat(40);
@@ -260,15 +261,15 @@ fn a_shard_whose_nodes_have_all_failed_has_to_start_again() {
         [('3', "10.0.0.3", "6379"), ('c', "10.0.0.1", "6380")],
     ];
     let first = shard("0\n5460", first, "online");
-    // Redis 8 shows no slots of such a shard.
+    // Redis 8 lists no slots for a shard whose nodes have all failed.
     let one = first.clone() + &shard("5461\n10922", second, "online") + &shard("", third, "fail");
     let (trouble, way, said) = only(&one);
     assert!(matches!(trouble, Trouble::NoHeir(masters) if masters.len() == 1), "{said}");
     assert_eq!(way, Way::Start);
     assert!(
         in_one_line(&said).starts_with(
-            "1. Slots 10923-16383 are not served: 10.0.0.3:6379 and 10.0.0.1:6380 are down, the master and its \
-             replica. Start them again."
+            "1. Slots 10923-16383 are unavailable: 10.0.0.3:6379 and 10.0.0.1:6380 are down (a master and its \
+             replica). Restart them."
         ),
         "{said}"
     );
@@ -280,7 +281,7 @@ fn a_shard_whose_nodes_have_all_failed_has_to_start_again() {
     assert_eq!(masters.len(), 2);
 }
 
-/// What `redis-cli --cluster check` prints when it cannot connect to these nodes.
+/// Returns the output of `redis-cli --cluster check` when the nodes in `away` are unreachable.
 fn check_without(away: &[&str]) -> String {
     let mut text = String::new();
     for address in away {
@@ -315,13 +316,14 @@ fn nodes_that_redis_cli_could_not_reach_have_to_start_again() {
     let (trouble, way, said) = only(&check_without(&["10.0.0.1:6380"]));
     assert!(matches!(trouble, Trouble::Down(nodes) if nodes.len() == 1), "{said}");
     assert_eq!(way, Way::Start);
-    assert!(said.contains("10.0.0.1:6380 is down: meanwhile 10.0.0.3:6379 has no"), "{said}");
-    // The master is known to its replica only, and so it is not certain which of the two is the other replica.
+    assert!(said.contains("10.0.0.1:6380 is down, which leaves 10.0.0.3:6379 without a replica"), "{said}");
+    // The master appears only in its replica's entry, so it is unclear which unreachable address is
+    // the missing replica.
     let text = check_without(&["10.0.0.3:6379", "10.0.0.3:6380"]);
     let findings = diagnosis(&[&text]).findings();
     let bare = findings.iter().find(|it| matches!(it.trouble, Trouble::NoReplica(_))).unwrap();
     assert_eq!(bare.remedy.as_ref().map(|remedy| remedy.way), Some(Way::Ask));
-    // An earlier command has asked a server that is no part of the cluster.
+    // A connection error from an earlier command, to a server outside the cluster, is ignored.
     let elsewhere = "$ redis-cli --cluster check 10.9.9.9:6379\nCould not connect to Redis at 10.9.9.9:6379: \
                      Connection refused\n$ redis-cli --cluster check 10.0.0.1:6379\n";
     assert_eq!(diagnosis(&[&(elsewhere.to_owned() + &check_without(&[]))]).troubles(), []);
@@ -372,7 +374,7 @@ fn a_master_whose_replica_never_takes_over_by_itself_is_named() {
     let (trouble, way, said) = only(&changed(&[HELD_BACK]));
     assert!(matches!(trouble, Trouble::NoFailover(masters) if masters.len() == 1), "{said}");
     assert_eq!(way, Way::Allow);
-    assert!(said.starts_with("1. 10.0.0.3:6380 never takes over by itself"), "{said}");
+    assert!(said.starts_with("1. 10.0.0.3:6380 has automatic failover disabled"), "{said}");
     assert!(
         said.contains("-h 10.0.0.3 -p 6380 config set cluster-replica-no-failover no"),
         "{said}"
@@ -405,7 +407,8 @@ fn cluster_slots_does_not_show_which_nodes_are_down() {
     let said = printed(&slots, &slots.findings());
     assert!(said.starts_with("CLUSTER SLOTS does not show which nodes are down"), "{said}");
     assert!(!said.contains("Healthy"), "{said}");
-    // The second master has no replica in it, which may only be down.
+    // Remove the replica of the second master. CLUSTER SLOTS omits failed replicas, so it may just
+    // be down.
     let replica = format!(",[\"10.0.0.3\",6380,\"{}\",[]]", "b".repeat(40));
     assert!(text.contains(&replica));
     let (_, way, said) = only(&text.replace(&replica, ""));
@@ -416,11 +419,11 @@ fn cluster_slots_does_not_show_which_nodes_are_down() {
 
 #[test]
 fn a_remedy_that_cannot_be_tested_is_not_reported_as_useless() {
-    // No simulated node can have this port: its bus port would be out of range.
+    // A simulated node cannot use this port, because its bus port would be out of range.
     let text = changed(&[DOWN, ("10.0.0.1:6380@16380", "10.0.0.1:60000@16380")]);
     let diagnosis = diagnosis(&[&text]);
     let findings = diagnosis.findings();
     let said = in_one_line(&printed(&diagnosis, &findings));
     assert!(findings[0].remedy.is_none() && findings[0].error.is_some(), "{said}");
-    assert!(said.contains("No remedy could be tested") && said.contains("out of range"), "{said}");
+    assert!(said.contains("No fix could be tested") && said.contains("out of range"), "{said}");
 }

@@ -1,6 +1,7 @@
-//! One cluster, as each command, version and client library prints it.
+//! Tests that the same cluster is parsed from the output of each command, version and client
+//! library.
 //!
-//! `tests/data/listings` holds what real servers have said.
+//! The files in `tests/data/listings` were captured from real servers.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -20,7 +21,7 @@ fn files(folder: &str) -> Vec<(PathBuf, String)> {
     files
 }
 
-/// All that every form tells.
+/// Returns the node fields that every format provides, sorted by ID.
 fn told(text: &str) -> Vec<(NodeId, String, ListedRole, bool)> {
     let one = |node: &ListedNode| (node.id, node.called(), node.role.clone(), node.is_up);
     let mut nodes: Vec<_> = cluster(text).nodes.iter().map(one).collect();
@@ -43,7 +44,7 @@ fn every_form_tells_the_same() {
     }
 }
 
-/// The same cluster at addresses of IPv6, which Go puts into brackets.
+/// Repeats the comparison with IPv6 addresses, which Go prints in brackets.
 #[test]
 fn client_libraries_print_addresses_of_ipv6() {
     let read =
@@ -118,7 +119,7 @@ fn hosts_can_be_names() {
     let names: Vec<String> = cluster.nodes.iter().map(ListedNode::called).collect();
     assert_eq!(names, ["db-1:6379", "db-2:6379"]);
     assert_ne!(cluster.nodes[0].address, cluster.nodes[1].address);
-    assert_eq!(told(&cluster.to_string()), told(NAMED), "it is written and read again");
+    assert_eq!(told(&cluster.to_string()), told(NAMED), "after a round trip");
     let hidden = NAMED.replace("db-1", "<IP-1>").replace("db-2", "<IP-2>");
     assert_eq!(self::cluster(&hidden).nodes[1].called(), "IP-2:6379");
     let local =
@@ -141,10 +142,11 @@ fn nodes_that_are_listed_by_port_alone_are_on_one_machine() {
     assert_eq!(names, ["127.0.0.1:7000", "127.0.0.1:7001"]);
     assert!(local.notes[0].contains("ports only"), "{:?}", local.notes);
     let same_port = NAMED.replace("db-1", "").replace("db-2", "");
-    assert!(read(&same_port).is_err(), "two machines, and neither has a name");
+    assert!(read(&same_port).is_err(), "two unnamed nodes share a port");
 }
 
-/// With `cluster-preferred-endpoint-type unknown-endpoint`, CLUSTER SLOTS has addresses behind the ids only.
+/// With `cluster-preferred-endpoint-type unknown-endpoint`, CLUSTER SLOTS gives the address only in
+/// the metadata after the node ID.
 #[test]
 fn an_address_may_stand_behind_the_id() {
     let range = |host: u8, first: u16, last: u16, id: &str| {
@@ -158,7 +160,7 @@ fn an_address_may_stand_behind_the_id() {
     assert_eq!(names, ["10.0.0.1:6379", "10.0.0.2:6379"]);
 }
 
-/// Raw output has an empty line there, which is nothing among the values.
+/// In raw output a nil endpoint is an empty line, which the tokeniser does not count as a value.
 #[test]
 fn an_unknown_endpoint_is_an_empty_line_in_raw_output() {
     let node = |host: u8, id: &str| {
@@ -222,7 +224,7 @@ fn shortened_ids_stand_for_the_one_that_begins_so() {
         }
     }
     let some = super::NODES.replacen(&super::NODES[8..40], "...", 1);
-    assert_eq!(told(&some), told(super::NODES), "beside whole ones");
+    assert_eq!(told(&some), told(super::NODES), "mixed with full IDs");
 }
 
 #[test]
@@ -240,7 +242,7 @@ fn a_lost_address_is_called_so() {
     assert!(place.starts_with("1f3e5d7c"));
     let other = "$ redis-cli -h db-2 cluster nodes\n".to_owned()
         + &NAMED.replace("myself,", "").replace("79 master - 0 1", "79 myself,master - 0 1");
-    assert_eq!(cluster(&(lost + &other)).nodes[1].called(), "db-2:6379", "another node knows it");
+    assert_eq!(cluster(&(lost + &other)).nodes[1].called(), "db-2:6379", "from the second listing");
 }
 
 #[test]
@@ -285,9 +287,9 @@ proptest! {
 }
 
 #[test]
-#[expect(clippy::disallowed_methods, reason = "it is about the time that the reader takes")]
+#[expect(clippy::disallowed_methods, reason = "the test measures parsing time")]
 fn a_long_text_takes_time_in_proportion() {
-    // A hundred times the same few lines: what grows with the square would take minutes.
+    // With the input repeated 100 times, a quadratic parser would take minutes.
     for (name, text) in files("8.2.3").into_iter().chain(files("6.2.14")) {
         let long = text.repeat(100);
         let begin = std::time::Instant::now();

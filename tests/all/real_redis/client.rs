@@ -1,4 +1,4 @@
-//! The plain client: one command, and lines from a pipe.
+//! Compares redis-cli without `--cluster`: single commands, and commands piped to stdin.
 
 use redis_cluster_sim::admin::Shell;
 

@@ -1,4 +1,4 @@
-//! Repairs of open, uncovered and disputed slots.
+//! Compares `--cluster fix` on open slots, uncovered slots and slots with multiple owners.
 
 use redis_cluster_sim::resp::args;
 
@@ -6,11 +6,11 @@ use super::{Comparison, three_masters};
 use crate::support::real::{Binaries, Servers};
 use redis_cluster_sim::real::client::RespClient;
 
-/// Hash tags of the slots that are broken here.
+/// The slots that these tests break, each with a key or hash tag that maps to it.
 const OPEN: (u16, &str) = (0, "{06S}");
 const UNCOVERED: [(u16, &str); 3] = [(449, "k2"), (4998, "key2"), (5061, "bar")];
 
-/// All slots closed, covered and without keys, as `create` left them.
+/// Restores the state after `--cluster create`: no keys, and all slots assigned and stable.
 fn healthy(servers: &Servers) {
     for number in 0..3 {
         servers.call(number, "FLUSHALL");
@@ -20,7 +20,7 @@ fn healthy(servers: &Servers) {
     servers.arrange(&layout);
 }
 
-/// Puts keys of an open or foreign slot into a server.
+/// Writes keys to a server, temporarily importing the slot if the server does not own it.
 fn plant(servers: &Servers, number: usize, (slot, tag): (u16, &str), keys: &[&str]) {
     let owner = servers.id((number + 1) % 3);
     let mut client = RespClient::connect("127.0.0.1", servers.port(number)).unwrap();
@@ -124,7 +124,8 @@ fn uncovered_slots_are_repaired_alike_12_3() {
         }
     };
     let fix = ["--cluster", "fix", &servers.address(0), "--cluster-yes"];
-    // The random master of the first kind depends on the second of the clock.
+    // Decline the first prompt, because the master chosen for an empty slot depends on the current
+    // time.
     assert_eq!(comparison.same_after(uncover, &fix, &["no", "yes", "yes"]).exit, 0);
     assert_eq!(comparison.same_after(uncover, &fix, &["no", "nein", "y"]).exit, 1);
     assert_eq!(comparison.same_after(uncover, &fix, &["no", "yes", "no"]).exit, 0);

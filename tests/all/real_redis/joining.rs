@@ -1,4 +1,4 @@
-//! Nodes that come and go: create, add-node, del-node; and what is copied out of and into a cluster.
+//! Compares the `create`, `add-node`, `del-node`, `backup` and `import` subcommands.
 
 use std::fs;
 
@@ -38,7 +38,8 @@ fn creating_a_cluster_prints_the_same_5() {
         let ran = comparison.same_after(|| {}, &words, &[answer]);
         assert_eq!(ran.exit, 0);
     }
-    // A node that owns a slot already keeps it and loses all others, and the exit code is still 0.
+    // A node that already owns a slot keeps it and gets none of its planned slots, yet the exit
+    // code is 0.
     let words = create(3, &["--cluster-yes"]);
     let words: Vec<&str> = words.iter().map(String::as_str).collect();
     let prepare = || {
@@ -50,7 +51,7 @@ fn creating_a_cluster_prints_the_same_5() {
     assert_eq!(ran.exit, 0);
 }
 
-/// The result of the shuffle depends on nothing but ids and the second of the clock.
+/// The shuffle depends only on the node IDs and the current Unix time in seconds.
 #[test]
 #[ignore = "needs real Redis (REAL_REDIS_DIR)"]
 fn replicas_are_shuffled_alike_5_5() {
@@ -76,8 +77,8 @@ fn nodes_come_and_go_alike_6_7() {
     let servers = three_masters(&binaries, 2);
     let comparison = Comparison { binaries: &binaries };
     let (first, new, other) = (servers.address(0), servers.address(3), servers.address(4));
-    // The two nodes that are no founders leave, and come back with new ids. A handshake that is still under
-    // way may bring one back at first.
+    // Remove the two extra nodes and give them new IDs. Retry, because a pending handshake can add
+    // one of them back.
     let founders = [0, 1, 2].map(|number| servers.id(number));
     let leave = || {
         servers.wait_until("three nodes", || {
@@ -108,7 +109,8 @@ fn nodes_come_and_go_alike_6_7() {
     let nobody = ["--cluster", "add-node", "127.0.0.1:1", &first];
     assert_eq!(comparison.same_but_for_order_and_ids(leave, &nobody).exit, 1);
 
-    // An empty master with a replica is removed: the replica gets another master first.
+    // Delete an empty master that has a replica. redis-cli first assigns the replica to another
+    // master.
     let mut outputs = Vec::new();
     for ours in [false, true] {
         leave();
@@ -129,7 +131,7 @@ fn nodes_come_and_go_alike_6_7() {
         outputs.push(comparable(ran));
     }
     assert_eq!(outputs[0].exit, outputs[1].exit, "{outputs:#?}");
-    // Which master has the fewest replicas depends on the order of the list.
+    // Ignore which master is chosen, because ties are broken by the order of the listing.
     let shape = |text: &str| {
         text.lines().map(|line| line.split(" of ").next().unwrap().to_owned()).collect::<Vec<_>>()
     };
@@ -161,7 +163,7 @@ fn backups_and_imports_are_alike_15_16() {
         for number in 0..3 {
             servers.call(number, "FLUSHALL");
         }
-        // One key: the order in which SCAN finds more is that of a server's hash table.
+        // Use a single key, because the order of SCAN depends on the server's hash table.
         servers.tell(source, "SET imp:0 0");
     };
     let import = ["--cluster", "import", &first, "--cluster-from", &servers.address(source)];

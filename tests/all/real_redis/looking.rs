@@ -1,4 +1,4 @@
-//! Commands that change nothing, and mistakes on the command line.
+//! Compares read-only subcommands and command-line errors.
 
 use super::{Comparison, three_masters};
 use redis_cluster_sim::real::ports;

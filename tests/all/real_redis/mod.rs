@@ -1,8 +1,9 @@
-//! Our `redis-cli` and the real one against the same real servers must print the same.
+//! Runs the simulated `redis-cli` and the real one against the same real servers, and compares
+//! their output.
 //!
-//! `REAL_REDIS_DIR` names the directory of `redis-server` and `redis-cli`; without it nothing is
-//! compared. A real server lists its nodes in an order that changes when nodes come and go, so most
-//! comparisons bring one and the same cluster into the same state twice.
+//! `REAL_REDIS_DIR` must name the directory that contains `redis-server` and `redis-cli`, or the
+//! tests do nothing. The order of a real server's listing changes when nodes join or leave, so most
+//! tests reuse one cluster and reset it to the same state before each run.
 
 mod client;
 mod fixing;
@@ -19,7 +20,7 @@ use crate::support::real::{Binaries, Servers};
 use crate::support::tcp_host::{Ran, run_ours};
 use redis_cluster_sim::admin::Shell;
 
-/// A cluster of three masters, formed by the real tool, and some servers that are not part of it.
+/// Starts three masters, joined by the real redis-cli, and `spare` servers outside the cluster.
 fn three_masters(binaries: &Binaries, spare: usize) -> Servers {
     let servers = Servers::start(binaries, 3 + spare);
     let addresses: Vec<String> = (0..3).map(|number| servers.address(number)).collect();
@@ -30,19 +31,19 @@ fn three_masters(binaries: &Binaries, spare: usize) -> Servers {
     servers
 }
 
-/// Lets both tools run and compares everything they say.
+/// Runs both implementations of redis-cli and compares stdout, stderr and the exit code.
 struct Comparison<'a> {
     binaries: &'a Binaries,
 }
 
 impl Comparison<'_> {
-    /// For commands that change nothing.
+    /// Compares a command that does not modify the cluster.
     fn same(&self, words: &[&str]) -> Ran {
         self.same_after(|| {}, words, &[])
     }
 
-    /// Brings the servers into the same state before each run, and answers questions. Gossip of the
-    /// servers may come between, so a difference counts only if it persists.
+    /// Compares a command, calling `prepare` before each run and passing `input` on stdin. Gossip
+    /// can change the state between runs, so a mismatch is retried twice.
     fn same_after(&self, prepare: impl Fn(), words: &[&str], input: &[&str]) -> Ran {
         let run = || {
             prepare();
@@ -60,7 +61,7 @@ impl Comparison<'_> {
         ours
     }
 
-    /// For runs that see another order or other ids.
+    /// Compares a command, ignoring node IDs and the order of nodes.
     fn same_but_for_order_and_ids(&self, prepare: impl Fn(), words: &[&str]) -> Ran {
         prepare();
         let theirs = comparable(self.binaries.run_cli(words, &[]));
@@ -71,7 +72,7 @@ impl Comparison<'_> {
     }
 }
 
-/// Without ids, without the order of nodes, and without the number of seconds that a join took.
+/// Masks node IDs, sorts the nodes, and removes the progress dots printed while nodes join.
 fn comparable(ran: Ran) -> Ran {
     let text = masking::sort_by_address(&masking::sort_listings(&masking::ids(&ran.stdout)));
     let lines =
@@ -82,7 +83,7 @@ fn comparable(ran: Ran) -> Ran {
 fn assert_same(words: &[&str], ours: &Ran, theirs: &Ran) {
     let mut lines = ours.stdout.lines().zip(theirs.stdout.lines());
     if let Some((ours, theirs)) = lines.find(|(ours, theirs)| ours != theirs) {
-        panic!("{words:?}: where the real tool says\n{theirs}\nwe say\n{ours}");
+        panic!("{words:?}: the real redis-cli printed\n{theirs}\nthe simulated one printed\n{ours}");
     }
     assert_eq!(ours.stdout, theirs.stdout, "stdout of {words:?}");
     assert_eq!(ours.stderr, theirs.stderr, "stderr of {words:?}");

@@ -1,4 +1,4 @@
-//! Slots that move: reshard and rebalance, with their questions, keys and refusals.
+//! Compares `reshard` and `rebalance`, including their prompts, key migration and errors.
 
 use redis_cluster_sim::resp::args;
 
@@ -6,10 +6,10 @@ use super::{Comparison, three_masters};
 use crate::support::real::{Binaries, Servers};
 use redis_cluster_sim::real::client::RespClient;
 
-/// Keys of slot 0.
+/// A hash tag for slot 0.
 const TAG: &str = "{06S}";
 
-/// Slot 0 belongs to the first server and has that many keys; no other server has any of them.
+/// Flushes all servers, assigns slot 0 to the first one and writes `keys` keys to it.
 fn fill_slot_0(servers: &Servers, keys: usize) {
     for number in 0..3 {
         servers.call(number, "FLUSHALL");
@@ -33,13 +33,13 @@ fn resharding_prints_the_same_9() {
     let words = ["--cluster", "reshard", &first, "--cluster-from", &a, "--cluster-to", &b];
     let move_one = [&words[..], &["--cluster-slots", "1", "--cluster-yes"]].concat();
 
-    // Twenty-three keys are three batches; with a pipeline of two they are twelve.
+    // 23 keys take three batches by default, and twelve with a pipeline of two.
     let ran = comparison.same_after(|| fill_slot_0(&servers, 23), &move_one, &[]);
     assert!(ran.stdout.ends_with(&format!("{}\n", ".".repeat(23))));
     let batches_of_two = [&move_one[..], &["--cluster-pipeline", "2"]].concat();
     comparison.same_after(|| fill_slot_0(&servers, 23), &batches_of_two, &[]);
 
-    // Plans of several sources, in the tool's own arithmetic.
+    // Reshard from several sources, to check how redis-cli divides the slots between them.
     let several = || {
         fill_slot_0(&servers, 0);
         servers.arrange(&[(0..10, 0), (10_923..10_933, 2)]);
@@ -53,7 +53,7 @@ fn resharding_prints_the_same_9() {
     let three = [&words[..], &["--cluster-slots", "3", "--cluster-yes"]].concat();
     comparison.same_after(several, &three, &[]);
 
-    // The dialogue, with everything that can be answered wrong.
+    // Interactive mode, with invalid answers to each prompt.
     let dialogue = ["--cluster", "reshard", &first];
     let input = ["0", "99999", "abc", "4", "", &b, "all", "yes"];
     comparison.same_after(several, &dialogue, &input);
@@ -77,7 +77,8 @@ fn resharding_prints_the_same_9() {
         .concat(),
     );
 
-    // The same source twice: the second SETSLOT is refused, and no other node is told.
+    // With the same source listed twice, the second SETSLOT fails and is not sent to the other
+    // nodes.
     let twice = format!("{a},{a}");
     let words = ["--cluster", "reshard", &first, "--cluster-from", &twice, "--cluster-to", &b];
     let words = [&words[..], &["--cluster-slots", "2", "--cluster-yes"]].concat();
@@ -132,7 +133,7 @@ fn rebalancing_prints_the_same_10() {
     let none = ["--cluster-weight", &nothing[0], &nothing[1], &nothing[2]];
     assert_eq!(comparison.same(&[&rebalance[..], &none].concat()).exit, 1);
 
-    // Three hundred slots of the second server lie with the first.
+    // Unbalance the cluster by moving 300 slots from the second server to the first.
     let tilt = || {
         fill_slot_0(&servers, 12);
         servers.arrange(&[(0..300, 0), (5461..5761, 0)]);

@@ -1,5 +1,5 @@
-//! Masters of real servers are killed, and a client notices for as long as `sim whatif` says.
-#![allow(clippy::disallowed_methods)] // Real servers live in real time.
+//! Kills real masters and checks that clients see the outage that `sim whatif` predicts.
+#![allow(clippy::disallowed_methods)] // Real servers need the wall clock.
 
 use std::thread;
 use std::time::{Duration, Instant};
@@ -13,10 +13,10 @@ use crate::support::real::{Binaries, Servers};
 
 const NODES: usize = 6;
 const KILLS: usize = 20;
-/// How often the client tries again.
+/// The client's retry interval.
 const PAUSE: Duration = Duration::from_millis(5);
 
-/// The server that takes a write, if any does.
+/// Returns the server that accepts a write to the test key, if any.
 fn writable(servers: &Servers, dead: Option<usize>) -> Option<usize> {
     let mut others = (0..NODES).filter(|&number| Some(number) != dead);
     others.find(|&number| servers.call(number, "SET b value").error().is_none())
@@ -53,17 +53,17 @@ fn a_dead_master_is_missed_for_as_long_as_it_is_said() {
 
     let mut real = Vec::new();
     for round in 0..KILLS {
-        let master = writable(&servers, None).expect("a master has the slot");
+        let master = writable(&servers, None).expect("some master should own the slot");
         servers.kill(master);
         let killed = Instant::now();
         while writable(&servers, Some(master)).is_none() {
-            assert!(killed.elapsed() < Duration::from_secs(30), "no replica takes over");
+            assert!(killed.elapsed() < Duration::from_secs(30), "no replica was promoted within 30 s");
             thread::sleep(PAUSE);
         }
         real.push(Span::micros(killed.elapsed().as_micros() as u64));
         servers.start_again(master, &[]);
         servers.wait_until("the old master as a replica", || is_well(&servers));
-        // The next one dies at another moment of the others' rounds.
+        // Vary the delay so that each kill lands at a different phase of the ping cycle.
         thread::sleep(Duration::from_millis(500 + 53 * round as u64));
     }
     let real: Distribution = real.into_iter().collect();
@@ -86,13 +86,13 @@ fn a_dead_master_is_missed_for_as_long_as_it_is_said() {
     let ms = |span: Option<Span>| span.unwrap().as_millis() as i64;
     let [least, median, most] = [0, 50, 100].map(|at| ms(real.percentile(at)));
     let shown = format!(
-        "{KILLS} kills: {least}, {median}, {most} ms; said: {:?}, {:?}, {:?}",
+        "{KILLS} kills: {least}, {median}, {most} ms; predicted: {:?}, {:?}, {:?}",
         said.percentile(0),
         said.median(),
         said.worst()
     );
     eprintln!("{shown}");
-    // Simulated clients try again after up to a second.
+    // Simulated clients wait up to a second before they retry.
     let late = said.median().as_millis() as i64 - median;
     assert!((-300..1_000).contains(&late), "{shown}");
     assert!(most < said.worst().as_millis() as i64 + 500, "{shown}");

@@ -1,5 +1,6 @@
-//! A master of real servers is away for a moment, and clients miss what `sim whatif` says: its slots, and no others.
-#![allow(clippy::disallowed_methods)] // Real servers live in real time.
+//! Stops a real master briefly and checks the prediction of `sim whatif`: only that master's slots
+//! become unavailable.
+#![allow(clippy::disallowed_methods)] // Real servers need the wall clock.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
@@ -15,14 +16,14 @@ use crate::support::real::{Binaries, Servers};
 use redis_cluster_sim::real::client::RespClient;
 
 const NODES: usize = 6;
-/// Longer than any absence here.
+/// Longer than any stop in these tests, so that no automatic failover happens.
 const NODE_TIMEOUT: &str = "15000";
-/// A key in the slots of each master, in the order in which `redis-cli --cluster create` gives them.
+/// One key per master, in the order in which `redis-cli --cluster create` assigns slots.
 const KEYS: [&str; 3] = ["b", "c", "a"];
-/// No client calls this an outage.
+/// Gaps shorter than this do not count as an outage.
 const A_MOMENT: Duration = Duration::from_millis(500);
 
-/// Three masters with a replica each. The first server is the master of the first slots.
+/// Starts three masters with one replica each. Server 0 owns the first slot range.
 fn cluster(binaries: &Binaries) -> Servers {
     let mut servers = Servers::start(binaries, 0);
     for _ in 0..NODES {
@@ -46,7 +47,8 @@ fn cluster(binaries: &Binaries) -> Servers {
     servers
 }
 
-/// The longest time in which no write to a key succeeded, whichever server has it.
+/// Writes `key` repeatedly until `is_over` is set, and returns the longest gap between successful
+/// writes.
 fn longest_gap(ports: &[u16], key: &str, is_over: &AtomicBool) -> Duration {
     let writes = |port: u16| {
         let client = RespClient::connect("127.0.0.1", port).ok();
@@ -56,7 +58,7 @@ fn longest_gap(ports: &[u16], key: &str, is_over: &AtomicBool) -> Duration {
     let (mut owner, mut served, mut gap) = (ports[0], Instant::now(), Duration::ZERO);
     let mut is_first = true;
     while !is_over.load(Ordering::Relaxed) {
-        // The one that has served last is asked first: another may stand still.
+        // Try the last known owner first, because a request to a paused server would block.
         let found = [owner].iter().chain(ports).copied().find(|&port| writes(port));
         if let Some(port) = found {
             gap = if is_first { Duration::ZERO } else { gap.max(served.elapsed()) };
@@ -67,7 +69,7 @@ fn longest_gap(ports: &[u16], key: &str, is_over: &AtomicBool) -> Duration {
     gap.max(served.elapsed())
 }
 
-/// For how long clients miss the slots of each master while something is done.
+/// Runs `act` and returns the longest write outage for each master's slots.
 fn missed(servers: &mut Servers, act: impl FnOnce(&mut Servers)) -> [Duration; 3] {
     let ports: Vec<u16> = (0..NODES).map(|number| servers.port(number)).collect();
     let is_over = AtomicBool::new(false);
@@ -78,11 +80,11 @@ fn missed(servers: &mut Servers, act: impl FnOnce(&mut Servers)) -> [Duration; 3
         act(servers);
         thread::sleep(Duration::from_secs(4));
         is_over.store(true, Ordering::Relaxed);
-        clients.map(|client| client.join().expect("a client that ends"))
+        clients.map(|client| client.join().expect("the client thread panicked"))
     })
 }
 
-/// What is said of the same cluster.
+/// Returns the prediction of `sim whatif` for `fault` on this cluster.
 fn said(servers: &Servers, fault: &str) -> Answer {
     let listing = servers.call(0, "CLUSTER NODES").text().unwrap().to_owned();
     let question = WhatifQuestion {
@@ -99,7 +101,7 @@ fn said(servers: &Servers, fault: &str) -> Answer {
     question.answer(&Bench { pool: &pool, done: &|| () }).unwrap()
 }
 
-/// Only the slots of the first master are missed, and for as long as it is said.
+/// Asserts that only the first master's slots were unavailable, and for about the predicted time.
 fn only_its_slots(servers: &Servers, fault: &str, missed: [Duration; 3]) {
     let answer = said(servers, fault);
     let [its, other, third] = missed;
@@ -112,9 +114,9 @@ fn only_its_slots(servers: &Servers, fault: &str, missed: [Duration; 3]) {
     assert_eq!(answer.trial.outage(&answer.others).worst(), Span::ZERO, "{fault}");
     assert!(other < A_MOMENT && third < A_MOMENT, "{fault}: {missed:?}");
     let said = answer.trial.outage(&answer.hit).median().as_millis() as i64;
-    let shown = format!("{fault}: {missed:?}, said {said} ms");
+    let shown = format!("{fault}: {missed:?}, predicted {said} ms");
     eprintln!("{shown}");
-    // Simulated clients try again after up to a second.
+    // Simulated clients wait up to a second before they retry.
     assert!((-500..1_200).contains(&(said - its.as_millis() as i64)), "{shown}");
 }
 
@@ -172,7 +174,7 @@ fn nobody_misses_a_master_whose_replica_has_taken_over_before() {
         Advice::FailOverFirst { replicas, outage, .. } => Some((replicas.clone(), outage.worst())),
         _ => None,
     });
-    let (replicas, outage) = first.expect("it is advised to fail over first");
+    let (replicas, outage) = first.expect("the advice should be to fail over first");
     assert_eq!((replicas.len(), outage), (1, Span::ZERO));
     let command = command_to(&answer.plan, replicas[0], "cluster failover");
     let missed = missed(&mut servers, |servers| {

@@ -1,7 +1,9 @@
-//! The weaknesses in `scenarios/found` that take the loss of power, on real servers: `sim verify` cannot bring that about.
+//! Reproduces on real servers the weaknesses in `scenarios/found` that need a power loss, which
+//! `sim verify` cannot inject.
 //!
-//! Each test has the name of its scenario, and reaches the state after the loss in another way.
-#![allow(clippy::disallowed_methods)] // Real servers live in real time.
+//! Each test is named after its scenario, and recreates the state after the power loss by other
+//! means.
+#![allow(clippy::disallowed_methods)] // Real servers need the wall clock.
 
 use std::fs;
 use std::thread;
@@ -12,16 +14,17 @@ use redis_cluster_sim::resp::Reply;
 
 use crate::support::real::{Binaries, Servers};
 
-/// A cluster: masters first, then the first replica of each, and so on. The ids ascend.
+/// A real cluster whose nodes are numbered by ascending ID: the masters first, then the first
+/// replica of each, and so on.
 struct Cluster {
     servers: Servers,
-    /// By node, its server.
+    /// Maps a node number to its index in `servers`.
     order: Vec<usize>,
     ids: Vec<String>,
 }
 
 impl Cluster {
-    /// `None` if there are no real servers.
+    /// Starts and joins the servers. Returns `None` if no Redis binaries are available.
     fn form(
         masters: usize,
         replicas: usize,
@@ -35,7 +38,7 @@ impl Cluster {
         for _ in 0..count {
             servers.add(&[&usual[..], settings].concat());
         }
-        // News travels faster where the timeout is short.
+        // Use a short node timeout while the cluster forms, to speed up gossip.
         let set_timeout = |servers: &Servers, timeout: &str| {
             let command = format!("CONFIG SET cluster-node-timeout {timeout}");
             (0..count).for_each(|number| servers.tell(number, &command));
@@ -105,7 +108,7 @@ impl Cluster {
         self.servers.start_again(self.order[node], settings);
     }
 
-    /// What a node has logged since it was first started.
+    /// Returns a node's log, across all of its restarts.
     fn log(&self, node: usize) -> String {
         fs::read_to_string(self.servers.file(self.order[node], server::LOG)).expect("a log")
     }
@@ -114,32 +117,33 @@ impl Cluster {
         self.servers.wait_until(what, holds);
     }
 
-    /// The lines of CLUSTER NODES.
+    /// Returns the lines of a node's CLUSTER NODES reply.
     fn nodes(&self, node: usize) -> Vec<String> {
         let reply = self.call(node, "CLUSTER NODES");
         reply.text().unwrap_or_default().lines().map(str::to_owned).collect()
     }
 
-    /// What a node says of another one, or of itself, from the flags on; nothing if it does not know it.
+    /// Returns the line for `other` in the listing of `node`, starting at the flags. The result is
+    /// empty if `node` does not know `other`.
     fn sees(&self, node: usize, other: usize) -> String {
         let nodes = self.nodes(node);
         let line = nodes.iter().find(|line| line.starts_with(&self.ids[other]));
         line.and_then(|line| line.splitn(3, ' ').nth(2)).unwrap_or_default().to_owned()
     }
 
-    /// The epoch of another node, by a node's account.
+    /// Returns the config epoch of `other` in the view of `node`.
     fn epoch(&self, node: usize, other: usize) -> String {
         self.sees(node, other).split(' ').nth(4).unwrap_or_default().to_owned()
     }
 
-    /// Makes a node take a new epoch, and returns it.
+    /// Runs CLUSTER BUMPEPOCH and returns the new epoch.
     fn bump_epoch(&self, node: usize) -> String {
         let reply = self.call(node, "CLUSTER BUMPEPOCH");
         let epoch = reply.text().and_then(|text| text.strip_prefix("BUMPED "));
         epoch.expect("a new epoch").to_owned()
     }
 
-    /// Whether a node takes another one for a replica of a third one.
+    /// Returns true if `node` lists `replica` as a replica of `master`.
     fn follows(&self, node: usize, replica: usize, master: usize) -> bool {
         self.sees(node, replica).contains(&format!("slave {} ", self.ids[master]))
     }
@@ -153,7 +157,7 @@ impl Cluster {
 #[test]
 #[ignore = "needs real Redis (REAL_REDIS_DIR)"]
 fn refused_for_ever() {
-    // A replica that was started again has data of unknown age, and may stand for election only so.
+    // Disable the data age check, which would stop a restarted replica from starting an election.
     let any_age = ["--cluster-replica-validity-factor", "0"];
     let Some(mut cluster) = Cluster::form(3, 1, "1000", &any_age) else { return };
     cluster.kill(3);
@@ -188,9 +192,9 @@ fn power_loss_undoes_a_move() {
             synced = fs::read(&file).expect("a nodes.conf");
         }
     }
-    // What is on the disk when the power fails is what was synced last.
+    // Emulate a power loss by restoring nodes.conf to its last synced contents.
     cluster.kill(0);
-    fs::write(&file, synced).expect("a folder");
+    fs::write(&file, synced).expect("nodes.conf should be writable");
     cluster.start_again(0, &[]);
     thread::sleep(Duration::from_secs(15));
     for (node, other) in [(0, 1), (1, 0)] {

@@ -1,10 +1,10 @@
-//! A real server as a node of a virtual cluster: `sim serve --real`.
+//! Tests `sim serve --real`, which adds a real server to a simulated cluster.
 
 use crate::support::real::{Binaries, Servers, wait_for};
 use crate::support::served::{Client, Served, serve};
 use redis_cluster_sim::resp::Reply;
 
-/// The name of the virtual version that is like a server.
+/// Returns the name of the simulated version that matches the real server.
 fn version_of(servers: &Servers) -> String {
     let info = servers.call(0, "INFO server");
     let lines = info.text().unwrap_or_default().lines();
@@ -26,7 +26,7 @@ fn waits(served: &mut Served, until: &str) {
     assert!(matches!(&reply, Reply::Status(text) if text.starts_with("OK")), "{until}: {reply:?}");
 }
 
-/// Ids, flags, masters and slots of all nodes, as a node lists them.
+/// Returns the ID, address, flags, master and slots of each node in a listing, sorted.
 fn picture(listing: &Reply) -> Vec<String> {
     let line = |line: &str| {
         let columns: Vec<&str> = line.split(' ').collect();
@@ -54,7 +54,7 @@ fn a_real_master_joins_votes_and_is_missed() {
     let mut client = Client::connect(first);
     assert_eq!(client.says(&["CLUSTER", "MEET", "127.0.0.1", &real.to_string()]), Reply::ok());
     let mut agree = |count: usize| {
-        wait_for("a common picture", || {
+        wait_for("matching listings", || {
             let mine = picture(&client.says(&["CLUSTER", "NODES"]));
             (mine.len() == count && mine == picture(&servers.call(0, "CLUSTER NODES")))
                 .then_some(())
@@ -64,10 +64,10 @@ fn a_real_master_joins_votes_and_is_missed() {
     wait_for("a healthy cluster", || {
         (servers.cluster_info(0, "cluster_state") == "ok").then_some(())
     });
-    // The real server gets slots with their keys.
+    // Migrate a slot and its key to the real server.
     let virtual_address = format!("127.0.0.1:{first}");
     let mut owner = Client::connect(first);
-    assert_eq!(owner.says(&["SET", "{06S}key", "apples"]), Reply::ok(), "it is in slot 0");
+    assert_eq!(owner.says(&["SET", "{06S}key", "apples"]), Reply::ok(), "the first node should own slot 0");
     let id = servers.id(0);
     let mine = owner.says(&["CLUSTER", "MYID"]).text().unwrap().to_owned();
     servers.tell(0, &format!("CLUSTER SETSLOT 0 IMPORTING {mine}"));
@@ -78,20 +78,21 @@ fn a_real_master_joins_votes_and_is_missed() {
     assert_eq!(owner.says(&["CLUSTER", "SETSLOT", "0", "NODE", &id]), Reply::ok());
     agree(7);
     assert_eq!(servers.call(0, "GET {06S}key"), Reply::bulk("apples"));
-    // Each sends clients to the other one.
+    // The real and the simulated node redirect clients to each other.
     let moved = owner.says(&["GET", "{06S}key"]);
     assert_eq!(moved.error(), Some(format!("MOVED 0 {address}").as_str()));
     let moved = servers.call(0, "GET b");
     assert_eq!(moved.error(), Some(format!("MOVED 3300 {virtual_address}").as_str()));
 
-    // Without the vote of the real one there are only two of four.
+    // This election needs the real master's vote, because only two of the four masters are
+    // simulated and alive.
     assert_eq!(served.sim(&format!("kill {victim}")), Reply::ok());
     waits(&mut served, &format!("{heir} sees {heir} master"));
     agree(7);
-    // A real server is cut off as a virtual one is.
+    // Partitions apply to the real server too.
     assert_eq!(served.sim(&format!("partition {real} | rest for 10s")), Reply::ok());
     waits(&mut served, &format!("{first} sees {real} fail"));
-    wait_for("a minority that serves nothing", || {
+    wait_for("the isolated server to report cluster_state:fail", || {
         (servers.cluster_info(0, "cluster_state") == "fail").then_some(())
     });
     waits(&mut served, &format!("not {first} sees {real} fail"));

@@ -1,32 +1,33 @@
-//! What was done to the real clusters, as scenarios.
+//! Scenarios that repeat the experiments on the real clusters.
 
 use std::fmt::Write;
 
-/// Workloads, and how many writes each master gets in a second.
+/// The name of each workload and its writes per second per master.
 const WORKLOADS: [(&str, u32); 2] = [("calm", 200), ("rush", 1_000)];
 
-/// A sync in memory, and one on the disk of the recording: measured for itself, a thousand times, half of
-/// them took 4.5 ms or less, a tenth 19 ms or more.
+/// The fsync latency of an in-memory file system. `ON_DISK` models the disk used for the recording,
+/// where 1,000 fsyncs had a median of 4.5 ms and a 90th percentile of 19 ms.
 const IN_MEMORY: &str = "0s";
 pub(crate) const ON_DISK: &str = "about 5ms";
 
-/// Something that is done to clusters.
+/// One recorded experiment.
 pub(crate) struct Case {
-    /// What the recording calls it.
+    /// The name of this case in the recording.
     pub(crate) name: String,
     pub(crate) masters: usize,
     pub(crate) replicas: usize,
-    /// Whether each node is on a machine of its own.
+    /// Whether each node runs on its own host.
     pub(crate) apart: bool,
-    /// What times count from: the first word of a step, or of a log line.
+    /// The first word of the step or log line from which times are measured.
     pub(crate) fault: &'static str,
-    /// How long a sync of nodes.conf takes, in turn.
+    /// The fsync latencies for nodes.conf. Successive runs cycle through them.
     pub(crate) syncs: &'static [&'static str],
-    /// The steps; a run has one of these lists, all in turn.
+    /// Alternative lists of steps. Successive runs cycle through them.
     pub(crate) variants: Vec<Vec<String>>,
 }
 
-/// Three masters with a replica each. `{m0}` is some master, `{r0}` its replica, `{m1}` the next one.
+/// Builds a case for three masters with one replica each. In `steps`, `{m0}` is a master, `{r0}` is
+/// its replica, and `{m1}` is the next master.
 pub(crate) fn on_one_host(name: &str, fault: &'static str, steps: &[&str]) -> Case {
     let steps = steps.iter().map(|&step| step.to_owned()).collect();
     let variants = vec![steps];
@@ -35,9 +36,9 @@ pub(crate) fn on_one_host(name: &str, fault: &'static str, steps: &[&str]) -> Ca
     Case { name, masters: 3, replicas: 1, apart: false, fault, syncs, variants }
 }
 
-/// Five masters with a replica each are parted for 1.5 to 60 s.
+/// Builds a case that partitions five masters with one replica each for 1.5 to 60 s.
 pub(crate) fn partition(shape: &str) -> Case {
-    // How often each length was recorded.
+    // Each duration in milliseconds, and how often it was recorded.
     let lengths = [(1_500, 4), (3_000, 6), (6_000, 6), (15_000, 6), (60_000, 4)];
     let variant = |length| {
         let mut steps: Vec<String> = cut(shape).iter().map(|&step| step.to_owned()).collect();
@@ -60,7 +61,7 @@ fn cut(shape: &str) -> &'static [&'static str] {
         "deaf" => &["cut {r0} {m1} {r1} {m2} {r2} {m3} {r3} {m4} {r4} -> {m0}"],
         "mute" => &["cut {m0} -> {r0} {m1} {r1} {m2} {r2} {m3} {r3} {m4} {r4}"],
         "pair" => &["cut {m0} -> {r0}", "cut {r0} -> {m0}"],
-        _ => panic!("no shape {shape}"),
+        _ => panic!("unknown partition shape {shape}"),
     }
 }
 
@@ -69,8 +70,8 @@ impl Case {
         self.masters * (1 + self.replicas)
     }
 
-    /// The scenario of one run. Nodes are started one after the other, made a cluster by redis-cli, and
-    /// left alone until their pings are spread.
+    /// Builds the scenario for one run. It starts the nodes one by one, joins them with redis-cli,
+    /// and waits for their ping timers to spread out before injecting the fault.
     pub(crate) fn scenario(&self, run: usize) -> String {
         let nodes = self.nodes();
         let ip = |node: usize| {
@@ -98,7 +99,7 @@ impl Case {
         steps.extend_from_slice(&self.variants[run % self.variants.len()]);
         let workload = steps.iter().find_map(|step| step.strip_prefix("start workload "));
         let workload = workload.map_or_else(String::new, |name| {
-            let rate = WORKLOADS.iter().find(|(known, _)| *known == name).expect("a known one").1;
+            let rate = WORKLOADS.iter().find(|(known, _)| *known == name).expect("the workload should be in WORKLOADS").1;
             format!("[[workload]]\nname = \"{name}\"\nclients = 3\nrate = {rate}")
         });
         let sync = self.syncs[run % self.syncs.len()];

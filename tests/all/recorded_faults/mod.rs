@@ -1,8 +1,8 @@
-//! What clusters log around partitions, pauses, manual failovers and crashes, and when, compared with
-//! real ones in the same situation.
+//! Compares the content and timing of log lines with real clusters during partitions, pauses,
+//! manual failovers and crashes.
 //!
-//! Nothing here is fitted: each case is done to many virtual clusters, and what their nodes log has
-//! to be distributed as it was on the real ones, as far as so few runs can tell.
+//! No parameter is fitted to these recordings. Each case runs on many simulated clusters, and the
+//! resulting distribution must match the real one within sampling error.
 
 mod cases;
 mod logs;
@@ -11,14 +11,14 @@ mod recorded;
 use cases::{Case, ON_DISK, on_one_host, partition};
 
 #[test]
-#[ignore = "1,092 partitions: for a release build"]
+#[ignore = "simulates 1,092 partitions; use a release build"]
 fn partitions_of_all_shapes_are_noticed_and_healed_as_by_real_nodes() {
     let shapes = ["master-alone", "replica-alone", "two-pairs", "deaf", "mute", "pair", "halves"];
     recorded::assert_like_real(shapes.map(partition));
 }
 
 #[test]
-#[ignore = "1,080 failovers: for a release build"]
+#[ignore = "simulates 1,080 failovers; use a release build"]
 fn manual_failovers_of_all_kinds_go_as_real_ones() {
     let plain = "send on {r0} cluster failover";
     let failover = |name: &str, steps: &[&str]| {
@@ -38,11 +38,11 @@ fn manual_failovers_of_all_kinds_go_as_real_ones() {
 }
 
 #[test]
-#[ignore = "576 pauses: for a release build"]
+#[ignore = "simulates 576 pauses; use a release build"]
 fn a_master_that_was_stopped_for_a_while_is_seen_as_by_real_nodes() {
     recorded::assert_like_real([1, 2, 4, 8].map(|seconds| {
         let (name, wait) = (format!("pause-{seconds}000"), format!("wait {seconds}s"));
-        // Only the longest always leads to a failover.
+        // Only the 8 s pause always causes a failover.
         let seen =
             if seconds == 8 { "wait until all sees {m0} replica within 5s" } else { "wait 1ms" };
         on_one_host(&name, "pause", &["pause {m0}", &wait, "resume {m0}", seen, "wait 12s"])
@@ -50,7 +50,7 @@ fn a_master_that_was_stopped_for_a_while_is_seen_as_by_real_nodes() {
 }
 
 #[test]
-#[ignore = "360 crashes; a busy machine resets half of the replicas, a quiet one 3 of 36"]
+#[ignore = "simulates 360 crashes; half of real replicas see a reset on a busy host, 3 of 36 on an idle one"]
 fn a_replica_loses_its_master_as_a_real_one_does() {
     recorded::assert_like_real([
         on_one_host("kill", "kill", &["kill {m0}", "wait 10s"]),
@@ -59,11 +59,11 @@ fn a_replica_loses_its_master_as_a_real_one_does() {
 }
 
 #[test]
-#[ignore = "384 crashes, many nodes: for a release build"]
+#[ignore = "simulates 384 crashes in large clusters; use a release build"]
 fn clusters_of_9_to_48_nodes_replace_a_dead_master_as_real_ones() {
     recorded::assert_like_real([(3, 2), (9, 1), (15, 1), (24, 1)].map(|(masters, replicas)| {
         let name = format!("nodes-{}", masters * (1 + replicas));
-        // Counted from the first FAIL: when that comes depends on how late real crons are.
+        // Measure from the first FAIL, because the time until then depends on real cron jitter.
         let case = on_one_host(&name, "Marking", &["kill {m0}", "wait 9s"]);
         Case { masters, replicas, syncs: &[ON_DISK], ..case }
     }));
