@@ -1,14 +1,16 @@
-// Where a moment lies from left to right, from 0 to 1. Half of the width is time, half is shared out among the
-// stops, and long silence is folded: so two seconds of waiting and two milliseconds of voting can both be seen.
+// Maps moments to horizontal positions from 0 to 1. Half of the width is proportional to time and
+// half is divided evenly among the stops, so that a two-second timeout and a two-millisecond
+// election are both visible.
 //
-// A moment is a time, and how many events of each run have happened by then.
+// A moment is a time plus the number of events applied in each run.
 
-// Longer pauses than this, in microseconds, are folded.
-const FOLD = 3 * Math.max(1, ...RUNS.map(({ timeout }) => timeout)) * 1000;
-// So much of the width lies before the first stop, where all is well, and so much behind the last.
-const [BEFORE, BEHIND] = [0.04, 0.08];
+// Gaps longer than this many microseconds are collapsed.
+const MAX_GAP = 3 * Math.max(1, ...RUNS.map(({ timeout }) => timeout)) * 1000;
+// The fractions of the width that are reserved before the first stop and after the last.
+const [LEFT_MARGIN, RIGHT_MARGIN] = [0.04, 0.08];
 
-// Where one gets by going on: to a step of a run, or to steps of several that are of the same time.
+// The positions that the step buttons move between. Steps from different runs share a stop if they
+// happen at the same time.
 const STOPS = (() => {
   const next = RUNS.map(() => 0);
   const stops = [];
@@ -24,67 +26,68 @@ const STOPS = (() => {
   }
 })();
 
-// The stop at which a step of a run is over.
+// Returns the index of the stop at which a step is complete.
 const stopOf = (run, { at, end }) => firstWhere(STOPS, (stop) => stop.at >= at && stop.ends[run] >= end);
 
 const AXIS = (() => {
   const pauses = STOPS.map((stop, index) => (index ? stop.at - STOPS[index - 1].at : 0));
-  const folded = pauses.map((pause) => Math.min(pause, FOLD));
+  const folded = pauses.map((pause) => Math.min(pause, MAX_GAP));
   const time = folded.reduce((sum, pause) => sum + pause, 0) || 1;
-  const room = 1 - BEFORE - BEHIND;
-  const weight = (pause) => room * ((0.5 * pause) / time + 0.5 / Math.max(1, STOPS.length - 1));
-  let x = BEFORE;
-  const places = STOPS.map((_, index) => (x += index ? weight(folded[index]) : 0));
-  const folds = STOPS.map((_, index) => index).filter((index) => pauses[index] > FOLD);
-  return { places, folds };
+  const space = 1 - LEFT_MARGIN - RIGHT_MARGIN;
+  const weight = (pause) => space * ((0.5 * pause) / time + 0.5 / Math.max(1, STOPS.length - 1));
+  let x = LEFT_MARGIN;
+  const positions = STOPS.map((_, index) => (x += index ? weight(folded[index]) : 0));
+  const folds = STOPS.map((_, index) => index).filter((index) => pauses[index] > MAX_GAP);
+  return { positions, folds };
 })();
 
-// The last stop of which everything has happened; -1 before the first.
+// Returns the index of the last completed stop, or -1 before the first.
 const stopAt = ({ at, counts }) =>
   firstWhere(STOPS, (stop) => stop.at > at || stop.ends.some((end, run) => end > counts[run])) - 1;
 
-// The place of a time behind a stop. Amid the next one, one is there already.
-function placeBehind(stop, at, isAmidNext) {
-  if (stop < 0) return isAmidNext && STOPS.length ? AXIS.places[0] : 0;
-  const from = AXIS.places[stop];
+// Interpolates the position of a time after `stop`. A moment partway through the events of the next
+// stop snaps to that stop.
+function positionAfterStop(stop, at, isInsideNext) {
+  if (stop < 0) return isInsideNext && STOPS.length ? AXIS.positions[0] : 0;
+  const from = AXIS.positions[stop];
   const next = STOPS[stop + 1];
-  if (!next) return from + BEHIND * Math.min(1, (at - STOPS[stop].at) / 1e6);
-  if (at === next.at && isAmidNext) return AXIS.places[stop + 1];
+  if (!next) return from + RIGHT_MARGIN * Math.min(1, (at - STOPS[stop].at) / 1e6);
+  if (at === next.at && isInsideNext) return AXIS.positions[stop + 1];
   const pause = next.at - STOPS[stop].at;
-  const share = pause ? Math.min(1, Math.max(0, (at - STOPS[stop].at) / pause)) : 0;
-  return from + share * (AXIS.places[stop + 1] - from);
+  const fraction = pause ? Math.min(1, Math.max(0, (at - STOPS[stop].at) / pause)) : 0;
+  return from + fraction * (AXIS.positions[stop + 1] - from);
 }
 
-// The place of a time at which so many events of one run have happened.
-function placeOfCount(run, at, count) {
+// Returns the position of time `at`, given that `count` events of one run have been applied.
+function positionOfCount(run, at, count) {
   const stop = firstWhere(STOPS, (stop) => stop.at > at || stop.ends[run] > count) - 1;
-  return placeBehind(stop, at, count > (STOPS[stop]?.ends[run] ?? 0));
+  return positionAfterStop(stop, at, count > (STOPS[stop]?.ends[run] ?? 0));
 }
 
-function placeOf(moment) {
+function positionOf(moment) {
   const stop = stopAt(moment);
   const ends = STOPS[stop]?.ends;
-  return placeBehind(
+  return positionAfterStop(
     stop,
     moment.at,
     moment.counts.some((count, run) => count > (ends?.[run] ?? 0)),
   );
 }
 
-// The moment at a time: everything that happened until then is over.
+// Returns the moment at which all events up to time `at` have been applied.
 const momentAt = (at) => ({ at, counts: RUNS.map((run) => run.countAt(at)) });
 
 const momentOf = (stop) =>
   stop < 0 ? { at: ZERO, counts: RUNS.map(() => 0) } : { at: STOPS[stop].at, counts: STOPS[stop].ends };
 
-// The moment at a place.
-function momentIn(place) {
-  const stop = AXIS.places.findLastIndex((x) => x <= place + 1e-9);
+// Converts a horizontal position back to a moment.
+function momentAtPosition(position) {
+  const stop = AXIS.positions.findLastIndex((x) => x <= position + 1e-9);
   if (stop < 0 || stop === STOPS.length - 1) return momentOf(stop);
-  const [from, to] = [AXIS.places[stop], AXIS.places[stop + 1]];
+  const [from, to] = [AXIS.positions[stop], AXIS.positions[stop + 1]];
   const [start, end] = [STOPS[stop].at, STOPS[stop + 1].at];
-  const at = Math.round(start + ((end - start) * (place - from)) / (to - from));
-  // Stops of one time are told one after the other.
+  const at = Math.round(start + ((end - start) * (position - from)) / (to - from));
+  // Stops with the same timestamp have separate positions, so snap to the stop instead of the time.
   if (at <= start || at >= end) return momentOf(stop);
   return momentAt(at);
 }

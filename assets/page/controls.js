@@ -1,71 +1,73 @@
-// Going through time: buttons, keys, the slider, and links to a moment.
+// Navigation through the run: buttons, keyboard shortcuts, the slider and links to a moment.
 
 const SLIDER = document.getElementById("time");
 const PLAY = document.getElementById("play");
 
-// The moment that is shown.
+// The moment currently displayed.
 let now = momentOf(-1);
-// What is said at it.
-let said = "";
-// The place of the latest moment that was shown. Where one acts in a run, its end is not known before it has come.
+// The text of the current caption, used to estimate the reading time.
+let captionText = "";
+// The furthest position reached so far. The playground hides the timeline beyond this point to
+// avoid giving away the outcome.
 let seen = HOST.moved && STOPS.length ? 0 : 1;
-// When everything was drawn last. While time passes, most of it stays the same from one picture to the next.
+// The wall-clock time of the last full redraw. Most animation frames only need a partial update.
 let drawn = 0;
-// What changes with time alone is drawn anew after so many milliseconds.
+// The maximum interval between full redraws during playback, in milliseconds.
 const REFRESH = 250;
 
 function redraw() {
   drawn = performance.now();
-  const sentences = RUNS.map((run, index) => run.draw(now.at, now.counts[index]));
-  said = sentences.flat().join(" ");
-  const place = placeOf(now);
-  drawNow(place);
-  SLIDER.value = Math.round(place * SLIDER.max);
-  const whats = sentences.map(([what]) => what).join(" ");
-  SLIDER.setAttribute("aria-valuetext", `${duration(now.at - ZERO)}: ${whats}`);
+  const captions = RUNS.map((run, index) => run.draw(now.at, now.counts[index]));
+  captionText = captions.flat().join(" ");
+  const position = positionOf(now);
+  drawNow(position);
+  SLIDER.value = Math.round(position * SLIDER.max);
+  const summary = captions.map(([what]) => what).join(" ");
+  SLIDER.setAttribute("aria-valuetext", `${duration(now.at - ZERO)}: ${summary}`);
   drawClock(stopAt(now));
 }
 
-function drawNow(place) {
-  seen = Math.max(seen, place);
-  RUNS.forEach((run) => run.drawNow(place, seen));
+function drawNow(position) {
+  seen = Math.max(seen, position);
+  RUNS.forEach((run) => run.drawNow(position, seen));
 }
 
-// Shows a moment to which time has passed by itself.
-function showPassing(moment) {
+// Draws one frame of playback.
+function showPlaybackFrame(moment) {
   const before = now;
   now = moment;
-  const isNews = moment.counts.some((count, run) => count !== before.counts[run]);
-  if (isNews || performance.now() - drawn > REFRESH) redraw();
+  const hasChanged = moment.counts.some((count, run) => count !== before.counts[run]);
+  if (hasChanged || performance.now() - drawn > REFRESH) redraw();
   else {
     RUNS.forEach((run) => run.drawTime(now.at));
-    drawNow(placeOf(now));
+    drawNow(positionOf(now));
   }
   RUNS.forEach((run) => run.fly(before.at, now.at, rate()));
   HOST.passed?.(now.at);
 }
 
-// Since when time is counted, in words.
+// Formats the current time relative to the first milestone.
 function clockText() {
-  const first = RUNS[0].turns[0]?.text ?? "beginning";
-  return stopAt(now) < 0 ? "before it begins" : `${((now.at - ZERO) / 1e6).toFixed(3)} s after the ${first}`;
+  const first = RUNS[0].milestones[0]?.text ?? "start";
+  return stopAt(now) < 0 ? "before any event" : `${((now.at - ZERO) / 1e6).toFixed(3)} s after the ${first}`;
 }
 
 function drawClock(stop) {
   document.getElementById("clock").replaceChildren(element("b", {}, clockText()), ` ${RUNS[0].clockAt(now.at)} UTC`);
-  document.getElementById("link").href = address();
+  document.getElementById("link").href = momentHash();
   document.getElementById("back").disabled = stop < 0;
   document.getElementById("next").disabled = stop === STOPS.length - 1;
 }
 
-// `#t=` and the time in microseconds; behind a point, how many of the stops of that time are over, if not all.
-function address() {
+// Returns the URL fragment for the current moment: `#t=MICROSECONDS`, followed by `.N` if only the
+// first N stops with that timestamp are complete.
+function momentHash() {
   const all = momentAt(now.at).counts;
   if (now.counts.every((count, run) => count === all[run])) return `#t=${now.at}`;
   return `#t=${now.at}.${stopAt(now) - stopAt(momentAt(now.at - 1))}`;
 }
 
-function readAddress() {
+function momentFromHash() {
   const found = /^#t=(\d+)(?:\.(\d+))?$/.exec(location.hash);
   if (!found) return momentOf(-1);
   const at = Math.max(ZERO, Number(found[1]));
@@ -78,11 +80,11 @@ function show(moment) {
   redraw();
 }
 
-// Shows a moment that was asked for: the address follows, so that it can be copied.
+// Jumps to a moment and updates the URL so that it can be shared.
 function go(moment) {
   show(moment);
   if (HOST.moved) HOST.moved(now.at);
-  else history.replaceState(null, "", address());
+  else history.replaceState(null, "", momentHash());
 }
 
 function goToStop(stop) {
@@ -92,17 +94,17 @@ function goToStop(stop) {
 
 const goBack = () => {
   const at = stopAt(now);
-  // From between two stops, back is to the one before.
+  // Between two stops, going back lands on the earlier one.
   const isAtStop = at < 0 || now.at === STOPS[at].at;
   goToStop(isAtStop ? at - 1 : at);
 };
-const goOn = () => goToStop(stopAt(now) + 1);
+const goForward = () => goToStop(stopAt(now) + 1);
 
-// The stops that have a name.
-const NAMED = unique(RUNS.flatMap(({ steps, turns }, run) => turns.map(({ step }) => stopOf(run, steps[step])))).sort((a, b) => a - b);
+// The indices of the stops that are milestones.
+const MILESTONE_STOPS = unique(RUNS.flatMap(({ steps, milestones }, run) => milestones.map(({ step }) => stopOf(run, steps[step])))).sort((a, b) => a - b);
 
-const goToNextName = () => goToStop(NAMED.find((stop) => stop > stopAt(now)) ?? STOPS.length - 1);
-const goToNameBefore = () => goToStop(NAMED.findLast((stop) => stop < stopAt(now)) ?? -1);
+const goToNextMilestone = () => goToStop(MILESTONE_STOPS.find((stop) => stop > stopAt(now)) ?? STOPS.length - 1);
+const goToPreviousMilestone = () => goToStop(MILESTONE_STOPS.findLast((stop) => stop < stopAt(now)) ?? -1);
 
 function goToDifference() {
   if (!DIFFERENCE) return;
@@ -110,28 +112,29 @@ function goToDifference() {
   go(differenceMoment());
 }
 
-// Large enough for the last row of a hall, with less on the page.
-function toggleHall() {
-  document.body.classList.toggle("hall");
-  HOST.hall?.(isHall());
-  drawScores();
+// Toggles presentation mode, which uses larger text and shows fewer details.
+function togglePresentation() {
+  document.body.classList.toggle("presentation");
+  HOST.presentation?.(isPresentation());
+  drawTimelines();
   redraw();
 }
 
 const KEYS = {
   "ArrowLeft": goBack,
-  "ArrowRight": goOn,
-  "PageDown": goToNextName,
-  "PageUp": goToNameBefore,
+  "ArrowRight": goForward,
+  "PageDown": goToNextMilestone,
+  "PageUp": goToPreviousMilestone,
   "Home": () => goToStop(-1),
   "End": () => goToStop(STOPS.length - 1),
   " ": togglePlay,
   "d": goToDifference,
-  "h": toggleHall,
+  "h": togglePresentation,
 };
 
-// What a key does, unless the element that has the focus needs it. `event` may come from the page around this one.
-function obeyKey(event) {
+// Handles a keyboard shortcut unless the focused element needs the key. The playground also
+// forwards its key events here.
+function handleKey(event) {
   const isTaken =
     event.target.matches("select, a, textarea, input:not(#time)") ||
     (event.key === " " && event.target.matches("button, summary"));
@@ -140,35 +143,35 @@ function obeyKey(event) {
   KEYS[event.key]();
 }
 
-document.addEventListener("keydown", obeyKey, { signal: HOST.signal });
+document.addEventListener("keydown", handleKey, { signal: HOST.signal });
 
 document.getElementById("back").addEventListener("click", goBack);
-document.getElementById("next").addEventListener("click", goOn);
+document.getElementById("next").addEventListener("click", goForward);
 PLAY.addEventListener("click", togglePlay);
 SLIDER.addEventListener("input", () => {
   stopPlaying();
-  go(momentIn(SLIDER.value / SLIDER.max));
+  go(momentAtPosition(SLIDER.value / SLIDER.max));
 });
-RUNS.forEach(({ score, placeUnder }) => {
+RUNS.forEach(({ timeline, pointerPosition }) => {
   const follow = (event) => {
     if (!event.buttons) return;
     stopPlaying();
-    go(momentIn(placeUnder(event)));
+    go(momentAtPosition(pointerPosition(event)));
   };
-  score.addEventListener("pointerdown", follow);
-  score.addEventListener("pointermove", follow);
+  timeline.addEventListener("pointerdown", follow);
+  timeline.addEventListener("pointermove", follow);
 });
 
-function drawScores() {
+function drawTimelines() {
   const marked = DIFFERENCE && { at: DIFFERENCE.at, text: "first difference", is: "difference" };
-  RUNS.forEach((run) => run.drawScore(marked));
+  RUNS.forEach((run) => run.drawTimeline(marked));
 }
 
-addEventListener("hashchange", () => show(readAddress()), { signal: HOST.signal });
+addEventListener("hashchange", () => show(momentFromHash()), { signal: HOST.signal });
 addEventListener(
   "resize",
   () => {
-    drawScores();
+    drawTimelines();
     redraw();
   },
   { signal: HOST.signal },
@@ -185,6 +188,6 @@ if (RUNS.length > 1) {
   button.hidden = false;
   button.addEventListener("click", goToDifference);
 }
-now = HOST.at === undefined ? readAddress() : momentAt(HOST.at);
-drawScores();
+now = HOST.at === undefined ? momentFromHash() : momentAt(HOST.at);
+drawTimelines();
 redraw();

@@ -1,38 +1,40 @@
-// The first thing that went differently in two runs.
+// Finds the first difference between two runs.
 
-// What is told alike is the same if it is no further apart than this, in microseconds.
-const ALIKE = 100_000;
+// Steps with the same caption are considered equal if they are at most this many microseconds
+// apart.
+const TOLERANCE = 100_000;
 
-// The first step of either run that the other one lacks, as `{ run, at, end, what, later }`: `later` is when the other
-// run tells the same, if it does. Null if there is none, or only one run.
+// The first step of either run that has no match in the other, as `{ run, at, end, what, later }`.
+// `later` is the time at which the other run has the same step, if it does. Null if there is only
+// one run or no difference.
 const DIFFERENCE = (() => {
   if (RUNS.length < 2) return null;
-  const tales = RUNS.map((run) => run.tale());
-  const times = tales.map((tale) => {
+  const allHeadlines = RUNS.map((run) => run.headlines());
+  const times = allHeadlines.map((headlines) => {
     const all = new Map();
-    tale.forEach(({ at, what }) => all.set(what, [...(all.get(what) ?? []), at]));
+    headlines.forEach(({ at, what }) => all.set(what, [...(all.get(what) ?? []), at]));
     return all;
   });
-  const first = tales.map((tale, run) => {
+  const first = allHeadlines.map((headlines, run) => {
     const others = (what) => times[1 - run].get(what) ?? [];
-    const step = tale.find(({ at, what }) => !others(what).some((time) => Math.abs(time - at) <= ALIKE));
+    const step = headlines.find(({ at, what }) => !others(what).some((time) => Math.abs(time - at) <= TOLERANCE));
     return step && { ...step, run, later: others(step.what).find((time) => time > step.at) };
   });
   return first.filter(Boolean).sort((a, b) => a.at - b.at)[0] ?? null;
 })();
 
-// The same in a sentence.
+// Describes the first difference in one sentence.
 function differenceText() {
-  if (!DIFFERENCE) return "Both runs tell the same story.";
+  if (!DIFFERENCE) return "Both runs have the same events.";
   const { run, at, what, later } = DIFFERENCE;
   const [here, there] = [RUNS[run].name, RUNS[1 - run].name];
-  const when = `The first difference, after ${duration(at - ZERO)}: `;
+  const when = `First difference at ${duration(at - ZERO)}: `;
   return later === undefined
     ? `${when}only in ${here}, ${what}`
-    : `${when}in ${there} it comes ${duration(later - at)} later that ${what}`;
+    : `${when}${duration(later - at)} earlier in ${here} than in ${there}, ${what}`;
 }
 
-// Where it is in time: both runs have told everything until then.
+// Returns the moment just after the first differing step.
 const differenceMoment = () => {
   return momentOf(stopOf(DIFFERENCE.run, DIFFERENCE));
 };

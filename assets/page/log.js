@@ -1,23 +1,23 @@
-// The panel of one node: what it has written to its log, or what it answers to CLUSTER NODES.
+// The side panel, which shows the log or the CLUSTER NODES output of one node.
 
 const PANEL = part("panel");
-const WHOSE = part("whose");
-// More lines than this before the moment are left out.
+const NODE_SELECT = part("node-select");
+// The maximum number of log lines shown.
 const LINES_MAX = 200;
 
-WHOSE.append(
-  element("option", { value: "" }, "now"),
+NODE_SELECT.append(
+  element("option", { value: "" }, "auto"),
   ...MEMBERS.map((node) => element("option", { value: node }, nameOf(node))),
 );
 
 const NAMES = new Map(RUN.nodes.map(({ id, name }) => [id, name]));
-// Ids are hard to tell apart, so names stand for them.
+// Replaces node IDs with node names, which are easier to tell apart.
 const readable = (text) => text.replace(/\b[0-9a-f]{40}\b/g, (id) => NAMES.get(id) ?? `${id.slice(0, 8)}…`);
 
-// The lines that belong to the step are marked.
+// Returns the node's log up to `now`, highlighting the lines written during the current step.
 function logOf(node, now, step) {
-  const lines = RUN.log.filter(([at, whose]) => whose === node && at <= now).slice(-LINES_MAX);
-  if (!lines.length) return [`${nameOf(node)} has written nothing to its log yet.`];
+  const lines = RUN.log.filter(([at, owner]) => owner === node && at <= now).slice(-LINES_MAX);
+  if (!lines.length) return [`${nameOf(node)} has not logged anything yet.`];
   const isOfStep = (at) => step && at >= step.events[0].at && at <= step.at;
   return lines.map(([at, , level, text]) => {
     const line = element(
@@ -29,15 +29,15 @@ function logOf(node, now, step) {
   });
 }
 
-// As CLUSTER NODES prints it, but for ids, which are shortened, and the times of pings, which are left out.
+// Returns an abridged CLUSTER NODES listing, with shortened IDs and without ping times.
 function clusterNodes(state, node) {
-  const its = state.nodes[node];
-  if (!its.up) return ["Could not connect: it does not answer."];
+  const nodeState = state.nodes[node];
+  if (!nodeState.up) return ["Could not connect: the node is not responding."];
   const flags = { suspect: ",fail?", fail: ",fail" };
-  const lines = MEMBERS.filter((about) => its.peers.of(about).known).map((about) => {
-    const { master, epoch, health } = its.peers.of(about);
+  const lines = MEMBERS.filter((about) => nodeState.peers.of(about).known).map((about) => {
+    const { master, epoch, health } = nodeState.peers.of(about);
     const role = `${about === node ? "myself," : ""}${master === null ? "master" : "slave"}${flags[health] ?? ""}`;
-    const slots = its.slots.of(about).map(([first, last]) => (first === last ? first : `${first}-${last}`));
+    const slots = nodeState.slots.of(about).map(([first, last]) => (first === last ? first : `${first}-${last}`));
     const id = (of) => RUN.nodes[of].id.slice(0, 8);
     return element(
       "div",
@@ -48,27 +48,28 @@ function clusterNodes(state, node) {
     );
   });
   const others = CLUSTER.length - MEMBERS.length;
-  return others ? [...lines, `and ${others} nodes that are not on this page`] : lines;
+  return others ? [...lines, `and ${others} more nodes that are not shown on this page`] : lines;
 }
 
 function drawPanel(state, step) {
   const node = chosen ?? step?.nodes.find((acting) => MEMBERS.includes(acting)) ?? MEMBERS[0];
   if (node === undefined) return;
   const isLog = BOX.querySelector("[name=panel]:checked").value === "log";
-  WHOSE.value = chosen ?? "";
-  WHOSE.options[0].textContent = `now: ${nameOf(node)}`;
+  NODE_SELECT.value = chosen ?? "";
+  NODE_SELECT.options[0].textContent = `auto: ${nameOf(node)}`;
   PANEL.replaceChildren(...(isLog ? logOf(node, state.time, step) : clusterNodes(state, node)));
   PANEL.scrollTop = isLog ? PANEL.scrollHeight : 0;
 }
 
-// Shows the panel of a node; null is the one that acts.
+// Selects the node shown in the panel. With null, the panel follows the node that acts in each
+// step.
 function choose(node) {
   chosen = node;
   HOST.chosen?.(node === null ? null : nameOf(node));
   redraw();
 }
 
-// Among many nodes, one is found by the end of its name, too: `42` is 7042.
+// The search box for large clusters. It also matches suffixes, so `42` finds 7042.
 const FIND = part("find");
 part("search").hidden = !IS_GROUPED;
 part("panel-head").addEventListener("submit", (event) => event.preventDefault());
@@ -81,5 +82,5 @@ FIND.addEventListener("input", () => {
   openMenu(found);
 });
 
-WHOSE.addEventListener("change", () => choose(WHOSE.value === "" ? null : Number(WHOSE.value)));
+NODE_SELECT.addEventListener("change", () => choose(NODE_SELECT.value === "" ? null : Number(NODE_SELECT.value)));
 BOX.querySelectorAll("[name=panel]").forEach((choice) => choice.addEventListener("change", redraw));

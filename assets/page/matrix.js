@@ -1,8 +1,9 @@
-// What each node believes of each other one: a row for the node that believes, a column for the other. In a large cluster, nodes that
-// believe the same share a row, those with troubles come first, and a search finds any node.
+// The failure detection matrix. Each row is one node's view of the nodes in the columns. In a large
+// cluster, nodes with identical views share a row.
 
 const MATRIX = part("matrix");
-// In a larger cluster, only those have a column that are suspected at some time, and nodes share rows.
+// Above this many nodes, rows are grouped and only nodes that are flagged at some point get a
+// column.
 const MATRIX_MAX = 12;
 const IS_GROUPED = MEMBERS.length > MATRIX_MAX;
 
@@ -14,23 +15,24 @@ const SUBJECTS = (() => {
   return MEMBERS.filter((node) => suspected.has(node)).slice(0, MATRIX_MAX);
 })();
 
-const MEANING = {
-  well: ["", "believes in"],
-  silent: ["…", "waits for an answer from"],
-  suspect: ["?", "suspects"],
-  fail: ["✕", "holds for failed"],
+const CELL_LABELS = {
+  well: ["", "has no failure flag for"],
+  silent: ["…", "is waiting for a pong from"],
+  suspect: ["?", "has PFAIL set for"],
+  fail: ["✕", "has FAIL set for"],
   unknown: ["–", "does not know"],
 };
 
-// Where there are many columns, their heads have no room for what all names begin with.
-const COMMON = (() => {
+// The length of the prefix shared by all column names. The prefix is dropped when there are many
+// columns.
+const COMMON_PREFIX = (() => {
   const names = SUBJECTS.map(nameOf);
   const isCommon = (length) => names.every((name) => name.slice(0, length) === names[0].slice(0, length) && name.length > length + 1);
   let length = 0;
   while (SUBJECTS.length > 7 && isCommon(length + 1)) length += 1;
   return length;
 })();
-const columnHead = (about) => element("th", { "scope": "col", "title": nameOf(about), "aria-label": nameOf(about) }, nameOf(about).slice(COMMON));
+const columnHead = (about) => element("th", { "scope": "col", "title": nameOf(about), "aria-label": nameOf(about) }, nameOf(about).slice(COMMON_PREFIX));
 
 const ROWS = element("tbody");
 MATRIX.append(
@@ -42,7 +44,7 @@ MATRIX.append(
   ),
 );
 
-// A row, and what it says of each column. `nodes` share it.
+// Creates an empty row that represents `nodes`.
 function newRow(nodes) {
   const names = nodes.length > 1 ? `${nodes.length} nodes` : nameOf(nodes[0]);
   const cells = SUBJECTS.map(() => element("td"));
@@ -51,48 +53,50 @@ function newRow(nodes) {
   return { row, cells };
 }
 
-// What a node believes of another one, as a class of the cell: `is` and whether it cannot hear it.
+// Returns the CSS classes for a cell: the peer's status, plus `unheard` if traffic from the peer is
+// blocked.
 function cellOf(state, node, about) {
-  const its = state.nodes[node];
-  const { known, health } = its.peers.of(about);
-  const is = !its.up ? "gone" : node === about ? "self" : known ? health : "unknown";
-  return `${is}${its.up && state.isCut(about, node) ? " unheard" : ""}`;
+  const nodeState = state.nodes[node];
+  const { known, health } = nodeState.peers.of(about);
+  const is = !nodeState.up ? "gone" : node === about ? "self" : known ? health : "unknown";
+  return `${is}${nodeState.up && state.isCut(about, node) ? " unheard" : ""}`;
 }
 
 function fillCell(cell, kind, names, about) {
-  const [sign, verb] = MEANING[kind.split(" ")[0]] ?? ["", ""];
-  const says = verb && `${names} ${verb} ${nameOf(about)}${kind.endsWith("unheard") ? " and cannot hear it" : ""}`;
-  if (cell.className === kind && cell.title === says) return;
+  const [sign, verb] = CELL_LABELS[kind.split(" ")[0]] ?? ["", ""];
+  const description = verb && `${names} ${verb} ${nameOf(about)}${kind.endsWith("unheard") ? " (traffic from it is blocked)" : ""}`;
+  if (cell.className === kind && cell.title === description) return;
   cell.className = kind;
   cell.textContent = sign;
-  cell.title = says;
-  // A sign alone would be read as "question mark".
-  if (says) cell.setAttribute("aria-label", says);
+  cell.title = description;
+  // Without a label, a screen reader would only announce "question mark".
+  if (description) cell.setAttribute("aria-label", description);
   else cell.removeAttribute("aria-label");
 }
 
-// With few nodes, each has its row for ever.
+// In a small cluster, every node has a permanent row.
 const OWN_ROWS = IS_GROUPED ? [] : MEMBERS.map((node) => ({ node, ...newRow([node]) }));
 ROWS.append(...OWN_ROWS.map(({ row }) => row));
 
-// How much a row has to tell: failures before suspicions, and those before silence.
+// Returns the sort weight of a row. PFAIL ranks highest, followed by FAIL and then unanswered
+// pings.
 const weight = (kinds) =>
   kinds.reduce((sum, kind) => sum + ({ fail: 100, suspect: 1000, silent: 10, gone: 1 }[kind.split(" ")[0]] ?? 0), 0);
 
-// Nodes that believe the same. The one that was chosen has a row of its own, above all.
+// Groups nodes with identical views. The selected node gets its own row at the top.
 function groups(state) {
   const all = new Map();
   for (const node of MEMBERS) {
     const kinds = SUBJECTS.map((about) => cellOf(state, node, about));
-    // What a node believes of itself does not tell it from others.
+    // Treat a node's own column as healthy so that it can share a row with other nodes.
     const key = node === chosen ? "chosen" : kinds.map((kind) => (kind === "self" ? "well" : kind)).join();
     if (!all.has(key)) all.set(key, { nodes: [], kinds: key === "chosen" ? kinds : key.split(",") });
     all.get(key).nodes.push(node);
   }
   const first = all.get("chosen");
   all.delete("chosen");
-  const rest = [...all.values()].sort((a, b) => weight(b.kinds) - weight(a.kinds));
-  return first ? [first, ...rest] : rest;
+  const sorted = [...all.values()].sort((a, b) => weight(b.kinds) - weight(a.kinds));
+  return first ? [first, ...sorted] : sorted;
 }
 
 function drawMatrix(state) {
@@ -104,7 +108,7 @@ function drawMatrix(state) {
   ROWS.replaceChildren(
     ...groups(state).map(({ nodes, kinds }) => {
       const { row, cells } = newRow(nodes);
-      const names = one(nodes.length, nameOf(nodes[0]), `${nodes.length} nodes`);
+      const names = plural(nodes.length, nameOf(nodes[0]), `${nodes.length} nodes`);
       SUBJECTS.forEach((about, at) => fillCell(cells[at], kinds[at], names, about));
       return row;
     }),

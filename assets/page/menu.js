@@ -1,8 +1,8 @@
-// What can be done to a node, at the node: a click on its card opens it. A line that is drawn from one card to another cuts what
-// lies between them, or mends it.
+// The playground's node menu, which opens when a card is clicked. Dragging from one card to another
+// cuts or heals the link between the two nodes.
 
 const MENU = element("div", { class: "menu", role: "group", hidden: "" });
-if (HOST.deeds) STAGE.append(MENU);
+if (HOST.actions) STAGE.append(MENU);
 
 function closeMenu() {
   if (MENU.hidden) return;
@@ -11,16 +11,16 @@ function closeMenu() {
   if (isInside) CARDS.get(Number(MENU.dataset.node))?.focus();
 }
 
-// What a page that acts has to know of a node.
-function situation(state, node) {
+// Returns the node state that the playground needs in order to build the menu.
+function nodeStatus(state, node) {
   const { up, how } = state.nodes[node];
   const cut = MEMBERS.filter((other) => other !== node && (state.isCut(node, other) || state.isCut(other, node)));
   return { name: nameOf(node), up, how, cut: cut.map(nameOf), others: MEMBERS.filter((other) => other !== node).map(nameOf) };
 }
 
 function openMenu(node) {
-  if (!HOST.deeds) return;
-  const deeds = HOST.deeds(situation(state, node)).map(({ text, title, choices, act }) => {
+  if (!HOST.actions) return;
+  const actions = HOST.actions(nodeStatus(state, node)).map(({ text, title, choices, act }) => {
     if (!choices) {
       const button = element("button", { type: "button", title }, text);
       button.addEventListener("click", () => (closeMenu(), act()));
@@ -32,21 +32,21 @@ function openMenu(node) {
     return select;
   });
   MENU.dataset.node = node;
-  MENU.setAttribute("aria-label", `What can be done to ${nameOf(node)}`);
-  MENU.replaceChildren(...deeds);
+  MENU.setAttribute("aria-label", `Actions for ${nameOf(node)}`);
+  MENU.replaceChildren(...actions);
   MENU.hidden = false;
   const card = CARDS.get(node);
-  // Among many nodes, one that was searched for may have no card.
+  // In a large cluster, a node found through the search box may not have a card.
   if (!card) {
     MENU.prepend(element("b", {}, nameOf(node)));
     MENU.style.left = MENU.style.top = "0";
     return STAGE.append(MENU);
   }
-  // Below the name, and never beyond the edge.
+  // Position the menu below the node's name, keeping it inside the stage.
   const left = Math.max(0, Math.min(card.offsetLeft, STAGE.clientWidth - MENU.offsetWidth));
   MENU.style.left = `${left}px`;
   MENU.style.top = `${card.offsetTop + Math.min(card.offsetHeight, 3.4 * rem())}px`;
-  // The Tab key leads from the card to what can be done there.
+  // Insert the menu after the card so that it is next in the tab order.
   card.after(MENU);
 }
 
@@ -55,27 +55,27 @@ STAGE.addEventListener("keydown", (event) => {
   event.stopPropagation();
   closeMenu();
 });
-// What was clicked may have been drawn anew meanwhile, and then it has no parent any more.
+// Use the event path because a redraw may already have detached the clicked element.
 STAGE.addEventListener("click", (event) => !event.composedPath().some((part) => part.matches?.(".card, .menu")) && closeMenu());
 
-// The card at which a line begins that is being drawn, and the line.
-let drawnFrom = null;
-const STROKE = drawing("path", { class: "stroke" });
+// The card where the current drag started, or null if there is no drag.
+let dragStart = null;
+const STROKE = svgElement("path", { class: "stroke" });
 
 const cardAt = ({ clientX, clientY }) => document.elementFromPoint(clientX, clientY)?.closest(".card") ?? null;
 
-if (HOST.joined && !IS_DENSE) {
+if (HOST.toggleLink && !IS_DENSE) {
   STAGE.addEventListener("pointerdown", (event) => {
-    // A finger scrolls; the menu of the node can do the same.
-    drawnFrom = event.pointerType === "touch" || event.button ? null : event.target.closest(".card");
+    // Touch drags scroll the page, so touch users cut links through the menu instead.
+    dragStart = event.pointerType === "touch" || event.button ? null : event.target.closest(".card");
   });
   addEventListener(
     "pointermove",
     (event) => {
-      if (!drawnFrom || !event.buttons) return;
+      if (!dragStart || !event.buttons) return;
       const end = cardAt(event);
-      if (end === drawnFrom) return STROKE.remove();
-      const [x, y] = middle(drawnFrom);
+      if (end === dragStart) return STROKE.remove();
+      const [x, y] = middle(dragStart);
       const stage = STAGE.getBoundingClientRect();
       STROKE.setAttribute("d", `M${x} ${y}L${event.clientX - stage.left} ${event.clientY - stage.top}`);
       ARROWS.append(STROKE);
@@ -85,12 +85,12 @@ if (HOST.joined && !IS_DENSE) {
   addEventListener(
     "pointerup",
     (event) => {
-      const [start, end] = [drawnFrom, cardAt(event)];
-      drawnFrom = null;
+      const [start, end] = [dragStart, cardAt(event)];
+      dragStart = null;
       STROKE.remove();
       if (!start || !end || start === end) return;
-      const [one, other] = [start, end].map((card) => Number(card.dataset.node));
-      HOST.joined(nameOf(one), nameOf(other), state.isCut(one, other) || state.isCut(other, one));
+      const [first, other] = [start, end].map((card) => Number(card.dataset.node));
+      HOST.toggleLink(nameOf(first), nameOf(other), state.isCut(first, other) || state.isCut(other, first));
     },
     { signal: HOST.signal },
   );

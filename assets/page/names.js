@@ -1,7 +1,8 @@
-// The nodes of a run, and how its names and times read.
+// Node lists and formatting helpers for one run.
 
 const ALL = RUN.nodes.map((_, node) => node);
-// The nodes of the cluster, and those of them that are on the page.
+// `CLUSTER` excludes standalone servers. `MEMBERS` also excludes nodes that are omitted from the
+// page.
 const CLUSTER = ALL.filter((node) => !RUN.nodes[node].plain);
 const MEMBERS = CLUSTER.filter((node) => !RUN.nodes[node].left_out);
 
@@ -16,8 +17,8 @@ function list(nodes, word = "and") {
   return `${names.slice(0, -1).join(", ")} ${word} ${names.at(-1)}`;
 }
 
-// The date that a right clock shows, in UTC.
+// Formats a virtual time as a UTC time of day, without clock skew.
 const clockAt = (us) => new Date(Date.parse(RUN.start) + us / 1000).toISOString().slice(11, 23);
 
-// The part of the run's box that is called so.
+// Returns the element with this class in the run's container.
 const part = (name) => BOX.querySelector(`.${name}`);

@@ -1,24 +1,27 @@
-// Shows one run, or two side by side. `DATA` is what is known of them. `HOST` belongs to a page that has this one in it, and in
-// which one acts:
+// The viewer's entry point. `DATA` holds one run, or two to show side by side. The playground
+// passes `HOST` to control the viewer:
 //
-// - `at` is the time that is shown first, `end` the one at which the run ends, and `speed()` how fast time passes, as a part of real time
-// - `moved`, `passed` and `ended` are told which time is shown: because a person went there, because it has passed, or because it was the
-//   last
-// - `chosen` is told which node was clicked, `deeds` says what can be done to it, and `joined` is told between which two a line was drawn
-// - `toggle` lets time pass or stops it, and `signal` ends everything
+// - `at` is the initial time, `end` is the end of the run, and `speed()` returns the playback speed
+//   as a fraction of real time.
+// - `moved` is called when the user seeks, `passed` on every frame of playback, and `ended` when
+//   playback reaches the end.
+// - `chosen` is called when a node is selected, and `actions` returns the menu for a node.
+// - `toggleLink` is called after a drag between two nodes, and `presentation` when presentation
+//   mode is toggled.
+// - `toggle` starts or stops playback, and `signal` removes the viewer's global event listeners.
 function showRuns(DATA, HOST = {}) {
-  // The scripts of the page stand here.
+  // The page-level scripts are inserted here.
 
   return {
-    lookAt: (at) => (stopPlaying(), show(momentAt(at))),
-    obeyKey,
+    seek: (at) => (stopPlaying(), show(momentAt(at))),
+    handleKey,
     goBack,
-    goOn,
+    goForward,
     play,
     stopPlaying,
     isPlaying,
     clockText,
-    setPulse: (pulse) => RUNS.forEach((run) => (run.setPulse(pulse), run.drawTime(now.at))),
+    setHeartbeats: (heartbeats) => RUNS.forEach((run) => (run.setHeartbeats(heartbeats), run.drawTime(now.at))),
   };
 }
 

@@ -1,68 +1,69 @@
-// Time that passes by itself, from step to step. Where nodes decide something within less time than a person can see, it
-// slows down. In a page of its own it stays at each step until that is read, and hurries through what lies between.
+// Playback. A standalone page pauses at each step long enough to read the caption and skips quickly
+// over the gaps. The playground plays at the chosen speed, but slows down for steps that would be
+// too fast to see.
 
-// What nodes decide: at these steps time slows down.
+// The kinds of steps for which playback slows down.
 const DECISIONS = ["suspect", "reported", "fail", "candidate", "election", "vote", "promoted"];
-// So many milliseconds the way to a decision takes at least.
-const SLOWEST = 1200;
+// The minimum real time, in milliseconds, spent approaching one of those steps.
+const MIN_DECISION_MS = 1200;
 
-const isCalm = matchMedia("(prefers-reduced-motion: reduce)");
+const reducedMotion = matchMedia("(prefers-reduced-motion: reduce)");
 
-// The way that time is on: from a moment to a time. `stop` is the step that is reached there, or null if none is. It takes so many
-// milliseconds of real time, and the moment at its end is shown for as long as it `stays`.
-let way = null;
+// The segment being played, from moment `from` to time `to`. `stop` is the stop at its end, or null
+// if there is none. Playing it takes `durationMs`, and the last frame is then held for `holdMs()`.
+let segment = null;
 let frame = null;
 
 const isPlaying = () => frame !== null;
 
-// Long enough to read what is said.
-const readingTime = () => 900 + 28 * said.length;
+// Estimates the time needed to read the current caption, in milliseconds.
+const readingTime = () => 900 + 28 * captionText.length;
 
-// The way from a moment to the next step, in a page of its own.
-function wayToRead(from, next) {
+// Returns the segment that leads to the next stop on a standalone page.
+function captionSegment(from, next) {
   if (next === STOPS.length) return null;
-  const isSeen = !isCalm.matches && STOPS[next].at - from.at >= 200_000;
-  return { from, stop: next, to: STOPS[next].at, takes: isSeen ? 1200 : 0, stays: readingTime };
+  const isSeen = !reducedMotion.matches && STOPS[next].at - from.at >= 200_000;
+  return { from, stop: next, to: STOPS[next].at, durationMs: isSeen ? 1200 : 0, holdMs: readingTime };
 }
 
-// The same in a page in which one acts: time passes as fast as the person wants.
-function wayToLive(from, next) {
+// Returns the next segment in the playground, where the user controls the speed.
+function liveSegment(from, next) {
   const speed = HOST.speed();
   const stop = STOPS[next]?.at <= HOST.end ? next : null;
   const to = stop === null ? HOST.end : STOPS[stop].at;
   if (stop === null && from.at >= to) return null;
-  const usual = (to - from.at) / 1000 / speed;
+  const normalMs = (to - from.at) / 1000 / speed;
   const isDecision = stop !== null && STOPS[stop].steps.some(({ is }) => DECISIONS.includes(is));
-  return { from, stop, to, takes: isDecision ? Math.max(SLOWEST, usual) : usual, stays: () => 0, speed };
+  return { from, stop, to, durationMs: isDecision ? Math.max(MIN_DECISION_MS, normalMs) : normalMs, holdMs: () => 0, speed };
 }
 
-const wayFrom = (moment) => (HOST.moved ? wayToLive : wayToRead)(moment, stopAt(moment) + 1);
+const segmentFrom = (moment) => (HOST.moved ? liveSegment : captionSegment)(moment, stopAt(moment) + 1);
 
-// How many microseconds of the run pass in a millisecond of the person: 1000 is real time.
-const rate = () => (way ? (way.to - way.from.at) / Math.max(1, way.takes) : 0);
+// Returns the playback rate in virtual microseconds per real millisecond, so 1000 is real time.
+const rate = () => (segment ? (segment.to - segment.from.at) / Math.max(1, segment.durationMs) : 0);
 
-function pass(wall) {
-  frame = requestAnimationFrame(pass);
-  for (let ways = 0; ways < 20; ways++) {
-    way.began ??= wall;
-    // The speed may be changed at any time.
-    if (HOST.speed && way.speed !== HOST.speed()) way = { ...wayFrom(now), began: wall };
-    const share = (wall - way.began) / way.takes;
-    if (share < 1) {
-      const at = Math.floor(way.from.at + share * (way.to - way.from.at));
-      return showPassing(at < way.to ? momentAt(at) : way.from);
+function tick(wall) {
+  frame = requestAnimationFrame(tick);
+  for (let count = 0; count < 20; count++) {
+    segment.began ??= wall;
+    // Restart the segment if the user has changed the speed.
+    if (HOST.speed && segment.speed !== HOST.speed()) segment = { ...segmentFrom(now), began: wall };
+    const fraction = (wall - segment.began) / segment.durationMs;
+    if (fraction < 1) {
+      const at = Math.floor(segment.from.at + fraction * (segment.to - segment.from.at));
+      return showPlaybackFrame(at < segment.to ? momentAt(at) : segment.from);
     }
-    if (!way.isOver) {
-      way.isOver = true;
-      showPassing(way.stop === null ? momentAt(way.to) : momentOf(way.stop));
-      way.until = way.began + way.takes + way.stays();
+    if (!segment.isOver) {
+      segment.isOver = true;
+      showPlaybackFrame(segment.stop === null ? momentAt(segment.to) : momentOf(segment.stop));
+      segment.until = segment.began + segment.durationMs + segment.holdMs();
     }
-    if (wall < way.until) return;
-    // A page that was in the background does not catch up.
-    const began = Math.max(way.until, wall - 100);
-    way = wayFrom(now);
-    if (!way) return end();
-    way.began = began;
+    if (wall < segment.until) return;
+    // Do not try to catch up after the tab has been in the background.
+    const began = Math.max(segment.until, wall - 100);
+    segment = segmentFrom(now);
+    if (!segment) return end();
+    segment.began = began;
   }
 }
 
@@ -75,18 +76,18 @@ function stopPlaying() {
   if (!isPlaying()) return;
   cancelAnimationFrame(frame);
   frame = null;
-  way = null;
+  segment = null;
   PLAY.textContent = "Run";
-  // Messages that were on their way are not drawn any more.
+  // Clear any messages that are still being animated.
   RUNS.forEach((run) => run.drawTime(now.at));
 }
 
 function play() {
   stopPlaying();
-  way = wayFrom(now);
-  if (!way) return end();
+  segment = segmentFrom(now);
+  if (!segment) return end();
   PLAY.textContent = "Stop";
-  frame = requestAnimationFrame(pass);
+  frame = requestAnimationFrame(tick);
 }
 
 function togglePlay() {

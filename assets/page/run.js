@@ -1,43 +1,43 @@
-// Everything that belongs to one run. Two runs side by side are two of these, with an axis and controls in common.
-// `RUN` is what is known of it, `BOX` where it is shown, and `INDEX` which of the runs it is.
+// Creates the view for one run. When two runs are compared, they share the axis and the controls.
+// `RUN` is the run's data, `BOX` its container element and `INDEX` its position on the page.
 function showRun(RUN, BOX, INDEX) {
-  // The scripts of a run stand here.
+  // The per-run scripts are inserted here.
 
-  // Time goes back only by starting anew.
+  // State can only be replayed forwards, so seeking backwards rebuilds it from the start.
   let state = new State();
 
-  // Shows a moment, and gives the sentences that go with it.
+  // Draws a moment and returns its caption as `[headline, explanation]`.
   function draw(at, count) {
     if (state.applied > count) state = new State();
     state.advance(count);
     state.time = at;
     const step = STEPS[stepAt(count)];
-    const [what, why] = sentence(step, state, at);
+    const [what, why] = caption(step, state, at);
     if (part("what").textContent !== what) part("what").textContent = what;
     part("why").textContent = why;
-    // While time passes, a screen reader has enough to do with what happens.
+    // During playback, announce only the headline so that screen readers can keep up.
     part("why").setAttribute("aria-live", isPlaying() ? "off" : "polite");
     drawStage(state, step);
     drawMessages(state, step);
     drawMatrix(state);
     drawPanel(state, step);
     markLane(chosen);
-    drawLife(state, true);
+    drawRings(state, true);
     return [what, why];
   }
 
-  // Draws what changes while nothing happens.
+  // Updates only the animations, for frames in which no event occurs.
   function drawTime(at) {
     state.time = at;
-    drawLife(state, false);
+    drawRings(state, false);
   }
 
-  // What is told at each step.
-  function tale() {
+  // Returns the time and headline of every step.
+  function headlines() {
     const state = new State();
     return STEPS.map((step) => {
       state.advance(step.end);
-      return { at: step.at, end: step.end, what: sentence(step, state, step.at)[0] };
+      return { at: step.at, end: step.end, what: caption(step, state, step.at)[0] };
     });
   }
 
@@ -50,24 +50,24 @@ function showRun(RUN, BOX, INDEX) {
       `${RUN.scenario}, seed ${RUN.seed}, ${RUN.servers}, fingerprint ${RUN.fingerprint}`,
     ].join(""),
     steps: STEPS,
-    turns: TURNS,
+    milestones: MILESTONES,
     timeout: Math.max(...RUN.nodes.map((node) => node.timeout)),
     clockAt,
     countAt,
     draw,
     drawTime,
     fly,
-    setPulse,
+    setHeartbeats,
     closeMenu,
-    drawScore,
+    drawTimeline,
     drawNow,
-    placeUnder,
-    tale,
-    score: SCORE,
+    pointerPosition,
+    headlines,
+    timeline: TIMELINE,
   };
 }
 
-// A run whose story begins at another time than it did.
+// Returns a copy of a run with all times shifted so that its first event is at `zero`.
 function aligned(run, zero) {
   const by = zero - run.zero;
   if (!by) return run;

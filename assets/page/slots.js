@@ -1,25 +1,26 @@
-// Which node has which slots, as a node knows it.
+// A node's view of slot ownership.
 
 const SLOTS = 16384;
-const NOBODY = -1;
+const NO_OWNER = -1;
 
 class SlotMap {
-  // Nodes that agree may share a map. It then never changes.
-  constructor(owners = new Int32Array(SLOTS).fill(NOBODY), isShared = false) {
+  // A shared map is immutable, so nodes that agree can use the same one.
+  constructor(owners = new Int32Array(SLOTS).fill(NO_OWNER), isShared = false) {
     this.owners = owners;
     this.isShared = isShared;
     this.found = null;
   }
 
-  // The map after runs `[first, last]` have got another owner, or none.
+  // Assigns the `[first, last]` ranges to `owner` (null for unassigned), copying the map first if
+  // it is shared.
   with(runs, owner) {
     if (this.isShared) return new SlotMap(this.owners.slice()).with(runs, owner);
-    for (const [first, last] of runs) this.owners.fill(owner ?? NOBODY, first, last + 1);
+    for (const [first, last] of runs) this.owners.fill(owner ?? NO_OWNER, first, last + 1);
     this.found = null;
     return this;
   }
 
-  // The runs of each owner.
+  // The slot ranges of each owner, computed on first use.
   get all() {
     if (this.found) return this.found;
     this.found = new Map();
@@ -27,7 +28,7 @@ class SlotMap {
     for (let slot = 1; slot <= SLOTS; slot++) {
       const owner = this.owners[first];
       if (slot < SLOTS && this.owners[slot] === owner) continue;
-      if (owner !== NOBODY) {
+      if (owner !== NO_OWNER) {
         if (!this.found.has(owner)) this.found.set(owner, []);
         this.found.get(owner).push([first, slot - 1]);
       }

@@ -1,23 +1,22 @@
-// What is true, and what each node believes, at a moment: everything that has happened until then, replayed.
+// Reconstructs the state of the cluster and each node's view by replaying events.
 
-// When writes of any workload to some slots failed, as times that do not overlap.
+// The write outages of all workloads, merged into non-overlapping periods.
 const OUTAGES = (() => {
   const all = RUN.workloads.flatMap(({ outages }) => outages).filter(([, to]) => to > RUN.zero);
-  const joined = [];
+  const merged = [];
   for (const [from, to, isOver] of all.sort((a, b) => a[0] - b[0])) {
-    const last = joined.at(-1);
-    if (!last || from > last.to) joined.push({ from, to, isOver });
+    const last = merged.at(-1);
+    if (!last || from > last.to) merged.push({ from, to, isOver });
     else if (to >= last.to) Object.assign(last, { to, isOver });
   }
-  return joined;
+  return merged;
 })();
 
-// What has happened, in order. A ping that was never answered is known only when a node is suspected for
-// it; here its wait begins when it began.
+// All events in time order, plus two kinds of synthetic events: `silent` at the send time of a ping
+// that later led to PFAIL, and `writable` at the end of each outage.
 //
-// What clients felt is known of each workload. Where all of them can write again, that is something that happens, too.
-//
-// Of one time, reports come first: a message with several of them is then one step, and what comes of it another.
+// At equal times, failure reports sort before their consequences, so that a message with several
+// reports forms a single step.
 const EVENTS = (() => {
   const silences = RUN.events
     .filter((event) => event.is === "suspect" && event.silent !== null)
@@ -27,20 +26,20 @@ const EVENTS = (() => {
   return [...RUN.events, ...silences, ...ends].sort((a, b) => a.at - b.at || rank(a) - rank(b));
 })();
 
-// How many events have happened at a time.
+// Returns the number of events up to and including time `at`.
 const countAt = (at) => firstWhere(EVENTS, (event) => event.at > at);
 
-// Which node had which slots in the beginning, by its own word.
+// The initial slot map, built from each node's own claims.
 const OPENING_SLOTS = (() => {
-  const owners = new Int32Array(SLOTS).fill(NOBODY);
+  const owners = new Int32Array(SLOTS).fill(NO_OWNER);
   RUN.opening.nodes.forEach((own, node) =>
     own.slots.forEach(([first, last]) => owners.fill(node, first, last + 1)),
   );
   return new SlotMap(owners, true);
 })();
 
-// What a node believes of another one. `health` is well, silent, suspect or fail.
-const STRANGER = {
+// The default entry for a peer. `health` is one of `well`, `silent`, `suspect` (PFAIL) and `fail`.
+const UNKNOWN_PEER = {
   known: false,
   master: null,
   epoch: 0,
@@ -50,18 +49,18 @@ const STRANGER = {
   reports: new Set(),
 };
 
-// What all nodes believe of each one in the beginning.
-const AGREED = RUN.opening.nodes.map(({ master, epoch }) => ({ ...STRANGER, known: true, master, epoch }));
+// The initial peer entries, which all nodes share.
+const AGREED = RUN.opening.nodes.map(({ master, epoch }) => ({ ...UNKNOWN_PEER, known: true, master, epoch }));
 
-// What a node believes of the others. Only what it does not share with all is its own.
-class Beliefs {
+// One node's view of its peers, stored as copy-on-write changes to a shared table.
+class PeerTable {
   constructor(shared) {
     this.shared = shared;
     this.own = new Map();
   }
 
   of(about) {
-    return this.own.get(about) ?? this.shared[about] ?? STRANGER;
+    return this.own.get(about) ?? this.shared[about] ?? UNKNOWN_PEER;
   }
 
   change(about, what) {
@@ -71,14 +70,14 @@ class Beliefs {
   }
 
   forget(about) {
-    this.own.set(about, { ...STRANGER, reports: new Set() });
+    this.own.set(about, { ...UNKNOWN_PEER, reports: new Set() });
   }
 
-  // The nodes that this one finds silent, suspects or holds for failed.
-  troubles() {
-    const isTrouble = ([, { health }]) => health !== "well";
+  // Returns the peers that are unresponsive, PFAIL or FAIL.
+  unhealthyPeers() {
+    const isUnhealthy = ([, { health }]) => health !== "well";
     return [...this.own]
-      .filter(isTrouble)
+      .filter(isUnhealthy)
       .map(([about]) => about)
       .sort((a, b) => a - b);
   }
@@ -93,13 +92,13 @@ class State {
       up: own.up,
       how: own.up ? null : "not started",
       ok: own.ok,
-      // How often it has begun to serve clients.
-      openings: own.ok ? 1 : 0,
+      // The number of times that the cluster state has become `ok` on this node.
+      timesOk: own.ok ? 1 : 0,
       lost: 0,
       slots: OPENING_SLOTS,
-      peers: new Beliefs(AGREED),
+      peers: new PeerTable(AGREED),
       election: null,
-      // What it has under the keys that were named.
+      // The values of the tracked keys on this node.
       keys: new Map(),
     }));
     this.cut = new Set();
@@ -111,7 +110,7 @@ class State {
     CHANGES[event.is]?.(this, event);
   }
 
-  // Goes on until so many events have happened.
+  // Applies events until `count` of them have been applied.
   advance(count) {
     while (this.applied < count) this.apply(EVENTS[this.applied++]);
   }
@@ -120,7 +119,7 @@ class State {
     return this.nodes[node].peers.of(about);
   }
 
-  // What a node says of itself.
+  // Returns a node's entry for itself.
   own(node) {
     return this.nodes[node].peers.of(node);
   }
@@ -133,7 +132,7 @@ class State {
     return this.nodes[node].slots.of(node);
   }
 
-  // The masters with slots, as a node knows them: those whose reports and votes count.
+  // Returns the masters that own slots in this node's view. Only their reports and votes count.
   voters(node) {
     return [...this.nodes[node].slots.all.keys()];
   }
@@ -142,24 +141,25 @@ class State {
     return Math.floor(this.nodes[node].slots.all.size / 2) + 1;
   }
 
-  // The masters whose word a node has that another one fails, itself among them.
-  accusers(node, about) {
+  // Returns the masters that count towards this node's quorum for `about`, including the node
+  // itself if it qualifies.
+  reportersOf(node, about) {
     const { reports, health } = this.peer({ node, about });
     const isVoter = this.nodes[node].slots.all.has(node);
     const itself = isVoter && (health === "suspect" || health === "fail") ? [node] : [];
     return [...itself, ...reports];
   }
 
-  // The nodes that one finds silent, suspects or holds for failed.
-  troubles(node) {
-    return this.nodes[node].peers.troubles();
+  unhealthyPeers(node) {
+    return this.nodes[node].peers.unhealthyPeers();
   }
 
   isCut(from, to) {
     return this.cut.has(from * RUN.nodes.length + to);
   }
 
-  // The parts that the network has fallen into, for each node the number of its part.
+  // Returns a partition number for each node. Two nodes are connected unless both directions are
+  // cut.
   parts() {
     const part = ALL.map(() => -1);
     let count = 0;
@@ -180,43 +180,43 @@ class State {
   }
 }
 
-const believe = (state, { node, about }, what) => state.nodes[node].peers.change(about, what);
+const updatePeer = (state, { node, about }, what) => state.nodes[node].peers.change(about, what);
 
 const health = (word) => (state, event) =>
-  believe(state, event, { health: word, since: event.at, by: event.by ?? null });
+  updatePeer(state, event, { health: word, since: event.at, by: event.by ?? null });
 
-function setWays(state, ways, isCut) {
+function setLinks(state, ways, isCut) {
   for (const [from, to] of ways) {
     state.cut[isCut ? "add" : "delete"](from * RUN.nodes.length + to);
   }
 }
 
-// What each kind of event changes.
+// The state update for each kind of event.
 const CHANGES = {
   "down"(state, { node, how }) {
-    const its = state.nodes[node];
-    if (its.up) its.how = how;
-    its.up = false;
+    const nodeState = state.nodes[node];
+    if (nodeState.up) nodeState.how = how;
+    nodeState.up = false;
   },
   "up"(state, { node, how }) {
-    const its = state.nodes[node];
-    Object.assign(its, { up: true, how: null });
-    // A process that was only stopped has forgotten nothing.
+    const nodeState = state.nodes[node];
+    Object.assign(nodeState, { up: true, how: null });
+    // A paused process keeps its state, whereas a restarted one begins with an empty view.
     if (how === "resumed") return;
-    Object.assign(its, { ok: false, slots: new SlotMap(), peers: new Beliefs([]), election: null });
-    its.peers.change(node, { known: true });
+    Object.assign(nodeState, { ok: false, slots: new SlotMap(), peers: new PeerTable([]), election: null });
+    nodeState.peers.change(node, { known: true });
   },
   "partition"(state, { groups }) {
     const groupOf = ALL.map((node) => groups.findIndex((nodes) => nodes.includes(node)));
     const ways = MEMBERS.flatMap((from) => MEMBERS.map((to) => [from, to]));
-    setWays(
+    setLinks(
       state,
       ways.filter(([from, to]) => groupOf[from] !== groupOf[to]),
       true,
     );
   },
-  "cut": (state, { ways }) => setWays(state, ways, true),
-  "mend": (state, { ways }) => setWays(state, ways, false),
+  "cut": (state, { ways }) => setLinks(state, ways, true),
+  "mend": (state, { ways }) => setLinks(state, ways, false),
   "heal": (state) => state.cut.clear(),
   "silent"(state, event) {
     const { known, health: is } = state.peer(event);
@@ -229,12 +229,12 @@ const CHANGES = {
   "fail": health("fail"),
   "relieved": health("well"),
   "cleared": health("well"),
-  "reported": (state, event) => believe(state, event).reports.add(event.by),
-  "report-over": (state, event) => believe(state, event).reports.delete(event.by),
+  "reported": (state, event) => updatePeer(state, event).reports.add(event.by),
+  "report-over": (state, event) => updatePeer(state, event).reports.delete(event.by),
   "state"(state, { node, ok }) {
-    const its = state.nodes[node];
-    if (ok && !its.ok) its.openings += 1;
-    its.ok = ok;
+    const nodeState = state.nodes[node];
+    if (ok && !nodeState.ok) nodeState.timesOk += 1;
+    nodeState.ok = ok;
   },
   "lost": (state, { node, writes }) => (state.nodes[node].lost += writes),
   "candidate"(state, { node, at, delay }) {
@@ -260,12 +260,12 @@ const CHANGES = {
     if (value === null) keys.delete(key);
     else keys.set(key, value);
   },
-  "known": (state, event) => believe(state, event, { known: true }),
+  "known": (state, event) => updatePeer(state, event, { known: true }),
   "forgotten": (state, { node, about }) => state.nodes[node].peers.forget(about),
-  "role": (state, event) => believe(state, event, { master: event.master }),
-  "epoch": (state, event) => believe(state, event, { epoch: event.epoch }),
+  "role": (state, event) => updatePeer(state, event, { master: event.master }),
+  "epoch": (state, event) => updatePeer(state, event, { epoch: event.epoch }),
   "slots"(state, { node, runs, to }) {
-    const its = state.nodes[node];
-    its.slots = its.slots.with(runs, to);
+    const nodeState = state.nodes[node];
+    nodeState.slots = nodeState.slots.with(runs, to);
   },
 };

@@ -1,30 +1,32 @@
-// The steps in which the page tells a run. One step is one thing that a reader should know of: an event with
-// what comes of it at once, or the same thing done by several nodes one after the other.
+// Groups events into the steps that the user moves through. A step is one event with its immediate
+// consequences, or the same action taken by several nodes in quick succession.
 
-// With more nodes than this, those that come to suspect the same one are told together.
+// Above this many nodes, PFAIL events for the same peer are merged into one step.
 const SUSPECTS_MAX = 6;
-// With more nodes than this, so is everything else that they do alike.
-const ALONE_MAX = 15;
-// What is done alike after a longer pause, in microseconds, is a step of its own.
-const TOGETHER = 1_000_000;
+// Above this many nodes, votes, reports and other similar events are merged as well.
+const UNGROUPED_MAX = 15;
+// Events more than this many microseconds apart are never merged.
+const MERGE_WINDOW = 1_000_000;
 
-// The columns of the stage: each master with its replicas, as the run began.
+// The columns of the stage, each with a master and its replicas as of the start of the run.
 const COLUMNS = (() => {
   const masterOf = (node) => RUN.opening.nodes[node].master;
   const masters = MEMBERS.filter((node) => masterOf(node) === null);
   return masters.map((master) => [master, ...MEMBERS.filter((node) => masterOf(node) === master)]);
 })();
 
-// The node of a column that has its slots: of two that claim them, the one with the greater epoch.
-function holder(state, column) {
+// Returns the node that owns a column's slots. If several claim slots, the highest config epoch
+// wins.
+function slotOwner(state, column) {
   const claim = column.filter((node) => state.isMaster(node) && state.ownSlots(node).length);
   const epoch = (node) => state.own(node).epoch;
   return claim.reduce((best, node) => (best === null || epoch(node) > epoch(best) ? node : best), null);
 }
 
-// What clients of a column's slots get: served, refused, "no answer", or null if it has no slots.
+// Returns a column's availability to clients: "served", "refused", "no reply", or null if it has no
+// slots.
 function service(state, column) {
-  const node = holder(state, column);
+  const node = slotOwner(state, column);
   if (node === null) return null;
   const { up, ok } = state.nodes[node];
   if (up) return ok ? "served" : "refused";
@@ -35,23 +37,25 @@ function service(state, column) {
       state.own(other).epoch > state.own(node).epoch &&
       state.nodes[other].slots.owners[first] === other,
   );
-  return newer ? null : "no answer";
+  return newer ? null : "no reply";
 }
 
-// Whether an event is worth a step, before it is applied. `next` is the event after it.
-function isTold(state, event, next) {
+// Returns true if an event should be part of a step. `state` is the state before the event, and
+// `next` is the following event.
+function isStepEvent(state, event, next) {
   if (event.found) return false;
   switch (event.is) {
     case "reported": {
-      // Reports about a node that answers count for nothing, even if they are enough; that is told once.
+      // Reports about a responsive peer have no effect, so only show the one that completes the
+      // quorum.
       const { health } = state.peer(event);
-      const isLast = state.accusers(event.node, event.about).length + 1 === state.needed(event.node);
-      // Of many nodes, one report more or less is no news.
-      if (CLUSTER.length > ALONE_MAX) return health === "suspect" && isLast;
+      const isLast = state.reportersOf(event.node, event.about).length + 1 === state.needed(event.node);
+      // In a large cluster, individual reports are too numerous to show.
+      if (CLUSTER.length > UNGROUPED_MAX) return health === "suspect" && isLast;
       return health === "suspect" || health === "silent" || (health === "well" && isLast);
     }
     case "typed":
-      // That a process ends says more than the command that ends it.
+      // If the command stops a process, show the exit instead of the command.
       return next?.is !== "down" || next.at - event.at > 50_000;
     case "role":
       return event.node === event.about && event.master !== null;
@@ -75,30 +79,32 @@ function isTold(state, event, next) {
   }
 }
 
-// Whether the sentence of a step says, too, that a node begins or ends to serve clients. If not, that is a step of its own.
-const isToldWith = (step, { ok }) => (ok ? ["up", "promoted"] : ["fail"]).includes(step.is);
+// Returns true if the step's caption also covers a change of cluster state. Otherwise the change
+// gets its own step.
+const coversStateChange = (step, { ok }) => (ok ? ["up", "promoted"] : ["fail"]).includes(step.is);
 
-// Whether an event belongs to the step before it.
+// Returns true if an event should be merged into the preceding step.
 function joins(step, event) {
   if (!step) return false;
   const [first] = step.events;
   const isNow = step.at === event.at;
   const isSame = step.is === event.is;
-  // A node that starts or takes over saves its nodes.conf before it does the rest.
+  // After a start or promotion, the node saves nodes.conf first, so the consequences come slightly
+  // later.
   const isSoon = isNow || (["up", "promoted"].includes(step.is) && event.at - step.at < 50_000);
   const consequences = step.is === "up" ? ["slots"] : ["role", "slots"];
-  const isConsequence = event.is === "state" ? isToldWith(step, event) : consequences.includes(event.is);
+  const isConsequence = event.is === "state" ? coversStateChange(step, event) : consequences.includes(event.is);
   if (isSoon && step.nodes.at(-1) === event.node && isConsequence) return true;
   if (isNow && isSame && ["down", "up"].includes(event.is)) return true;
   if (isNow && isSame && event.node === first.node && event.by === first.by) return true;
-  if (!isSame || event.at - step.at > TOGETHER) return false;
+  if (!isSame || event.at - step.at > MERGE_WINDOW) return false;
   switch (event.is) {
     case "fail":
       if (event.by === null || first.by === null) return false;
-      return event.by === first.by || (CLUSTER.length > ALONE_MAX && event.about === first.about);
+      return event.by === first.by || (CLUSTER.length > UNGROUPED_MAX && event.about === first.about);
     case "cleared":
     case "relieved":
-      return CLUSTER.length > ALONE_MAX || event.about === first.about;
+      return CLUSTER.length > UNGROUPED_MAX || event.about === first.about;
     case "lost":
       return isNow;
     case "state":
@@ -106,75 +112,76 @@ function joins(step, event) {
     case "slots":
       return event.node === first.node;
     case "suspect":
-      // It is seen how they become more.
-      if (CLUSTER.length > ALONE_MAX) return event.at - first.at <= TOGETHER;
+      // Limit each step to one window so that the user can watch PFAIL spread.
+      if (CLUSTER.length > UNGROUPED_MAX) return event.at - first.at <= MERGE_WINDOW;
       return CLUSTER.length > SUSPECTS_MAX && event.about === first.about;
     case "vote":
     case "reported":
     case "unheard":
-      return CLUSTER.length > ALONE_MAX;
+      return CLUSTER.length > UNGROUPED_MAX;
     default:
       return false;
   }
 }
 
-// Of many nodes, those that hear others again are one step, also if something else happens meanwhile: it is told when the last one of them
-// does. Takes the step that an event continues out of the others, if there is one.
+// In a large cluster, events that clear a flag form one step even if other events come in between.
+// Removes and returns the earlier step so that it can be merged with this event, or returns null.
 function takeEarlier(steps, event) {
-  if (CLUSTER.length <= ALONE_MAX || !["cleared", "relieved"].includes(event.is)) return null;
+  if (CLUSTER.length <= UNGROUPED_MAX || !["cleared", "relieved"].includes(event.is)) return null;
   const index = steps.findLastIndex(({ is }) => is === event.is);
-  if (index < 0 || event.at - steps[index].at > TOGETHER) return null;
+  if (index < 0 || event.at - steps[index].at > MERGE_WINDOW) return null;
   return steps.splice(index, 1)[0];
 }
 
-// How a node's lane looks: whether it is there, and the worst that it believes of another one.
-function mood(state, node) {
-  const its = state.nodes[node];
-  if (!its.up) return { is: "gone", text: its.how };
-  const troubles = state.troubles(node);
-  const of = (health) => troubles.filter((about) => its.peers.of(about).health === health);
+// Returns the status shown in a node's lane: either that it is down, or the most severe flag in its
+// view.
+function laneStatus(state, node) {
+  const nodeState = state.nodes[node];
+  if (!nodeState.up) return { is: "gone", text: downLabel(nodeState.how) };
+  const unhealthyPeers = state.unhealthyPeers(node);
+  const of = (health) => unhealthyPeers.filter((about) => nodeState.peers.of(about).health === health);
   const worst = ["fail", "suspect", "silent"].find((health) => of(health).length) ?? "well";
   const sign = { fail: "✕", suspect: "?", silent: "…", well: "" }[worst];
   return { is: worst, text: `${sign} ${of(worst).map(nameOf).join(" ")}`.trim() };
 }
 
-// Whether clients may be served differently after an event: what others believe of a node changes nothing.
+// Returns true if an event can affect availability. Changes to a node's view of its peers cannot.
 function changesService({ is, node, about, from, to }) {
   if (is === "slots") return node === from || node === to;
   return ["up", "down", "state"].includes(is) || (["role", "epoch"].includes(is) && node === about);
 }
 
-// Notes when something has changed, as `{ at, count, is, text }`.
+// Appends `{ at, count, is, text }` to a lane's history if the status has changed.
 function note(history, state, now) {
   const last = history.at(-1);
   if (last && last.is === now.is && last.text === now.text) return;
   history.push({ at: state.time, count: state.applied, ...now });
 }
 
-const isOut = (is) => is === "refused" || is === "no answer";
+const isOutage = (is) => is === "refused" || is === "no reply";
 
-// Goes through the run once: its steps, and how lanes and service have changed.
-// `begin` and `end` count the events before a step and with it.
+// Replays the run once to compute the steps and the history of each lane. A step's `begin` and
+// `end` are indices into `EVENTS`, with `end` exclusive.
 const { STEPS, LANES, SERVICE } = (() => {
   const state = new State();
   const steps = [];
   const lanes = new Map(MEMBERS.map((node) => [node, []]));
   const services = COLUMNS.map(() => []);
-  const lookAt = (node) => lanes.has(node) && note(lanes.get(node), state, mood(state, node));
-  const lookAtService = () =>
+  const recordLane = (node) => lanes.has(node) && note(lanes.get(node), state, laneStatus(state, node));
+  const recordService = () =>
     COLUMNS.forEach((column, at) => {
       const is = service(state, column);
       note(services[at], state, { is: is ?? "none", text: is ?? "" });
     });
-  // Whether masters had ceased to serve some slots since a time, and serve all again.
+  // Returns true if some shard was unavailable after `from` and all shards are available now.
   const isServedAgain = (from) =>
-    services.every((history) => !isOut(history.at(-1).is)) &&
-    services.some((history) => history.some(({ is }, at) => isOut(is) && history[at + 1].at >= from));
-  MEMBERS.forEach(lookAt);
-  lookAtService();
+    services.every((history) => !isOutage(history.at(-1).is)) &&
+    services.some((history) => history.some(({ is }, at) => isOutage(is) && history[at + 1].at >= from));
+  MEMBERS.forEach(recordLane);
+  recordService();
   EVENTS.forEach((event, index) => {
-    const isNews = event.is !== "writable" || isServedAgain(event.from);
-    if (isNews && isTold(state, event, EVENTS[index + 1])) {
+    const isRelevant = event.is !== "writable" || isServedAgain(event.from);
+    if (isRelevant && isStepEvent(state, event, EVENTS[index + 1])) {
       const step = steps.at(-1);
       if (joins(step, event)) {
         step.events.push(event);
@@ -189,83 +196,83 @@ const { STEPS, LANES, SERVICE } = (() => {
     state.advance(index + 1);
     const step = steps.at(-1);
     if (step && step.at === event.at) step.end = index + 1;
-    lookAt(event.node);
-    if (changesService(event)) lookAtService();
+    recordLane(event.node);
+    if (changesService(event)) recordService();
   });
   return { STEPS: steps, LANES: lanes, SERVICE: services };
 })();
 
-// The last step that is over when so many events have happened; -1 before the first.
+// Returns the index of the last step that is complete after `count` events, or -1 if there is none.
 const stepAt = (count) => firstWhere(STEPS, (step) => step.end > count) - 1;
 
-// What is done to a process, as a moment is called.
-const DEEDS = {
+// The milestone label for each way in which a process can stop or start.
+const PROCESS_LABELS = {
   "killed": "kill",
   "crashed": "crash",
   "paused": "pause",
   "without power": "power failure",
   "shut down": "shutdown",
-  "ended by an error": "end",
+  "ended by an error": "exit",
   "started": "start",
-  "resumed": "end of the pause",
+  "resumed": "resume",
 };
 
-// The moments that have a name: what the time line writes above its lanes.
-const TURNS = (() => {
-  const turns = [];
-  const told = new Set();
-  // A moment begins with the first of the events that are told together.
-  const turn = ({ begin, events }, index, text) =>
-    turns.push({ step: index, at: events[0].at, count: begin + 1, text });
-  const once = (key) => !told.has(key) && told.add(key);
+// The milestones, which are labelled above the timeline.
+const MILESTONES = (() => {
+  const milestones = [];
+  const seenLabels = new Set();
+  // A milestone is placed at the first event of its step.
+  const milestone = ({ begin, events }, index, text) =>
+    milestones.push({ step: index, at: events[0].at, count: begin + 1, text });
+  const once = (key) => !seenLabels.has(key) && seenLabels.add(key);
   STEPS.forEach((step, index) => {
     const [event] = step.events;
     switch (step.is) {
       case "down":
-        told.clear();
-        return turn(step, index, DEEDS[event.how]);
+        seenLabels.clear();
+        return milestone(step, index, PROCESS_LABELS[event.how]);
       case "partition":
       case "cut":
-        told.clear();
-        return turn(step, index, "cut");
+        seenLabels.clear();
+        return milestone(step, index, "cut");
       case "mend":
       case "heal":
-        told.clear();
-        return turn(step, index, "heal");
+        seenLabels.clear();
+        return milestone(step, index, "heal");
       case "up":
-        return turn(step, index, DEEDS[event.how]);
+        return milestone(step, index, PROCESS_LABELS[event.how]);
       case "suspect":
-        return once("suspect") && turn(step, index, "first suspicion");
+        return once("suspect") && milestone(step, index, "first PFAIL");
       case "fail":
-        return event.reporters.length > 0 && once("fail") && turn(step, index, "declared failed");
+        return event.reporters.length > 0 && once("fail") && milestone(step, index, "marked FAIL");
       case "election":
-        return turn(step, index, "election");
+        return milestone(step, index, "election");
       case "promoted":
-        return turn(step, index, "new master");
+        return milestone(step, index, "new master");
       case "typed":
-        told.clear();
-        return turn(step, index, /--cluster ([a-z-]+)/.exec(event.text)?.[1] ?? "command");
+        seenLabels.clear();
+        return milestone(step, index, /--cluster ([a-z-]+)/.exec(event.text)?.[1] ?? "command");
       case "slots":
-        return once("slots") && turn(step, index, "slots move");
+        return once("slots") && milestone(step, index, "slots move");
       case "moves-at-once":
-        return event.begins && turn(step, index, "keys move");
+        return event.begins && milestone(step, index, "keys move");
       case "migrated":
-        return turn(step, index, "new replica");
+        return milestone(step, index, "new replica");
       case "lost":
-        return turn(step, index, "writes lost");
+        return milestone(step, index, "writes lost");
     }
   });
-  // Masters may serve all slots while clients still look for them.
+  // Clients can remain unable to write for a while after the masters have recovered.
   const waits = [
     ...STEPS.filter(({ is }) => is === "writable").map(({ at, events: [{ from }] }) => ({ from, to: at })),
     ...OUTAGES.filter(({ isOver }) => !isOver).map(({ from }) => ({ from, to: Infinity })),
   ];
-  const isBad = ({ at, end }) =>
+  const isUnavailable = ({ at, end }) =>
     waits.some(({ from, to }) => from <= at && at < to) ||
-    SERVICE.some((history) => isOut(history.findLast((change) => change.count <= end)?.is));
+    SERVICE.some((history) => isOutage(history.findLast((change) => change.count <= end)?.is));
   STEPS.forEach((step, index) => {
-    const hasBegun = turns.some((turn) => turn.step < index);
-    if (hasBegun && index && isBad(STEPS[index - 1]) && !isBad(step)) turn(step, index, "all served");
+    const hasBegun = milestones.some((milestone) => milestone.step < index);
+    if (hasBegun && index && isUnavailable(STEPS[index - 1]) && !isUnavailable(step)) milestone(step, index, "all served");
   });
-  return turns.sort((a, b) => a.step - b.step);
+  return milestones.sort((a, b) => a.step - b.step);
 })();

@@ -1,99 +1,101 @@
-// Challenges: trouble that a player is to bring about with few steps. The engine has the cluster, the seed, the clients and the
-// judge of each; from this page come only the player's steps.
+// The challenge panel. The engine supplies the cluster, seed, workloads and goal of each challenge,
+// and takes only the player's steps from this page.
 
-// The challenge that is played, as the engine describes it.
+// The current challenge, or null if none is open.
 let challenge = null;
 
 const CHALLENGE = $("challenge");
-const CHALLENGE_ADDRESS = /^#challenge=(.*)$/;
+const CHALLENGE_HASH = /^#challenge=(.*)$/;
 
 const challengeButton = (text, act) => {
-  const made = element("button", { type: "button" }, text);
-  made.addEventListener("click", act);
-  return made;
+  const created = element("button", { type: "button" }, text);
+  created.addEventListener("click", act);
+  return created;
 };
 
-// A mistake of the engine in one line, with its place and what would do.
-const mistakeText = ({ line, message, label, hint }) =>
+// Formats an engine error on one line, with its location and hint.
+const errorText = ({ line, message, label, hint }) =>
   [line ? `Line ${line}: ${message}` : message, label && ` (${label})`, hint && `. Hint: ${hint}`].filter(Boolean).join("");
 
-// One line that invites to a challenge, and all of them behind it.
-async function inviteToChallenge() {
+// Shows the challenge picker.
+async function showChallengePicker() {
   const { challenges } = await ENGINE.ask({ ask: "challenges" });
   const choice = element("select", { "aria-label": "Challenge" }, ...challenges.map(({ name, line }, at) => element("option", { value: name }, `${at + 1}. ${line}`)));
-  // The first one is for beginners, the second one makes people curious.
+  // Preselect the second challenge, which is more intriguing than the introductory one.
   choice.selectedIndex = 1;
   document.querySelector("main").before(CHALLENGE);
   CHALLENGE.className = "";
-  CHALLENGE.replaceChildren(element("b", {}, "Challenge: "), choice, " ", challengeButton("Take it", () => playChallenge(`1.${choice.value}`)));
+  CHALLENGE.replaceChildren(element("b", {}, "Challenge: "), choice, " ", challengeButton("Play", () => playChallenge(`1.${choice.value}`)));
   CHALLENGE.hidden = false;
 }
 
-// Opens a challenge. `link` is what stands in addresses. `isResumed`: the player's text is there already.
+// Opens the challenge that `link` refers to. If `isResumed` is true, the editor already contains
+// the player's scenario and is left alone.
 async function playChallenge(link, isResumed = false) {
-  const its = await ENGINE.ask({ ask: "challenge", link });
-  if (its.mistakes) {
-    notice(mistakeText(its.mistakes[0]));
-    return inviteToChallenge();
+  const details = await ENGINE.ask({ ask: "challenge", link });
+  if (details.mistakes) {
+    notice(errorText(details.mistakes[0]));
+    return showChallengePicker();
   }
-  challenge = its;
+  challenge = details;
   closeLesson();
   history.replaceState(null, "", `#challenge=${link}`);
-  const said = element("div", { "role": "status", "class": "verdict" });
-  // Where lessons are, so that the picture keeps its room.
+  const feedback = element("div", { "role": "status", "class": "verdict" });
+  // Move the panel to the sidebar so that it takes no space from the viewer.
   $("lesson").before(CHALLENGE);
   CHALLENGE.className = "played";
   CHALLENGE.replaceChildren(
-    element("h2", {}, its.title),
-    element("p", {}, ...prose(its.task)),
-    element("p", {}, its.beat ? `The link says: done with ${its.beat}. ` : "", `Best so far: ${its.best}. You have ${its.time} and these steps:`),
-    element("ul", {}, ...its.tools.map((tool) => element("li", {}, element("code", {}, tool)))),
-    challengeButton("Have I done it?", () => judgeChallenge(said)),
+    element("h2", {}, details.title),
+    element("p", {}, ...prose(details.task)),
+    element("p", {}, details.beat ? `The sender solved this in ${details.beat}. ` : "", `Best so far: ${details.best}. You have ${details.time} and may use these steps:`),
+    element("ul", {}, ...details.tools.map((tool) => element("li", {}, element("code", {}, tool)))),
+    challengeButton("Check my solution", () => judgeChallenge(feedback)),
     " ",
-    challengeButton("Begin again", () => begin(challenge.text)),
+    challengeButton("Start over", () => begin(challenge.text)),
     " ",
     challengeButton("Other challenges", leaveChallenge),
-    said,
+    feedback,
   );
   CHALLENGE.hidden = false;
   showTask();
-  if (!isResumed) await begin(its.text);
+  if (!isResumed) await begin(details.text);
 }
 
 async function leaveChallenge() {
   challenge = null;
   history.replaceState(null, "", location.href.split("#")[0]);
-  await inviteToChallenge();
+  await showChallengePicker();
 }
 
-async function judgeChallenge(said) {
-  said.replaceChildren("…");
+async function judgeChallenge(feedback) {
+  feedback.replaceChildren("…");
   const { done, result, moments, why, link, mistakes } = await ENGINE.ask({ ask: "attempt", challenge: challenge.name, text: TEXT.value });
-  if (mistakes) return said.replaceChildren(...mistakes.map((mistake) => element("p", {}, mistakeText(mistake))));
-  if (!done) return said.replaceChildren(element("p", {}, `Not yet: ${why}.`));
+  if (mistakes) return feedback.replaceChildren(...mistakes.map((error) => element("p", {}, errorText(error))));
+  if (!done) return feedback.replaceChildren(element("p", {}, `Not yet: ${why}.`));
   const address = `${location.href.split("#")[0]}#challenge=${link}`;
-  said.replaceChildren(
+  feedback.replaceChildren(
     element("p", { class: "result" }, result),
-    challengeButton("Send this to a friend", () => sendChallenge(address)),
+    challengeButton("Share this result", () => sendChallenge(address)),
     element("ol", {}, ...moments.map(([at, text]) => element("li", {}, `${(at / 1e6).toFixed(1)} s: ${text}`))),
     element("p", {}, ...prose(why)),
   );
-  said.scrollIntoView({ block: "nearest" });
+  feedback.scrollIntoView({ block: "nearest" });
 }
 
-// Copies the link. Where a page may not copy, it can be copied by hand.
+// Copies the link to the clipboard. The link is also displayed in case clipboard access is denied.
 async function sendChallenge(address) {
   const isCopied = await navigator.clipboard?.writeText(address).then(() => true, () => false);
   const field = element("input", { readonly: "", value: address, "aria-label": "Link" });
-  const isFile = location.protocol === "file:" ? " This page is a file: send it, too." : "";
-  notice(isCopied ? "The link is copied. " : "Copy this link: ", field, isFile);
+  const isFile = location.protocol === "file:" ? " This page is a local file, so you need to send the file as well." : "";
+  notice(isCopied ? "Link copied. " : "Copy this link: ", field, isFile);
   field.select();
 }
 
-// Called once, when the page has opened what else its address asks for.
+// Opens the challenge in the URL, or shows the picker. Called once, after the initial scenario has
+// loaded.
 async function openChallenges() {
-  addEventListener("hashchange", () => CHALLENGE_ADDRESS.test(location.hash) && location.reload());
-  const link = CHALLENGE_ADDRESS.exec(location.hash)?.[1];
-  if (link === undefined) return inviteToChallenge();
-  return playChallenge(decodeURIComponent(link), remembered() !== null);
+  addEventListener("hashchange", () => CHALLENGE_HASH.test(location.hash) && location.reload());
+  const link = CHALLENGE_HASH.exec(location.hash)?.[1];
+  if (link === undefined) return showChallengePicker();
+  return playChallenge(decodeURIComponent(link), savedSession() !== null);
 }

@@ -1,19 +1,20 @@
-// The engine: a module of WebAssembly that answers questions in JSON. It works in a worker, so that the page stays usable
-// whatever it is given; where a browser has none, in the page itself.
+// The client for the WebAssembly engine, which handles JSON requests. The engine runs in a worker
+// to keep the page responsive, and falls back to the main thread if workers are unavailable.
 
-// A question that takes longer is given up: two hundred nodes take some seconds, and a slow computer needs several times as long.
-const PATIENCE = 30_000;
-// So long an answer may take before the page says that it is still at work.
-const UNNOTICED = 1_500;
+// The request timeout. A 200-node cluster takes a few seconds, and several times longer on a slow
+// machine.
+const TIMEOUT_MS = 30_000;
+// The delay before the busy indicator appears.
+const BUSY_DELAY_MS = 1_500;
 
-// Makes a function of a compiled module: it takes a question and gives the reply as text. It stands on its own, because a
-// worker gets nothing else.
+// Instantiates the module and returns a function from a request to its JSON reply. The source of
+// this function is copied into the worker, so it must not refer to anything outside itself.
 async function engineOf(module) {
   const { exports } = await WebAssembly.instantiate(module, {});
   const [encoder, decoder] = [new TextEncoder(), new TextDecoder()];
-  return (question) => {
+  return (request) => {
     const read = (at, length) => decoder.decode(new Uint8Array(exports.memory.buffer, at, length));
-    const text = encoder.encode(JSON.stringify(question));
+    const text = encoder.encode(JSON.stringify(request));
     const room = exports.room(text.length);
     new Uint8Array(exports.memory.buffer, room, text.length).set(text);
     try {
@@ -26,7 +27,7 @@ async function engineOf(module) {
   };
 }
 
-const WORK = `${engineOf}
+const WORKER_SOURCE = `${engineOf}
 let engine;
 onmessage = async ({ data: { module, question } }) => {
   if (module) return void (engine = engineOf(module));
@@ -49,7 +50,7 @@ class Engine {
   start() {
     this.worker = null;
     try {
-      const address = URL.createObjectURL(new Blob([WORK], { type: "text/javascript" }));
+      const address = URL.createObjectURL(new Blob([WORKER_SOURCE], { type: "text/javascript" }));
       this.worker = new Worker(address);
       this.worker.postMessage({ module: this.module });
     } catch {
@@ -57,46 +58,46 @@ class Engine {
     }
   }
 
-  // One that works in the background does not show that it does.
+  // Background engines set `isQuiet` to suppress the busy indicator.
   showBusy(isBusy) {
     if (!this.isQuiet) $("computing").hidden = !isBusy;
   }
 
-  // Questions are answered one after the other.
-  ask(question) {
-    const reply = this.last.then(() => this.answer(question));
+  // Queues a request and returns a promise for its reply.
+  ask(request) {
+    const reply = this.last.then(() => this.answer(request));
     this.last = reply;
     return reply;
   }
 
-  async answer(question) {
+  async answer(request) {
     try {
-      return JSON.parse(await (this.worker ? this.askWorker(question) : (await this.inPage)(question)));
+      return JSON.parse(await (this.worker ? this.askWorker(request) : (await this.inPage)(request)));
     } catch (error) {
       this.worker?.terminate();
       this.start();
       if (error.seconds)
         return failed(
-          `this takes longer than ${error.seconds} seconds here, and was stopped`,
-          "save the scenario, and let `sim run` do it",
+          `the simulation was stopped after ${error.seconds} seconds`,
+          "save the scenario and run it with `sim run`",
         );
-      return failed(`the simulator has failed: ${error.message}`, "save the scenario, and try `sim run`");
+      return failed(`the simulator crashed: ${error.message}`, "save the scenario and try `sim run`");
     }
   }
 
-  askWorker(question) {
+  askWorker(request) {
     return new Promise((resolve, reject) => {
       const began = performance.now();
-      this.giveUp = () => {
+      this.cancel = () => {
         clearTimeout(timer);
         this.showBusy(false);
         reject(Object.assign(new Error(), { seconds: Math.round((performance.now() - began) / 1000) }));
       };
-      const timer = setTimeout(this.giveUp, PATIENCE);
-      const sign = setTimeout(() => this.showBusy(true), UNNOTICED);
+      const timer = setTimeout(this.cancel, TIMEOUT_MS);
+      const busyTimer = setTimeout(() => this.showBusy(true), BUSY_DELAY_MS);
       const end = (finish) => (event) => {
         clearTimeout(timer);
-        clearTimeout(sign);
+        clearTimeout(busyTimer);
         this.showBusy(false);
         finish(event);
       };
@@ -107,26 +108,27 @@ class Engine {
         event.preventDefault();
         reject(new Error(event.message));
       });
-      this.worker.postMessage({ question });
+      this.worker.postMessage({ question: request });
     });
   }
 }
 
-// The compiled module: from inside the page, or from beside it.
+// Compiles the WebAssembly module, which is either embedded in the page or fetched from the same
+// directory.
 async function loadModule() {
   const inside = document.getElementById("module");
   const bytes = inside
     ? unbase64(inside.textContent.trim())
     : new Uint8Array(await (await fetch("engine.wasm.gz")).arrayBuffer());
-  // Some servers say that it is packed, and then the browser has unpacked it.
-  const isPacked = bytes[0] === 0x1f;
-  return WebAssembly.compile(isPacked ? await unpacked(bytes).arrayBuffer() : bytes);
+  // If the server sent `Content-Encoding: gzip`, the browser has already decompressed the file.
+  const isCompressed = bytes[0] === 0x1f;
+  return WebAssembly.compile(isCompressed ? await gunzip(bytes).arrayBuffer() : bytes);
 }
 
-// Browsers since 2025 do it at once; the other way takes a third of a second for the module.
+// Prefer the native decoder (available since 2025). The fallback takes about 300 ms for the module.
 const unbase64 = (text) =>
   Uint8Array.fromBase64?.(text) ?? Uint8Array.from(atob(text), (char) => char.charCodeAt(0));
 
-// What gzip has packed.
-const unpacked = (bytes) =>
+// Decompresses gzip data.
+const gunzip = (bytes) =>
   new Response(new Blob([bytes]).stream().pipeThrough(new DecompressionStream("gzip")));

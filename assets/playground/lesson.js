@@ -1,10 +1,11 @@
-// A lesson: a question while time stands still, something to do, the answer, and a check.
+// The lesson panel. Each lesson consists of a prediction, an experiment, an explanation and a final
+// check.
 
-// So many runs are behind each figure, in portions.
+// The number of runs behind each statistic. They are computed in batches.
 const RUNS = 1000;
-const PORTION = 25;
+const BATCH_SIZE = 25;
 
-// The lesson that is open: its name, and what the engine says of it.
+// The current lesson, or null if none is open.
 let lesson = null;
 
 function section(title, ...children) {
@@ -14,17 +15,18 @@ function section(title, ...children) {
 const paragraph = (text) => element("p", {}, ...prose(text));
 
 function button(text, act) {
-  const made = element("button", { type: "button" }, text);
-  made.addEventListener("click", act);
-  return made;
+  const created = element("button", { type: "button" }, text);
+  created.addEventListener("click", act);
+  return created;
 }
 
-// A question with its choices, or a field to type in. `answered` gets the answer, and the element behind the question.
+// Renders a question as multiple-choice buttons or a text field. `answered` is called with the
+// answer and an element for feedback.
 function question({ text, choices }, answered) {
-  const said = element("p", { "role": "status", "class": "said" });
-  const give = (answer) => answered(answer, said);
+  const feedback = element("p", { "role": "status", "class": "feedback" });
+  const give = (answer) => answered(answer, feedback);
   if (choices.length)
-    return [paragraph(text), ...choices.map((choice) => button(choice, () => give(choice))), said].map((part) => {
+    return [paragraph(text), ...choices.map((choice) => button(choice, () => give(choice))), feedback].map((part) => {
       if (part.tagName === "BUTTON") part.replaceChildren(...prose(part.textContent));
       return part;
     });
@@ -33,16 +35,16 @@ function question({ text, choices }, answered) {
     event.preventDefault();
     give(form.firstElementChild.value);
   });
-  return [paragraph(text), form, said];
+  return [paragraph(text), form, feedback];
 }
 
-// The task stands above all else, wherever one had scrolled to before.
+// Scrolls the sidebar to the top so that the task is visible.
 const showTask = () => (document.querySelector(".side").scrollTop = 0);
 
 async function openLesson(name) {
-  const { text, shown, lesson: its, mistakes } = await ENGINE.ask({ ask: "open", name });
+  const { text, shown, lesson: details, mistakes } = await ENGINE.ask({ ask: "open", name });
   if (mistakes) return notice(mistakes[0].message);
-  lesson = { name, shown, ...its };
+  lesson = { name, shown, ...details };
   await begin(text);
   $("lessons").value = name;
   $("lesson").hidden = false;
@@ -50,21 +52,22 @@ async function openLesson(name) {
   $("lesson").replaceChildren(
     element("h2", {}, `${number}. ${$("lessons").selectedOptions[0].textContent.replace(/^\d+\. /, "")}`),
     paragraph(lesson.begin),
-    section("What do you think?", ...question(lesson.predict, predicted)),
+    section("Make a prediction", ...question(lesson.predict, predicted)),
   );
   showTask();
-  // Time stands still where the question is asked: a minute before the end.
-  lookAt(story.ended - 60_000_000);
+  // The question is posed one minute before the end of the script.
+  seek(runResult.ended - 60_000_000);
 }
 
-// The answer is not said: the learner is to see it.
-function predicted(answer, said) {
+// Records the prediction without revealing the answer, so that the student runs the experiment
+// first.
+function predicted(answer, feedback) {
   lesson.guess = answer;
   if ($("lesson").querySelector(".task")) return;
-  said.textContent = "Let us see.";
-  const task = section("Do it", paragraph(lesson.do || "Press `Run`."), lesson.see ? paragraph(`Look: ${lesson.see}`) : "");
+  feedback.textContent = "Now run the experiment to find out.";
+  const task = section("Experiment", paragraph(lesson.do || "Press `Run`."), lesson.see ? paragraph(`What to watch: ${lesson.see}`) : "");
   task.className = "task";
-  task.append(button("Do it for me", demonstrate), button("What is the answer?", explain));
+  task.append(button("Run it for me", demonstrate), button("Show the answer", explain));
   $("lesson").append(task);
   task.scrollIntoView({ block: "nearest" });
 }
@@ -72,59 +75,60 @@ function predicted(answer, said) {
 async function demonstrate() {
   const at = now;
   replaceText(lesson.shown);
-  if (await run()) lookAt(at);
-  letTimePass();
+  if (await run()) seek(at);
+  startTime();
 }
 
 async function explain() {
   if ($("lesson").querySelector(".answer")) return;
   const { right, answer } = await ENGINE.ask({ ask: "answer", lesson: lesson.name, question: "predict", answer: lesson.guess });
   const figures = element("ul", { class: "figures" });
-  const verdict = right ? "You were right: " : "It is: ";
+  const verdict = right ? "You were right: " : "The answer is: ";
   const part = section("Answer", element("p", {}, element("b", {}, verdict, ...prose(answer))), paragraph(lesson.answer), figures);
   part.className = "answer";
-  if (lesson.try) part.append(section("Try", paragraph(lesson.try)));
-  if (lesson.check) part.append(section(lesson.check.typed ? "And now?" : "Your turn", ...check(lesson.check)));
+  if (lesson.try) part.append(section("Going further", paragraph(lesson.try)));
+  if (lesson.check) part.append(section(lesson.check.typed ? "Check your understanding" : "Your turn", ...check(lesson.check)));
   $("lesson").append(part);
   part.scrollIntoView({ block: "nearest" });
   measure(lesson, figures);
 }
 
-function check(its) {
-  if (its.typed)
-    return question(its, async (answer, said) => {
+function check(details) {
+  if (details.typed)
+    return question(details, async (answer, feedback) => {
       const { right } = await ENGINE.ask({ ask: "answer", lesson: lesson.name, question: "check", answer });
-      said.textContent = right ? "Right." : "No. Think, or try it.";
+      feedback.textContent = right ? "Correct." : "Not quite. Try it in the cluster and answer again.";
     });
-  const said = element("p", { "role": "status", "class": "said" });
+  const feedback = element("p", { "role": "status", "class": "feedback" });
   const judge = async () => {
     const { reached, why, mistakes } = await ENGINE.ask({ ask: "judge", lesson: lesson.name, text: TEXT.value });
-    said.textContent = reached ? "Done: that is it." : `Not yet: ${why ?? mistakes[0].message}`;
+    feedback.textContent = reached ? "Goal reached." : `Not yet: ${why ?? mistakes[0].message}`;
   };
-  return [paragraph(its.text), button("Begin again", () => openGround()), button("Have I done it?", judge), said];
+  return [paragraph(details.text), button("Start over", () => restartLesson()), button("Check my solution", judge), feedback];
 }
 
-async function openGround() {
+async function restartLesson() {
   const { text } = await ENGINE.ask({ ask: "open", name: lesson.name });
   await begin(text);
-  lookAt(story.ended - 60_000_000);
+  seek(runResult.ended - 60_000_000);
 }
 
-// Fills in the figures, which become better with each portion of runs. A worker of their own leaves the page quick.
+// Computes the lesson's statistics, updating them after each batch. A separate worker keeps the
+// main engine responsive.
 async function measure({ name, figures }, list) {
   const engine = new Engine(ENGINE.module);
   engine.isQuiet = true;
   const items = Array.from({ length: figures }, () => element("li", {}, "…"));
   list.replaceChildren(...items, element("li", { class: "runs" }));
   const values = items.map(() => []);
-  for (let runs = 0; runs < RUNS && list.isConnected; runs += PORTION) {
+  for (let runs = 0; runs < RUNS && list.isConnected; runs += BATCH_SIZE) {
     for (const [number, item] of items.entries()) {
-      const reply = await engine.ask({ ask: "figure", lesson: name, number, runs: PORTION, values: values[number] });
+      const reply = await engine.ask({ ask: "figure", lesson: name, number, runs: BATCH_SIZE, values: values[number] });
       if (reply.mistakes) return void (item.textContent = reply.mistakes[0].message);
       values[number] = reply.values;
       item.replaceChildren(...prose(reply.says));
     }
-    list.lastElementChild.textContent = `Measured here, just now, in ${runs + PORTION} runs, each with other luck.`;
+    list.lastElementChild.textContent = `Measured in your browser over ${runs + BATCH_SIZE} runs with different seeds.`;
   }
   engine.worker?.terminate();
 }

@@ -1,53 +1,53 @@
-// Begins: loads the engine, and opens what the address asks for, or the first lesson.
+// Startup: loads the engine, then opens the scenario in the URL or the first lesson.
 
 let ENGINE;
 
-// Carries out the text, and shows what has happened; or says what is wrong, and leaves the picture as it is. Of several texts that
-// come while one is at work, the last one counts.
-let asked = 0;
+// `run` executes the scenario and displays the result. If the scenario is invalid, the previous
+// result stays visible. This counter lets it discard replies that a newer request has superseded.
+let runCount = 0;
 async function run() {
-  const number = ++asked;
+  const number = ++runCount;
   const reply = await ENGINE.ask({ ask: "run", name: "scenario", text: TEXT.value });
-  if (number !== asked) return false;
-  showMistakes(reply.mistakes ?? (reply.failure ? [reply.failure] : []));
+  if (number !== runCount) return false;
+  showErrors(reply.mistakes ?? (reply.failure ? [reply.failure] : []));
   document.body.classList.toggle("wrong", Boolean(reply.mistakes));
   if (reply.mistakes) return false;
-  story = reply;
-  drawActs();
-  drawSettings(story.settings);
-  showStory();
+  runResult = reply;
+  drawNodeSelect();
+  drawSettings(runResult.settings);
+  showResult();
   return true;
 }
 
-// What was done is there again after the page was loaded anew, as long as its tab is open.
-const MEMORY = "playground";
+// The session is saved in `sessionStorage` so that it survives a reload.
+const STORAGE_KEY = "playground";
 addEventListener("pagehide", () => {
   const all = { address: location.href, lesson: lesson?.name, text: TEXT.value, now };
   try {
-    if (story) sessionStorage.setItem(MEMORY, JSON.stringify(all));
+    if (runResult) sessionStorage.setItem(STORAGE_KEY, JSON.stringify(all));
   } catch {
-    // Some browsers keep nothing of files.
+    // Some browsers disable storage for file: URLs.
   }
 });
 
-function remembered() {
+function savedSession() {
   try {
-    const all = JSON.parse(sessionStorage.getItem(MEMORY));
+    const all = JSON.parse(sessionStorage.getItem(STORAGE_KEY));
     return all?.address === location.href ? all : null;
   } catch {
     return null;
   }
 }
 
-// Goes on where the page was left.
+// Restores a saved session.
 async function resume({ lesson, text, now: at }) {
   if (lesson) await openLesson(lesson);
   else await begin(text);
   replaceText(text);
-  if (await run()) lookAt(at);
+  if (await run()) seek(at);
 }
 
-// Opens a scenario from its beginning.
+// Loads a scenario and rewinds to its start.
 async function begin(text) {
   stopTime();
   now = 0;
@@ -65,7 +65,7 @@ $("scenarios").addEventListener("change", async () => {
   $("scenarios").value = name;
 });
 
-$("computing").addEventListener("click", () => ENGINE.giveUp());
+$("computing").addEventListener("click", () => ENGINE.cancel());
 
 async function start() {
   ENGINE = new Engine(await loadModule());
@@ -84,21 +84,21 @@ async function start() {
     ]),
   );
   await openFrame(html);
-  const last = remembered();
+  const last = savedSession();
   const opening = (last ? resume(last) : openWanted(lessons[0].name)).then(openChallenges);
-  // A link that is opened in the same tab changes the address alone, maybe while this page is still being opened. Those of
-  // challenges are followed where challenges are.
-  addEventListener("hashchange", () => CHALLENGE_ADDRESS.test(location.hash) || opening.then(() => openWanted(lessons[0].name)));
+  // Opening a link in the same tab only changes the fragment, possibly before startup has finished.
+  // Challenge links are handled in challenge.js.
+  addEventListener("hashchange", () => CHALLENGE_HASH.test(location.hash) || opening.then(() => openWanted(lessons[0].name)));
   await opening;
 }
 
-// What addresses of this version name: a scenario, or a challenge.
-const KNOWN_ADDRESS = /^$|^#(s|challenge)=/;
+// The URL fragments that this version understands: none, a scenario or a challenge.
+const KNOWN_HASH = /^$|^#(s|challenge)=/;
 
 async function openWanted(first) {
-  if (!KNOWN_ADDRESS.test(location.hash)) notice("This link was made by a later version of this page, so it needs a newer one. Here is the first lesson instead.");
+  if (!KNOWN_HASH.test(location.hash)) notice("This link was created by a newer version of the playground. Showing the first lesson instead.");
   try {
-    const text = await textInAddress();
+    const text = await textFromUrl();
     if (text !== null && (await begin(text))) return closeLesson();
     if (text !== null) {
       await openLesson(first);
@@ -106,7 +106,7 @@ async function openWanted(first) {
       return void (await run());
     }
   } catch {
-    notice("The link is not whole: part of it was cut off on its way. Here is the first lesson instead.");
+    notice("This link is incomplete and may have been truncated. Showing the first lesson instead.");
   }
   await openLesson(first);
 }
@@ -114,5 +114,5 @@ async function openWanted(first) {
 start().catch((error) => {
   const isFile = location.protocol === "file:" && !document.getElementById("module");
   if (isFile) location.replace("playground.html");
-  else notice(`This browser cannot run the simulator: ${error.message}. It needs WebAssembly and streams, as browsers since 2023 have them.`);
+  else notice(`This browser cannot run the simulator: ${error.message}. Use a browser from 2023 or later, with support for WebAssembly and compression streams.`);
 });

@@ -1,4 +1,4 @@
-// The server, and sliders for what one wants to try most. They change the text like everything else.
+// The settings panel. Like every other control, it works by editing the scenario text.
 
 const MILLISECONDS = [500, 1000, 2000, 5000, 15_000, 30_000];
 const LATENCIES = ["200us..1ms", "5ms", "20ms", "50ms", "200ms"];
@@ -7,12 +7,12 @@ const microseconds = (text) => {
   return Number(number) * (unit === "ms" ? 1000 : 1);
 };
 
-// The place of the nearest value.
+// Returns the index of the closest value.
 const nearest = (values, value) =>
   values.reduce((best, each, at) => (Math.abs(each - value) < Math.abs(values[best] - value) ? at : best), 0);
 
 const SLIDERS = {
-  // As text: numbers above 2^53 are not exact here.
+  // Pass the seed as a string because numbers above 2^53 lose precision.
   seed: { key: "seed", value: (_, text) => text },
   timeout: { key: "config.cluster-node-timeout", value: (at) => MILLISECONDS[at], text: (at) => `${MILLISECONDS[at] / 1000} s` },
   replicas: { key: "cluster.replicas-per-master", value: (at) => at, text: (at) => at },
@@ -21,7 +21,7 @@ const SLIDERS = {
 
 function drawSettings({ seed, timeout, replicas, latency, version }) {
   $("server").value = version;
-  // Without `[cluster]`, each node says itself which server it is.
+  // Without a `[cluster]` table, the version is set per node and cannot be changed here.
   $("server").disabled = replicas === null;
   $("seed").value = seed;
   $("timeout").value = nearest(MILLISECONDS, timeout);
@@ -31,7 +31,7 @@ function drawSettings({ seed, timeout, replicas, latency, version }) {
   Object.entries(SLIDERS).forEach(([id, { text }]) => {
     if (text) $(id).nextElementSibling.value = text(Number($(id).value));
   });
-  // What lies between two notches is said as it is.
+  // Show the exact timeout even if it falls between two slider positions.
   $("timeout").nextElementSibling.value = `${timeout / 1000} s`;
 }
 

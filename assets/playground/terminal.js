@@ -1,13 +1,14 @@
-// A terminal at any node. What is typed becomes a line of the scenario, and what redis-cli prints is looked up in the run.
+// The terminal. Each command is added to the scenario as a step, and its output is read from the
+// result of the run.
 
-// A command takes a second, as it takes to type it. So one that is typed again and again sees how things go on.
+// Each command advances the clock by one second, so repeating a command shows the cluster changing.
 const SECONDS = 1;
-// What was typed, for the arrow keys, and which of it is shown.
-const TYPED = [];
-let recalled = 0;
+// The command history for the arrow keys, and the current position in it.
+const COMMAND_HISTORY = [];
+let historyIndex = 0;
 
-// What redis-cli has printed, line by line. Ids are so long that they would hide what stands behind them: the page shows their
-// beginning, and a copy of it is whole. Flags that say that a node fails stand out.
+// Renders redis-cli output. Node IDs are truncated with CSS so that copying still yields the full
+// ID, and failure flags are highlighted.
 const printedLines = (text) =>
   text.split("\n").map((line) =>
     element(
@@ -20,11 +21,11 @@ const printedLines = (text) =>
     ),
   );
 
-// What is shown, so that it is drawn anew only when there is more.
+// A key for the displayed output, used to skip redundant redraws.
 let shown = "";
 
 function drawTerminal() {
-  const typed = story.commands.filter(({ at }) => at <= now);
+  const typed = runResult.commands.filter(({ at }) => at <= now);
   const ended = typed.filter(({ until }) => until !== null && until <= now);
   const wanted = JSON.stringify([typed.length, ended]);
   if (wanted === shown) return;
@@ -34,11 +35,12 @@ function drawTerminal() {
     const output = isOver ? printed.trimEnd() : "… (no reply yet: press +1 s)";
     return [element("b", {}, `$ ${line}`), element("pre", {}, ...printedLines(output))];
   });
-  $("printed").replaceChildren(...(lines.length ? lines : [element("p", {}, "Nothing was typed yet.")]));
+  $("printed").replaceChildren(...(lines.length ? lines : [element("p", {}, "No commands yet.")]));
   $("printed").scrollTop = $("printed").scrollHeight;
 }
 
-// What was typed, as a step: a whole command, or one for the node that is chosen, also behind a mere `redis-cli`. Several with `;` between them go through one
+// Converts terminal input to a scenario step. A redis-cli command with `-p` or `--cluster` is used
+// as is, and anything else is sent to the selected node. Commands separated by `;` share one
 // connection.
 function typedStep(text, node) {
   if (/^redis-cli .*(-p |--cluster )/.test(text)) return text;
@@ -52,18 +54,18 @@ function typedStep(text, node) {
 $("prompt").addEventListener("submit", async (event) => {
   event.preventDefault();
   const text = $("command").value.trim();
-  if (!text) return pass(SECONDS);
+  if (!text) return skip(SECONDS);
   if (!(await act(typedStep(text, $("port").value)))) return;
   $("command").value = "";
-  if (TYPED.at(-1) !== text) TYPED.push(text);
-  recalled = TYPED.length;
-  if (!isPassing()) await pass(SECONDS);
+  if (COMMAND_HISTORY.at(-1) !== text) COMMAND_HISTORY.push(text);
+  historyIndex = COMMAND_HISTORY.length;
+  if (!isPlaying()) await skip(SECONDS);
 });
-// As in a shell, the arrow keys bring back what was typed before.
+// The up and down arrows move through the command history.
 $("command").addEventListener("keydown", (event) => {
-  const way = { ArrowUp: -1, ArrowDown: 1 }[event.key];
-  if (!way || !TYPED.length) return;
+  const direction = { ArrowUp: -1, ArrowDown: 1 }[event.key];
+  if (!direction || !COMMAND_HISTORY.length) return;
   event.preventDefault();
-  recalled = Math.max(0, Math.min(TYPED.length, recalled + way));
-  $("command").value = TYPED[recalled] ?? "";
+  historyIndex = Math.max(0, Math.min(COMMAND_HISTORY.length, historyIndex + direction));
+  $("command").value = COMMAND_HISTORY[historyIndex] ?? "";
 });

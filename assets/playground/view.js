@@ -1,26 +1,27 @@
-// The run, and the moment at which one looks at it. Time stands still, unless one lets it pass.
+// Embeds the run viewer in an iframe and controls playback. The clock only advances when the user
+// starts it or skips ahead.
 
 const FRAME = $("view");
-// What has happened: the last reply to `run`.
-let story = null;
-// The moment that is shown, in microseconds since the run began.
+// The engine's latest reply to a `run` request.
+let runResult = null;
+// The current time, in microseconds since the start of the run.
 let now = 0;
 let viewer = null;
 let closing = null;
 
-// Opens the page that shows runs; it waits for one.
+// Loads the empty viewer into the iframe and keeps a copy of its markup for later resets.
 async function openFrame(html) {
   await new Promise((resolve) => {
     FRAME.addEventListener("load", resolve, { once: true });
     FRAME.srcdoc = html;
   });
-  FRAME.contentWindow.addEventListener("keydown", obeyKey);
+  FRAME.contentWindow.addEventListener("keydown", handleKey);
   const parts = [...FRAME.contentDocument.body.children].filter((part) => part.tagName !== "SCRIPT");
   FRAME.blank = parts.map((part) => part.cloneNode(true));
 }
 
-// Shows a run at the moment that is shown already.
-function showStory() {
+// Displays the latest run without changing the current time.
+function showResult() {
   viewer?.stopPlaying();
   closing?.abort();
   closing = new AbortController();
@@ -28,9 +29,9 @@ function showStory() {
   const focused = document.activeElement === FRAME ? activeElement.closest(".card")?.dataset.node : undefined;
   [...body.children].filter((part) => part.tagName !== "SCRIPT").forEach((part) => part.remove());
   body.prepend(...FRAME.blank.map((part) => part.cloneNode(true)));
-  viewer = FRAME.contentWindow.showRuns([story.page], {
+  viewer = FRAME.contentWindow.showRuns([runResult.page], {
     at: now,
-    end: story.ended,
+    end: runResult.ended,
     speed: () => SPEEDS[$("speed").value],
     signal: closing.signal,
     moved: (at) => {
@@ -43,94 +44,94 @@ function showStory() {
       drawMoment();
     },
     ended: async () => {
-      if (await goOn()) letTimePass();
+      if (await extendScript()) startTime();
       else drawClock();
     },
     toggle: toggleTime,
     chosen: (name) => name && choose(name),
-    hall: (isHall) => document.body.classList.toggle("hall", isHall),
-    deeds: deedsFor,
-    joined,
+    presentation: (isPresentation) => document.body.classList.toggle("presentation", isPresentation),
+    actions: actionsFor,
+    toggleLink,
   });
-  if (pulse) viewer.setPulse(pulse);
-  // The keyboard goes on where it was.
+  if (heartbeats) viewer.setHeartbeats(heartbeats);
+  // Restore keyboard focus to the card that had it.
   if (focused !== undefined) body.querySelector(`.card[data-node="${focused}"]`)?.focus({ preventScroll: true });
   fitFrame();
   drawMoment();
 }
 
-// Where the page is one column, the picture is as high as it needs to be.
+// In the single-column layout, sizes the iframe to fit its content.
 function fitFrame() {
   const isColumn = matchMedia("(max-width: 1000px)").matches;
   FRAME.style.height = isColumn ? `${FRAME.contentDocument.documentElement.scrollHeight}px` : "";
 }
 
-// Shows a moment. The engine counts whole microseconds.
-function lookAt(at) {
-  now = Math.round(Math.max(0, Math.min(at, story.ended)));
-  viewer.lookAt(now);
+// Jumps to a time, rounded to whole microseconds as the engine requires.
+function seek(at) {
+  now = Math.round(Math.max(0, Math.min(at, runResult.ended)));
+  viewer.seek(now);
   drawMoment();
 }
 
-// Everything around the picture that hangs on the moment.
+// Updates everything outside the viewer that depends on the current time.
 function drawMoment() {
   drawClock();
   drawTerminal();
-  fetchPulse();
+  fetchHeartbeats();
 }
 
 function drawClock() {
-  const hasBegun = now >= story.page.zero && story.page.events.length > 0;
+  const hasBegun = now >= runResult.page.zero && runResult.page.events.length > 0;
   $("now").textContent = hasBegun ? viewer.clockText() : `${(now / 1e6).toFixed(1)} s`;
-  const [text, isPressed] = isPassing() ? ["Stop", "true"] : ["Run", "false"];
+  const [text, isPressed] = isPlaying() ? ["Stop", "true"] : ["Run", "false"];
   if ($("live").textContent === text) return;
   $("live").textContent = text;
   $("live").setAttribute("aria-pressed", isPressed);
 }
 
-// Which node has pinged which, for the rings and dots of the picture: known from a time on, for so long. Of a large cluster nothing is
-// asked, as its picture has no rings.
-const KNOWN = 10_000_000;
-const PULSE_NODES_MAX = 12;
-let pulse = null;
+// Heartbeats are fetched in windows of this many microseconds. They are skipped for large clusters,
+// which have no rings.
+const HEARTBEAT_WINDOW = 10_000_000;
+const HEARTBEAT_NODES_MAX = 12;
+let heartbeats = null;
 let isFetching = false;
 
-async function fetchPulse() {
-  const silence = Math.max(...story.page.nodes.map(({ timeout }) => timeout)) * 1000;
-  const isKnown = pulse && pulse.text === TEXT.value && pulse.from <= Math.max(0, now - silence) && now < pulse.from + KNOWN - (isPassing() ? 1_000_000 : 0);
-  if (isKnown || isFetching || story.page.nodes.length > PULSE_NODES_MAX) return;
+async function fetchHeartbeats() {
+  const silence = Math.max(...runResult.page.nodes.map(({ timeout }) => timeout)) * 1000;
+  const isKnown = heartbeats && heartbeats.text === TEXT.value && heartbeats.from <= Math.max(0, now - silence) && now < heartbeats.from + HEARTBEAT_WINDOW - (isPlaying() ? 1_000_000 : 0);
+  if (isKnown || isFetching || runResult.page.nodes.length > HEARTBEAT_NODES_MAX) return;
   isFetching = true;
   const [text, from] = [TEXT.value, Math.max(0, now - silence)];
   const reply = await ENGINE.ask({ ask: "beats", text, from });
   isFetching = false;
   if (reply.mistakes || text !== TEXT.value) return;
-  pulse = { ...reply, text, from };
-  viewer.setPulse(pulse);
+  heartbeats = { ...reply, text, from };
+  viewer.setHeartbeats(heartbeats);
 }
 
-const isPassing = () => viewer?.isPlaying() ?? false;
+const isPlaying = () => viewer?.isPlaying() ?? false;
 
 function stopTime() {
   viewer?.stopPlaying();
-  if (story) drawClock();
+  if (runResult) drawClock();
 }
 
-// Adds a minute to the end of the script. Says whether that can be done: what has failed does not go on.
-const goOn = async () => story.ending === "done" && change({ ask: "go-on", text: TEXT.value });
+// Extends the script by one minute. Returns false if the run ended with a failure.
+const extendScript = async () => runResult.ending === "done" && change({ ask: "go-on", text: TEXT.value });
 
-// Lets so many seconds pass at once.
-const pass = (seconds) => inTurn(() => passNow(seconds));
+// Skips ahead by the given number of seconds.
+const skip = (seconds) => enqueue(() => skipNow(seconds));
 
-async function passNow(seconds) {
-  const wasPassing = isPassing();
+async function skipNow(seconds) {
+  const wasPlaying = isPlaying();
   stopTime();
   const at = now + seconds * 1e6;
-  while (at > story.ended && (await goOn()));
-  lookAt(at);
-  if (wasPassing) letTimePass();
+  while (at > runResult.ended && (await extendScript()));
+  seek(at);
+  if (wasPlaying) startTime();
 }
 
-// How fast time passes at most, as a part of real time.
+// The playback speeds, as fractions of real time.
 const SPEEDS = [0.01, 0.02, 0.05, 0.1, 0.2, 0.5, 1];
 
 function drawSpeed() {
@@ -142,35 +143,35 @@ function drawSpeed() {
 $("speed").addEventListener("input", drawSpeed);
 drawSpeed();
 
-// Lets time pass until it is stopped.
-function letTimePass() {
+// Starts playback.
+function startTime() {
   viewer.play();
   drawClock();
 }
 
-const toggleTime = () => (isPassing() ? stopTime() : letTimePass());
+const toggleTime = () => (isPlaying() ? stopTime() : startTime());
 
-// How many seconds pass at once, by the key that does it.
+// The number of seconds to skip for each shortcut key.
 const JUMPS = { "0": 0.5, "1": 1, "5": 5 };
 $("jumps").append(
   ...Object.entries(JUMPS).map(([key, seconds]) => {
     const text = `+${seconds === 0.5 ? "½" : seconds} s`;
-    const jump = element("button", { "type": "button", "title": `Let ${seconds} s pass (key ${key})`, "aria-keyshortcuts": key }, text);
-    jump.addEventListener("click", () => pass(seconds));
+    const jump = element("button", { "type": "button", "title": `Skip ahead ${seconds} s (key ${key})`, "aria-keyshortcuts": key }, text);
+    jump.addEventListener("click", () => skip(seconds));
     return jump;
   }),
 );
 
-// The keys of the picture and of the clock work wherever the focus is, except where one types or scrolls.
-function obeyKey(event) {
-  if (!story || event.defaultPrevented || event.target.matches("select, textarea, input:not([type=checkbox]), #printed")) return;
+// Shortcuts work everywhere except in form fields and the scrollable terminal output.
+function handleKey(event) {
+  if (!runResult || event.defaultPrevented || event.target.matches("select, textarea, input:not([type=checkbox]), #printed")) return;
   if (event.ctrlKey || event.metaKey || event.altKey) return;
-  if (JUMPS[event.key]) pass(JUMPS[event.key]);
-  else if (event.view === window) viewer.obeyKey(event);
+  if (JUMPS[event.key]) skip(JUMPS[event.key]);
+  else if (event.view === window) viewer.handleKey(event);
 }
-addEventListener("keydown", obeyKey);
+addEventListener("keydown", handleKey);
 
 $("live").addEventListener("click", toggleTime);
 $("back").addEventListener("click", () => viewer.goBack());
-$("next").addEventListener("click", () => viewer.goOn());
-addEventListener("resize", () => story && fitFrame());
+$("next").addEventListener("click", () => viewer.goForward());
+addEventListener("resize", () => runResult && fitFrame());

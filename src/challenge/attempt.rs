@@ -1,4 +1,4 @@
-//! Judges what a player has done: the engine runs the challenge with the player's steps.
+//! Judges an attempt by running the challenge's scenario with the player's steps inserted.
 
 use crate::challenge::tool::looks;
 use crate::challenge::{Challenge, steps};
@@ -16,37 +16,34 @@ use sim_scenario::units::{self, human};
 use sim_scenario::{load, parse, reject};
 use sim_store::time::Span;
 
-/// So many moments say how a player has done it.
+/// The maximum number of timeline events in the summary of a solution.
 const MOMENTS_MAX: usize = 6;
 
-/// What an attempt comes to.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum AttemptResult {
-    /// It is done.
     Done(Feat),
-    /// It is not, for this reason.
+    /// The goal was not reached. The string explains why.
     NotYet(String),
 }
 
-/// A solution of a player.
+/// A successful attempt at a challenge.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Feat {
-    /// How many steps it took.
     pub steps: usize,
-    /// How it went: when, since the first thing that was done, and what happened.
+    /// The key events of the run, with times relative to the first fault or command.
     pub moments: Vec<(Span, String)>,
 }
 
-/// A step of a player, and where it stands in the player's text.
+/// A step added by the player, with its location in the source for error messages.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct PlayerStep {
-    /// When it is done, since the script began.
+    /// The time at which the step runs, relative to the start of the script.
     at: Span,
     text: String,
     span: Bytes,
 }
 
-/// The steps that a player has added to the scenario of a challenge.
+/// Returns the steps in `plan` that are not part of the challenge's own scenario.
 pub(super) fn added(challenge: &Challenge, plan: &Plan) -> Result<Vec<PlayerStep>, Box<Rejected>> {
     let ground = load(&challenge.name, challenge.ground.as_bytes(), &[])?;
     let mut given: Vec<Vec<String>> = ground.steps.iter().map(|step| step.lines()).collect();
@@ -57,7 +54,7 @@ pub(super) fn added(challenge: &Challenge, plan: &Plan) -> Result<Vec<PlayerStep
             given.remove(at);
             continue;
         }
-        // Lines that are typed into a redis-cli belong to it.
+        // Input lines of an interactive redis-cli session are part of the same step.
         let typed = step.lines().into_iter().skip(1);
         let text = std::iter::once(step.text.clone()).chain(typed).collect::<Vec<_>>().join("\n");
         if let Some(pause) = pause(&text) {
@@ -70,12 +67,12 @@ pub(super) fn added(challenge: &Challenge, plan: &Plan) -> Result<Vec<PlayerStep
     Ok(found)
 }
 
-/// How long a step only waits, if it does nothing else.
+/// Returns the duration of a plain `wait` step, or `None` for any other step.
 pub(super) fn pause(text: &str) -> Option<Span> {
     units::positive(text.strip_prefix("wait ")?.trim()).ok()
 }
 
-/// Steps that stand in lines of their own.
+/// Parses one step per line, skipping blank lines and comments.
 pub(super) fn listed(name: &str, lines: &str) -> Result<(Vec<PlayerStep>, Source), Box<Rejected>> {
     let mut clock = Span::ZERO;
     let mut found = Vec::new();
@@ -114,7 +111,7 @@ pub(super) fn listed(name: &str, lines: &str) -> Result<(Vec<PlayerStep>, Source
     Ok((found, Source::new(name, lines)))
 }
 
-/// Runs a challenge with the steps of a player.
+/// Runs the challenge with the player's steps and checks whether the goal was reached.
 pub(super) fn judge(
     challenge: &Challenge,
     mut own: Vec<PlayerStep>,
@@ -132,7 +129,8 @@ pub(super) fn judge(
     own.sort_by_key(|step| step.at);
     let script = &mut file.script.value.steps;
     for step in &own {
-        // They stand where the playground puts them, so that the run is the one that the player has seen.
+        // Insert each step where the playground would, so that this run is identical to the one the
+        // player watched.
         let at = step.at.max(Span::millis(1));
         let is_later = |other: &Located<ScriptStep>| due(&other.value).is_none_or(|due| due > at);
         let place = script.iter().position(is_later).unwrap_or(script.len());
@@ -150,13 +148,13 @@ pub(super) fn judge(
     Ok(AttemptResult::Done(Feat { steps: deeds.count(), moments: summary(challenge, &story) }))
 }
 
-/// When a step is done that stands behind `after`.
+/// Returns the delay of an `after` step.
 fn due(step: &ScriptStep) -> Option<Span> {
     let ScriptStep::Line(text) = step else { return None };
     units::positive(text.strip_prefix("after ")?.split(' ').next()?).ok()
 }
 
-/// What is wrong with a step, if it is not allowed.
+/// Returns an error if the step is not allowed or is scheduled after the time limit.
 fn mistake(
     challenge: &Challenge,
     step: &PlayerStep,
@@ -168,18 +166,18 @@ fn mistake(
         let tools: Vec<String> = challenge.tools.iter().map(|tool| format!("`{tool}`")).collect();
         let label = format!("expected {}", tools.join(" or "));
         let mistake = Diagnostic::new(
-            "this challenge has to be done without such a step",
+            "this step is not allowed in this challenge",
             step.span.clone(),
             label,
         );
         return Some(mistake.hint(format!("the nodes are {}", nodes.join(", "))));
     }
-    let message = format!("this comes too late: the challenge is over after {}", human(end));
+    let message = format!("this step is too late: the challenge ends after {}", human(end));
     (step.at >= end)
         .then(|| Diagnostic::new(message, step.span.clone(), "expected an earlier time"))
 }
 
-/// What is not yet as the challenge asks for.
+/// Returns the reason why the run missed the goal, or `None` if it reached the goal.
 fn missing(challenge: &Challenge, plan: &Plan, story: &Story<'_>) -> Option<String> {
     let summary = &story.summary;
     if let Some(failure) = &summary.failure {
@@ -188,26 +186,26 @@ fn missing(challenge: &Challenge, plan: &Plan, story: &Story<'_>) -> Option<Stri
         let is_asked = challenge.steps.iter().any(|asked| asked == step);
         let condition = step.strip_prefix("expect ").filter(|_| is_asked);
         return Some(match condition {
-            Some(condition) => format!("`{condition}` is asked for, and {}", failure.finding()),
-            None => format!("the step `{step}` has failed: {}, {}", failure.message, failure.label),
+            Some(condition) => format!("the goal requires `{condition}`, but {}", failure.finding()),
+            None => format!("step `{step}` failed: {}, {}", failure.message, failure.label),
         });
     }
     if summary.ending != Ending::Done {
-        return Some(format!("the run has ended early: {}", summary.ending.word()));
+        return Some(format!("the run ended early: {}", summary.ending.word()));
     }
     let invariant = challenge.breaks?;
     let is_broken = story.breaches.iter().any(|breach| breach.invariant == invariant);
-    (!is_broken).then(|| format!("it is still so that {}", invariant.sentence()))
+    (!is_broken).then(|| format!("the invariant still holds: {}", invariant.sentence()))
 }
 
-/// The moments that say how it went: those with names, and how the invariant was broken that the challenge is about.
+/// Summarises a solution as its named timeline events, plus the violation of the target invariant.
 fn summary(challenge: &Challenge, story: &Story<'_>) -> Vec<(Span, String)> {
     let Timeline { names, zero, .. } = Timeline::of(story);
     let all = moments(story);
     let named = all.iter().filter(|moment| moment.name.is_some());
     let mut told: Vec<(Span, String)> =
         named.map(|moment| (moment.at.since(zero), moment.text.clone())).collect();
-    // The beginning and the end matter more than what lies between.
+    // If there are too many events, keep the first and last few.
     if let Some(surplus) = told.len().checked_sub(MOMENTS_MAX) {
         told.drain(MOMENTS_MAX / 2..MOMENTS_MAX / 2 + surplus);
     }
@@ -224,16 +222,16 @@ fn summary(challenge: &Challenge, story: &Story<'_>) -> Vec<(Span, String)> {
 }
 
 impl Feat {
-    /// `Done with 2 steps. Best so far: 3.`
+    /// Returns a sentence that compares this solution with the best known step count.
     #[must_use]
     pub fn sentence(&self, best: usize) -> String {
         let needed = steps(self.steps);
         match self.steps.cmp(&best) {
             std::cmp::Ordering::Less => {
-                format!("Done with {needed}: a new best. It was {best} so far.")
+                format!("Solved in {needed}, a new record. The previous best was {best}.")
             }
-            std::cmp::Ordering::Equal => format!("Done with {needed}, as few as the best so far."),
-            std::cmp::Ordering::Greater => format!("Done with {needed}. Best so far: {best}."),
+            std::cmp::Ordering::Equal => format!("Solved in {needed}, matching the best so far."),
+            std::cmp::Ordering::Greater => format!("Solved in {needed}. Best so far: {best}."),
         }
     }
 }

@@ -1,4 +1,4 @@
-//! What stands in a link to a challenge: which one it is, and how many steps there are to beat.
+//! Shareable challenge links, which encode a challenge name and a step count to beat.
 
 use std::fmt;
 use std::str::FromStr;
@@ -7,41 +7,37 @@ use thiserror::Error;
 
 use crate::challenge::{Challenge, NoChallenge};
 
-/// The form of links that this program writes. Another meaning needs another number.
+/// The version of the link format. Increment this whenever the meaning of a link changes.
 const FORM: u32 = 1;
-/// No solution is longer.
+/// The largest step count accepted in a link.
 const STEPS_MAX: usize = 1_000;
 
-/// What stands in a link to a challenge. As text: `1.lost-write.3`.
+/// A parsed challenge link. The text form is `VERSION.NAME[.STEPS]`, for example `1.lost-write.3`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ChallengeLink {
-    /// The name of the challenge.
     pub challenge: String,
-    /// How many steps the sender of the link has needed, if the challenge was done.
+    /// The number of steps that the sender needed, or `None` if the link carries no result.
     pub steps: Option<usize>,
 }
 
-/// Why a link does not lead to a challenge.
+/// An error from parsing a challenge link.
 #[derive(Debug, Error)]
 pub enum BadLink {
-    /// A later version of the program has written it.
-    #[error("this link was made by a later version of this program")]
+    #[error("this link was created by a newer version of the simulator")]
     Later,
-    /// It is none, or a part of it is missing.
-    #[error("this link to a challenge is not whole")]
+    #[error("this challenge link is incomplete or invalid")]
     Damaged,
-    /// There is no such challenge.
     #[error(transparent)]
     Challenge(#[from] NoChallenge),
 }
 
 impl BadLink {
-    /// What would do.
+    /// Returns a suggestion for fixing the error.
     #[must_use]
     pub fn hint(&self) -> String {
         match self {
             BadLink::Later => "open it with a newer playground".to_owned(),
-            BadLink::Damaged => "ask for it again, and copy all of it".to_owned(),
+            BadLink::Damaged => "ask for the link again and copy all of it".to_owned(),
             BadLink::Challenge(error) => error.hint(),
         }
     }
@@ -85,7 +81,7 @@ mod tests {
     use super::*;
 
     fn said(text: &str) -> String {
-        let error = text.parse::<ChallengeLink>().expect_err("it leads nowhere");
+        let error = text.parse::<ChallengeLink>().expect_err("the link should be rejected");
         format!("{error}; {}", error.hint())
     }
 
@@ -99,7 +95,7 @@ mod tests {
 
     #[test]
     fn a_link_that_leads_nowhere_says_why() {
-        assert!(said("2.lost-write.3").starts_with("this link was made by a later version"));
+        assert!(said("2.lost-write.3").starts_with("this link was created by a newer version"));
         for damaged in [
             "",
             "1",
@@ -110,11 +106,11 @@ mod tests {
             "1.lost-write.0",
             "1.lost-write.3.4",
         ] {
-            assert!(said(damaged).contains("not whole"), "{damaged}");
+            assert!(said(damaged).contains("incomplete or invalid"), "{damaged}");
         }
         assert_eq!(
             said("1.lost-wirte"),
-            "there is no challenge `lost-wirte`; did you mean `lost-write`?"
+            "unknown challenge `lost-wirte`; did you mean `lost-write`?"
         );
         assert!(said("1.pineapple").contains("one of: one-kill, lost-write, "));
     }

@@ -1,8 +1,8 @@
-//! Challenges: bring a cluster into trouble with few steps, and send the result to another player.
+//! Challenges: puzzles in which a player breaks a cluster in as few steps as possible.
 //!
-//! The cluster, its seed, its clients and the goal come from the challenge, which is named and comes inside the program.
-//! Only the steps are the player's, and only some kinds of steps are allowed. So a challenge cannot be won by changing what
-//! it is judged by.
+//! The cluster, seed, workloads and goal come from a challenge file that is embedded in the binary.
+//! The player supplies only steps, and only the kinds that the challenge allows, so editing the
+//! scenario cannot change how an attempt is judged.
 
 mod attempt;
 mod link;
@@ -23,37 +23,36 @@ use sim_scenario::load;
 use sim_scenario::suggest::nearest;
 use sim_store::time::Span;
 
-/// Everything in `challenges`: a scenario each, with a table `[challenge]`.
+/// The embedded `challenges` directory. Each file is a scenario with a `[challenge]` table.
 static CHALLENGES: Dir<'_> = include_dir!("$CARGO_MANIFEST_DIR/challenges");
 
-/// A challenge.
+/// A built-in challenge, parsed from its scenario file.
 #[derive(Debug, Clone)]
 pub struct Challenge {
-    /// Its place in the list, from 1 on.
+    /// The 1-based position in the list of challenges.
     pub number: usize,
-    /// What links and commands call it.
+    /// The name used in links and on the command line.
     pub name: String,
-    /// What is to be brought about, in one line.
+    /// A one-line statement of the goal.
     pub title: String,
-    /// The situation.
+    /// The description of the starting situation that is shown to the player.
     pub task: String,
-    /// What the player can do.
+    /// The kinds of steps that the player may use.
     pub tools: Vec<PlayerTool>,
-    /// Why it is possible, for those that have done it.
+    /// The explanation that is shown once the challenge is solved.
     pub why: String,
-    /// The steps of the shortest solution that is known.
+    /// The steps of the shortest known solution.
     pub solution: Vec<String>,
-    /// How much time the player has: so long does the script of the scenario wait.
+    /// The time limit, which is the sum of the `wait` steps in the scenario.
     pub lasts: Span,
-    /// The scenario in which the player begins.
+    /// The scenario that the player starts from, without the `[challenge]` table.
     pub ground: String,
-    /// What must go well behind the player's steps.
+    /// Steps that run after the player's steps and must succeed.
     steps: Vec<String>,
-    /// What must be broken.
+    /// The invariant that a solution must violate, if any.
     breaks: Option<Invariant>,
 }
 
-/// The table `[challenge]`.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct ChallengeTable {
@@ -66,19 +65,17 @@ struct ChallengeTable {
     solution: Vec<String>,
 }
 
-/// Why there is no such challenge.
+/// An error from looking up a challenge.
 #[derive(Debug, Error)]
 pub enum NoChallenge {
-    /// None is called so.
-    #[error("there is no challenge `{0}`")]
+    #[error("unknown challenge `{0}`")]
     Unknown(String),
-    /// Its file is wrong.
-    #[error("the challenge `{0}` cannot be read: {1}")]
+    #[error("failed to parse challenge `{0}`: {1}")]
     Damaged(String, String),
 }
 
 impl NoChallenge {
-    /// What would do.
+    /// Returns a hint that suggests a similar name or lists all valid names.
     #[must_use]
     pub fn hint(&self) -> String {
         let all: Vec<&str> = names().collect();
@@ -91,29 +88,29 @@ impl NoChallenge {
     }
 }
 
-/// The names of all challenges, easy ones first.
+/// Returns the names of all challenges, easiest first.
 pub fn names() -> impl Iterator<Item = &'static str> {
     CHALLENGES.files().filter_map(|file| name(file.path().file_stem()?.to_str()?))
 }
 
-/// A file is called by its number and its name: `02-lost-write`.
+/// Strips the number from a file stem such as `02-lost-write`.
 fn name(stem: &str) -> Option<&str> {
     stem.split_once('-').map(|(_, name)| name)
 }
 
 impl Challenge {
-    /// All challenges, easy ones first.
+    /// Returns all challenges, easiest first.
     ///
     /// # Errors
-    /// If a file is wrong.
+    /// Returns an error if a challenge file is invalid.
     pub fn all() -> Result<Vec<Challenge>, NoChallenge> {
         names().map(Challenge::named).collect()
     }
 
-    /// The challenge of this name, or with this number.
+    /// Looks up a challenge by name or number.
     ///
     /// # Errors
-    /// If there is none.
+    /// Returns an error if the challenge does not exist or its file is invalid.
     pub fn named(asked: &str) -> Result<Challenge, NoChallenge> {
         let is_it = |(number, name): &(usize, &str)| *name == asked || number.to_string() == asked;
         let found = (1..).zip(names()).find(is_it);
@@ -133,12 +130,12 @@ impl Challenge {
         let ground = ground.to_string();
         let all: toml::Table = text.parse().map_err(|error: toml::de::Error| error.to_string())?;
         let title = all.get("title").and_then(toml::Value::as_str).unwrap_or_default().to_owned();
-        let table = all.get("challenge").cloned().ok_or("it has no `[challenge]`")?;
+        let table = all.get("challenge").cloned().ok_or("missing `[challenge]` table")?;
         let table: ChallengeTable =
             table.try_into().map_err(|error: toml::de::Error| error.to_string())?;
         let breaks = match &table.breaks {
             Some(name) => {
-                Some(Invariant::named(name).ok_or_else(|| format!("no invariant `{name}`"))?)
+                Some(Invariant::named(name).ok_or_else(|| format!("unknown invariant `{name}`"))?)
             }
             None => None,
         };
@@ -160,38 +157,40 @@ impl Challenge {
         })
     }
 
-    /// How many steps the shortest solution has that is known.
+    /// Returns the number of steps in the shortest known solution.
     #[must_use]
     pub fn best(&self) -> usize {
         self.solution.len()
     }
 
-    /// `Lose a write that was answered with OK. Best so far: 3 steps.`
+    /// Returns the title and the best known step count as one line, for use in lists.
     #[must_use]
     pub fn line(&self) -> String {
         format!("{}. Best so far: {}.", self.title, steps(self.best()))
     }
 
-    /// What a player's scenario comes to. Of its text, only the steps count that the player has added.
+    /// Judges a player's scenario. Only the steps that the player added are used; all other edits
+    /// are ignored.
     ///
     /// # Errors
-    /// If it is no scenario, or has steps that are not allowed.
+    /// Returns an error if the scenario is invalid or contains a step that the challenge does not
+    /// allow.
     pub fn judge(&self, name: &str, text: &[u8]) -> Result<AttemptResult, Box<Rejected>> {
         let plan = load(name, text, &[])?;
         attempt::judge(self, attempt::added(self, &plan)?, plan.source)
     }
 
-    /// What some steps come to, one in each line.
+    /// Judges a list of steps, given one per line.
     ///
     /// # Errors
-    /// If one of them is not allowed.
+    /// Returns an error if the challenge does not allow one of the steps.
     pub fn judge_steps(&self, name: &str, lines: &str) -> Result<AttemptResult, Box<Rejected>> {
         let (steps, source) = attempt::listed(name, lines)?;
         attempt::judge(self, steps, source)
     }
 }
 
-/// `1 step`, `3 steps`
+/// Formats a step count, such as `1 step` or `3 steps`.
 #[must_use]
 pub fn steps(count: usize) -> String {
     format!("{count} {}", if count == 1 { "step" } else { "steps" })

@@ -1,10 +1,11 @@
-//! What a player can do: patterns of steps, such as `kill NODE` and `redis-cli -p NODE cluster failover`.
+//! Patterns for the steps that a player may use, such as `kill NODE` or
+//! `redis-cli -p NODE cluster failover`.
 
 use std::fmt;
 
 use sim_scenario::units;
 
-/// Looks at the cluster and changes nothing, so a player may do it as often as needed.
+/// Read-only commands, which are always allowed and do not count towards the score.
 const LOOKS: [&str; 10] = [
     "redis-cli -p NODE cluster nodes",
     "redis-cli -p NODE cluster info",
@@ -18,10 +19,9 @@ const LOOKS: [&str; 10] = [
     "redis-cli -p NODE ping",
 ];
 
-/// The length of an id.
 const ID_DIGITS: usize = 40;
 
-/// A kind of step. Words in capital letters stand for others.
+/// A pattern for an allowed step. Uppercase words such as `NODE` and `TIME` are placeholders.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PlayerTool(String);
 
@@ -30,10 +30,10 @@ impl PlayerTool {
         PlayerTool(pattern.to_owned())
     }
 
-    /// Whether a step is of this kind. `nodes` are the names of all nodes.
+    /// Returns true if `step` matches this pattern. `nodes` lists the valid node names.
     #[must_use]
     pub fn fits(&self, step: &str, nodes: &[String]) -> bool {
-        // With `-c`, redis-cli goes where nodes send it. That is no other command.
+        // Ignore `-c`, which only makes redis-cli follow redirections.
         let mut words = step.split_whitespace().filter(|&word| word != "-c");
         let is_node = |word: &str| nodes.iter().any(|node| node == word);
         let fits = |pattern: &str, word: &str| match pattern {
@@ -44,7 +44,8 @@ impl PlayerTool {
             }
             "TIME" => units::positive(word).is_ok(),
             "SLOT" => word.parse::<u16>().is_ok(),
-            // Nothing that a shell, a template or the options of redis-cli could give a meaning.
+            // Reject characters that are special to the shell, to templates or to redis-cli's
+            // option parser.
             "WORD" => word.chars().all(|c| c.is_ascii_alphanumeric() || "_:.".contains(c)),
             _ => pattern.eq_ignore_ascii_case(word),
         };
@@ -60,12 +61,12 @@ impl fmt::Display for PlayerTool {
     }
 }
 
-/// Whether a word is the id of a node, as CLUSTER NODES shows it.
+/// Returns true if `word` looks like a node ID.
 fn is_id(word: &str) -> bool {
     word.len() == ID_DIGITS && word.chars().all(|c| c.is_ascii_hexdigit())
 }
 
-/// Whether a step only looks.
+/// Returns true if `step` is one of the read-only commands.
 pub(super) fn looks(step: &str, nodes: &[String]) -> bool {
     LOOKS.iter().any(|look| PlayerTool::new(look).fits(step, nodes))
 }

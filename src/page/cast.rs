@@ -1,4 +1,4 @@
-//! The nodes on the page: all, or those shards of a large cluster in which something happens.
+//! Selects the nodes to display. For a large cluster, only the shards with activity are shown.
 
 use std::collections::BTreeSet;
 
@@ -10,13 +10,12 @@ use sim_node::effect::notice::FailEvidence;
 use sim_runner::story::timeline::Shard;
 use sim_runner::story::{Act, Story, Timeline, Turn};
 
-/// The nodes that are on the page.
 #[derive(Debug, Default)]
 pub(super) struct ShownNodes(BTreeSet<NodeNo>);
 
 impl ShownNodes {
-    /// Of a cluster that is too large, shards are taken as long as there is room. `chosen`: nodes whose shards
-    /// are wanted; if there are none, it is those in which something happens.
+    /// Selects whole shards, up to `NODES_MAX` nodes. If `chosen` is not empty, only the shards of
+    /// those nodes are selected.
     pub(super) fn of(story: &Story<'_>, timeline: &Timeline, chosen: &[NodeNo]) -> ShownNodes {
         let roster = &story.plan.roster;
         if chosen.is_empty() && roster.members().count() <= NODES_MAX {
@@ -26,7 +25,7 @@ impl ShownNodes {
         let mut cast = ShownNodes::default();
         let mut seen = BTreeSet::new();
         for node in wanted.into_iter().filter(|&node| seen.insert(node)) {
-            // A plain server is in no shard.
+            // A standalone server does not belong to any shard.
             let has_it = |shard: &&Shard| shard.master == node || shard.replicas.contains(&node);
             timeline.shards.iter().find(has_it).into_iter().for_each(|shard| cast.add(shard));
         }
@@ -43,14 +42,13 @@ impl ShownNodes {
         }
     }
 
-    /// Whether a node is on the page.
     pub(super) fn has(&self, node: NodeNo) -> bool {
         self.0.contains(&node)
     }
 }
 
-/// The nodes in whose shards something happens. Those that go, come or take over are named before those that notice
-/// it.
+/// Returns the nodes involved in the run, most relevant first. Nodes that fail, start or take over
+/// come before those that only detect a failure.
 fn busy(story: &Story<'_>, timeline: &Timeline) -> Vec<NodeNo> {
     let (mut first, mut then) = (Vec::new(), Vec::new());
     for turn in story.turns.iter().filter(|turn| turn.at >= timeline.zero && !turn.is_found) {
@@ -68,7 +66,7 @@ fn busy(story: &Story<'_>, timeline: &Timeline) -> Vec<NodeNo> {
     first.into_iter().chain(then).collect()
 }
 
-/// The node that comes, goes, or gets another place in the cluster with a turn.
+/// Returns the node that starts, stops, changes role or gains slots in this event.
 fn doer(story: &Story<'_>, turn: &Turn) -> Option<NodeNo> {
     match turn.act {
         Act::Started(node, _) | Act::Crashed(node) | Act::Ended(node, _) => Some(node),
@@ -85,7 +83,7 @@ fn doer(story: &Story<'_>, turn: &Turn) -> Option<NodeNo> {
     }
 }
 
-/// Nodes from all groups in turn, so that each group is on the page.
+/// Interleaves the groups of a partition so that every side is represented on the page.
 fn mixed(groups: &[Vec<NodeNo>]) -> impl Iterator<Item = NodeNo> {
     let longest = groups.iter().map(Vec::len).max().unwrap_or(0);
     (0..longest).flat_map(|at| groups.iter().filter_map(move |group| group.get(at).copied()))

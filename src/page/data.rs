@@ -1,4 +1,4 @@
-//! What the page knows of a run.
+//! The JSON data that is embedded in the page for each run.
 
 use serde::Serialize;
 
@@ -13,24 +13,25 @@ use sim_runner::report::json::clock;
 use sim_runner::report::stats::fingerprint;
 use sim_store::time::Span;
 
-/// Everything. Nodes are called by their numbers, times are microseconds since the start of the run.
+/// The top-level object. Nodes are identified by index, and times are in microseconds since the
+/// start of the run.
 #[derive(Serialize)]
 pub(crate) struct Data<'a> {
     title: &'a str,
     scenario: &'a str,
-    /// As text: JavaScript has no exact numbers above 2^53.
+    /// Serialised as a string because JavaScript numbers lose precision above 2^53.
     seed: String,
     servers: String,
     fingerprint: String,
-    /// The date at which the run started, in UTC.
+    /// The simulated date and time at which the run started, in UTC.
     start: String,
-    /// When the story begins: with the first thing that was done to the cluster.
+    /// The time of the first fault or command. The page displays times relative to this.
     zero: u64,
     nodes: Vec<PageNode<'a>>,
     opening: Opening,
     events: Vec<PageEvent>,
     workloads: Vec<PageWorkload<'a>>,
-    /// When, whose, how important, what.
+    /// Log lines as (time, node, level, text).
     log: Vec<(u64, u32, char, &'a str)>,
 }
 
@@ -39,24 +40,24 @@ struct PageNode<'a> {
     name: &'a str,
     address: String,
     id: String,
-    /// For how long others may be silent before it suspects them, in milliseconds.
+    /// The node timeout in milliseconds.
     timeout: i64,
-    /// It is a server of its own, in no cluster.
+    /// True for a standalone server that is not part of the cluster.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     plain: bool,
-    /// There is no room for it on the page.
+    /// True if the node is omitted to keep the page within its node limit.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     left_out: bool,
 }
 
-/// What virtual clients felt.
+/// The outages and lost writes observed by one workload.
 #[derive(Serialize)]
 struct PageWorkload<'a> {
     name: &'a str,
-    /// When writes to some slots failed: from when to when, and whether they succeeded again then.
+    /// Periods in which writes to some slots failed, as (start, end, recovered).
     outages: Vec<(u64, u64, bool)>,
-    /// When clients got an OK for writes that are lost: the first and the last time, and how many writes. One entry for each event
-    /// that cost writes.
+    /// One entry for each event that lost writes, as (first acknowledgement, last acknowledgement,
+    /// number of writes).
     lost: Vec<(u64, u64, u64)>,
 }
 
@@ -76,7 +77,8 @@ impl<'a> PageWorkload<'a> {
     }
 }
 
-/// When the lost writes of each event were acknowledged, as far as that is remembered.
+/// Returns the period in which each event's lost writes were acknowledged. Events with no recorded
+/// acknowledgement times are skipped.
 fn lost(summary: &workload::Summary) -> Vec<(u64, u64, u64)> {
     let span = |(number, event): (usize, &workload::Event)| {
         let its = summary.losses.iter().filter(|loss| loss.event == number);

@@ -1,52 +1,52 @@
-//! What has happened, as the page's scripts read it.
+//! The event format consumed by the page's scripts. Variant and field names are part of the JSON.
 
 use serde::Serialize;
 
 use crate::page::cast::ShownNodes;
 use sim_engine::network::NodeNo;
 
-/// One thing that has happened, and when.
 #[derive(Serialize)]
 pub(super) struct PageEvent {
     pub(super) at: u64,
-    /// A node that has just started tells what it has found on its disk.
+    /// True if the event only restores state, such as the view loaded from nodes.conf at startup.
+    /// The page applies it without a caption.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub(super) found: bool,
-    /// When the message was sent with which the node heard it, if that was late.
+    /// The send time of the message that caused this event, if the message was delayed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) sent: Option<u64>,
     #[serde(flatten)]
     pub(super) what: PageEventKind,
 }
 
-/// What has happened. `node` is the node that does or believes something; `about` is the node that the belief is
-/// about.
+/// The kind of an event. `node` is the node that acts or whose view changes, and `about` is the
+/// peer concerned.
 #[derive(Serialize)]
 #[serde(tag = "is", rename_all = "kebab-case")]
 pub(super) enum PageEventKind {
-    /// A command was typed that changes the cluster.
+    /// A redis-cli command that changes the cluster.
     Typed {
         text: String,
     },
-    /// Something was done to disks, clocks or the network that only words can tell.
+    /// A disk, clock or network fault that is shown only as text.
     Fault {
         text: String,
     },
-    /// The process does not answer any more.
+    /// The process exited or was paused.
     Down {
         node: u32,
         how: &'static str,
     },
-    /// It does again.
+    /// The process started or resumed.
     Up {
         node: u32,
         how: &'static str,
     },
-    /// Nothing gets from one group to another; a node in none is in one with all others.
+    /// A network partition. Nodes that are not listed form one additional group.
     Partition {
         groups: Vec<Vec<u32>>,
     },
-    /// Nothing gets from the first to the second.
+    /// Traffic is blocked for each (sender, receiver) pair.
     Cut {
         ways: Vec<(u32, u32)>,
     },
@@ -54,31 +54,32 @@ pub(super) enum PageEventKind {
         ways: Vec<(u32, u32)>,
     },
     Heal,
-    /// `silent`: since when a ping has waited for its answer. `broken`: which half of the exchange does not get
-    /// through, `ping` or `pong`.
+    /// The node flagged a peer as PFAIL. `silent` is the time of the unanswered ping, and `broken`
+    /// names the blocked direction (`ping` or `pong`).
     Suspect {
         node: u32,
         about: u32,
         silent: Option<u64>,
         broken: Option<&'static str>,
     },
-    /// A ping has no answer yet, and will have none for a while.
+    /// The node started a noticeably long wait for a reply to its ping.
     Silent {
         node: u32,
         about: u32,
     },
-    /// The answer came before the node suspected anything.
+    /// The peer replied to the outstanding ping.
     Answered {
         node: u32,
         about: u32,
     },
-    /// It answers again before the majority knew.
+    /// The PFAIL flag was cleared before it became FAIL.
     Relieved {
         node: u32,
         about: u32,
     },
-    /// `by`: the sender of the FAIL message. Without it the node itself has counted enough reporters, and tells all
-    /// nodes; `missed` do not hear it in time.
+    /// The node marked a peer as FAIL. `by` is the sender of the FAIL message, or `None` if the
+    /// node reached the quorum itself. `missed` lists the nodes that do not receive its broadcast
+    /// in time.
     Fail {
         node: u32,
         about: u32,
@@ -97,7 +98,8 @@ pub(super) enum PageEventKind {
         about: u32,
         by: u32,
     },
-    /// What `by` says would count at the node, but does not get there in time.
+    /// A failure report from `by` would have counted towards the quorum, but was not delivered in
+    /// time.
     Unheard {
         node: u32,
         about: u32,
@@ -108,27 +110,30 @@ pub(super) enum PageEventKind {
         about: u32,
         by: u32,
     },
-    /// Whether a node serves clients.
+    /// The node's cluster state changed between `ok` and `fail`.
     State {
         node: u32,
         ok: bool,
-        /// How many masters it reaches, and of how many, if it stops serving because those are too few.
+        /// The number of reachable masters and the total, if the node is down because it is in a
+        /// minority.
         #[serde(skip_serializing_if = "Option::is_none")]
         reaches: Option<(u32, u32)>,
     },
-    /// It will ask for votes after so many milliseconds.
+    /// A replica scheduled an election to start in `delay` milliseconds.
     Candidate {
         node: u32,
         delay: i64,
         rank: u32,
     },
-    /// It may not: its data is so old, in milliseconds. Without an age, it has none.
+    /// The replica's data is too old for a failover. Times are in milliseconds, and `age` is `None`
+    /// if the replica never synchronised.
     TooOld {
         node: u32,
         age: Option<i64>,
         allowed: i64,
     },
-    /// `missed`: masters that do not hear of it in time.
+    /// A replica requested votes. `missed` lists the masters that do not receive the request in
+    /// time.
     Election {
         node: u32,
         epoch: u64,
@@ -140,7 +145,8 @@ pub(super) enum PageEventKind {
         votes: u32,
         needed: u32,
     },
-    /// `missed`: the replica that it is for, if it does not get there in time.
+    /// A master granted its vote. `missed` contains the candidate if the vote does not arrive in
+    /// time.
     Vote {
         node: u32,
         to: u32,
@@ -154,14 +160,14 @@ pub(super) enum PageEventKind {
         epoch: u64,
         why: &'static str,
     },
-    /// A vote has arrived.
+    /// The candidate received a vote.
     Voted {
         node: u32,
         by: u32,
         votes: u32,
         needed: u32,
     },
-    /// `voters`: none if it has taken over without being elected.
+    /// A replica was promoted to master. `voters` is empty if it took over without an election.
     Promoted {
         node: u32,
         over: u32,
@@ -177,7 +183,7 @@ pub(super) enum PageEventKind {
         from: u32,
         to: u32,
     },
-    /// Slots begin to go to another master with all their keys, or that has failed. `node` is the one that tells of it.
+    /// An atomic slot migration started or failed, as reported by `node`.
     MovesAtOnce {
         node: u32,
         from: u32,
@@ -203,21 +209,22 @@ pub(super) enum PageEventKind {
         about: u32,
         epoch: u64,
     },
-    /// `runs`: the first and the last of slots in a row.
+    /// Slots changed owner in the node's view. `runs` holds inclusive slot ranges.
     Slots {
         node: u32,
         runs: Vec<(u16, u16)>,
         from: Option<u32>,
         to: Option<u32>,
     },
-    /// What a node has under a key; no value if it has no such key.
+    /// The value of a key on this node, or `None` if the key does not exist.
     Key {
         node: u32,
         key: String,
         value: Option<String>,
     },
-    /// So many acknowledged writes are lost because of what a node does. `how`: the cause in one word, `deserted` for a
-    /// master that keeps them and that no node follows any more. `other`: the node that had them, or that has the place of `node`.
+    /// Acknowledged writes were lost. `how` names the cause; `deserted` means that a replaced
+    /// master still holds the writes. `other` is the node that had the writes or that replaced
+    /// `node`.
     Lost {
         node: u32,
         writes: u64,
@@ -227,8 +234,9 @@ pub(super) enum PageEventKind {
 }
 
 impl PageEventKind {
-    /// Whether a page with these nodes tells it. What others believe of them is told: how many have heard of a
-    /// failure is part of its story.
+    /// Returns true if this event belongs on a page that shows only the given nodes. Failure
+    /// detection by hidden nodes is included when it concerns a visible node, so that the counts
+    /// are right.
     pub(super) fn is_told(&self, cast: &ShownNodes) -> bool {
         let has = |node: u32| cast.has(NodeNo(node));
         match *self {

@@ -1,4 +1,4 @@
-//! Which messages do not arrive, or late, as far as that matters to a node at that moment.
+//! Finds the dropped and delayed bus messages that affect failure detection or an election.
 
 use std::collections::BTreeSet;
 use std::iter::Peekable;
@@ -13,12 +13,13 @@ use sim_runner::story::{Story, Turn};
 use sim_store::id::NodeIx;
 use sim_store::time::Time;
 
-/// What became of messages, and the beliefs of all nodes at the moment.
+/// Replays the nodes' views to decide which undelivered messages matter.
 pub(super) struct Fates<'a> {
     story: &'a Story<'a>,
     view: View,
     reports: Peekable<Iter<'a, MissedReport>>,
-    /// Undelivered failure reports that are shown already, as (receiver, reporter, suspect).
+    /// The undelivered failure reports that have already been emitted, as (receiver, reporter,
+    /// suspect).
     told: BTreeSet<(NodeNo, NodeNo, NodeIx)>,
 }
 
@@ -28,17 +29,17 @@ impl<'a> Fates<'a> {
         Fates { story, view: story.opening().clone(), reports, told: BTreeSet::new() }
     }
 
-    /// The beliefs of all nodes at the moment.
     pub(super) fn view(&self) -> &View {
         &self.view
     }
 
-    /// Takes note of the next turn.
+    /// Applies the next event to the tracked views.
     pub(super) fn pass(&mut self, turn: &Turn) {
         turn.act.show_to(&mut self.view);
     }
 
-    /// The reports that were sent before a time, would count, and do not come.
+    /// Returns the undelivered failure reports sent before `until` that would have counted towards
+    /// a quorum.
     pub(super) fn unheard(&mut self, until: Time) -> Vec<PageEvent> {
         let mut unheard = Vec::new();
         while let Some(&report) = self.reports.next_if(|report| report.sent < until) {
@@ -52,7 +53,7 @@ impl<'a> Fates<'a> {
         unheard
     }
 
-    /// Whether a report would be one more for a node that suspects the same one.
+    /// Returns true if the receiver suspects the same node and has no report from this master yet.
     fn counts(&self, &MissedReport { by, to, about, .. }: &MissedReport) -> bool {
         let its = self.view.node(to);
         let is_news =
@@ -60,7 +61,7 @@ impl<'a> Fates<'a> {
         its.answers() && its.suspects(about) && self.view.node(by).name().is_some_and(is_news)
     }
 
-    /// The nodes that do not hear in time what a node sends with a turn, although they answer.
+    /// Returns the responsive nodes that do not receive this event's message in time.
     pub(super) fn missed(&self, turn: &Turn, kind: MessageType) -> Vec<u32> {
         let Some(node) = turn.act.node() else { return Vec::new() };
         let Some(reached) = self.story.deliveries.reached(node, kind, turn.at) else {
@@ -76,7 +77,8 @@ impl<'a> Fates<'a> {
         missed.map(|(no, _)| no.0).collect()
     }
 
-    /// Which half of an exchange does not get through, where a node suspects another one that answers.
+    /// Returns whether the ping or the pong was blocked, if the suspected node is actually
+    /// responsive.
     pub(super) fn broken(&self, turn: &Turn, about: NodeIx) -> Option<&'static str> {
         let answers = self.story.node(about).is_some_and(|about| self.view.node(about).answers());
         let half = self.story.deliveries.broken(turn.event, turn.act.node()?, about);
@@ -86,7 +88,7 @@ impl<'a> Fates<'a> {
         })
     }
 
-    /// When the message was sent of which something comes, if it was late.
+    /// Returns the send time of the message that caused the event, if the message was delayed.
     pub(super) fn sent_late(&self, turn: &Turn, what: &PageEventKind) -> Option<u64> {
         let is_message = match what {
             PageEventKind::Reported { .. }

@@ -1,4 +1,4 @@
-//! What nodes have under the keys that were named at the terminal.
+//! Tracks the per-node values of keys that were used in redis-cli commands.
 
 use std::collections::BTreeMap;
 
@@ -13,7 +13,7 @@ fn kind(content: &Content) -> PageEventKind {
     PageEventKind::Key { node: node.0, key, value }
 }
 
-/// What was there at the beginning.
+/// Returns the keys that exist at time zero.
 pub(super) fn opening(story: &Story<'_>, zero: Time, cast: &ShownNodes) -> Vec<PageEventKind> {
     let mut last = BTreeMap::new();
     for content in story.contents.iter().filter(|its| its.at <= zero && cast.has(its.node)) {
@@ -22,7 +22,7 @@ pub(super) fn opening(story: &Story<'_>, zero: Time, cast: &ShownNodes) -> Vec<P
     last.into_values().filter(|its| its.value.is_some()).map(kind).collect()
 }
 
-/// Adds to the events of a story what has changed since.
+/// Adds an event for every change to a key after time zero.
 pub(super) fn add(story: &Story<'_>, zero: Time, cast: &ShownNodes, events: &mut Vec<PageEvent>) {
     let later = story.contents.iter().filter(|its| its.at > zero && cast.has(its.node));
     let event =

@@ -1,4 +1,4 @@
-//! The moments at which acknowledged writes are lost, as clients find out when they check their writes at the end.
+//! Adds events for lost acknowledged writes, which workloads detect in their final check.
 
 use crate::page::event::{PageEvent, PageEventKind};
 use sim_engine::network::NodeNo;
@@ -6,10 +6,11 @@ use sim_engine::workload::Cause;
 use sim_runner::story::Story;
 use sim_store::time::Time;
 
-/// A node that takes over or starts has done all that belongs to it after so many microseconds. What is lost by it is told then.
+/// The time, in microseconds, that a node may take to finish a promotion or startup. Lost writes
+/// are shown after the node's last change in this window.
 const SETTLED: u64 = 50_000;
 
-/// Adds to the events of a story those that cost writes. Several workloads can lose writes by the same event.
+/// Adds one event for each cause of lost writes, summed over all workloads.
 pub(super) fn add(story: &Story<'_>, zero: Time, events: &mut Vec<PageEvent>) {
     let mut found: Vec<(Time, Cause, u64)> = Vec::new();
     for event in story.workloads.iter().flat_map(|its| &its.events).filter(|event| event.lost > 0) {
@@ -45,7 +46,7 @@ fn lost(cause: Cause, writes: u64) -> PageEventKind {
     PageEventKind::Lost { node: node.0, writes, how, other: other.map(|NodeNo(other)| other) }
 }
 
-/// When the node is done with what it does at a time.
+/// Returns the time of the node's last role, slot or state change within `SETTLED` of `at`.
 fn settled(events: &[PageEvent], at: u64, what: &PageEventKind) -> u64 {
     let &PageEventKind::Lost { node: loser, .. } = what else { return at };
     let is_part = |event: &&PageEvent| match event.what {

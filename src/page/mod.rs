@@ -1,7 +1,8 @@
-//! A run as one HTML file that shows how its nodes found out about a failure.
-//! The file holds its data as one JSON object, and the scripts of `assets/page`, which draw them. `data.rs` is the
-//! object, `cast.rs` says which nodes are in it, `reader.rs` puts what has happened into events. It needs no server:
-//! it opens from disk.
+//! Renders a run as a self-contained HTML page that shows failure detection and failover step by
+//! step.
+//!
+//! The page embeds each run as one JSON object, together with the scripts in `assets/page` that
+//! draw it. It makes no network requests, so it can be opened straight from disk.
 
 mod cast;
 mod data;
@@ -27,25 +28,24 @@ use sim_runner::runner::record::LogLine;
 use sim_runner::story::{Story, Timeline};
 use sim_store::time::Time;
 
-/// A page has no more nodes than this: what they believe of each other grows with the square of their number.
+/// The maximum number of nodes on a page. Every node has a view of every other node, so the data
+/// grows quadratically.
 pub const NODES_MAX: usize = 200;
 
-/// The page without data, styles and scripts: each has a line of its own that names it.
+/// The HTML template, with placeholder comments for the stylesheet, the data and the scripts.
 const FRAME: &str = include_str!("../../assets/page/page.html");
 
-/// The stylesheet.
 const STYLE: &str = include_str!("../../assets/page/page.css");
 
-/// What begins to draw. It has a line where the other scripts belong.
+/// The entry point of the page's JavaScript, which wraps all other scripts.
 const OPEN: &str = include_str!("../../assets/page/open.js");
 
-/// That line.
-const OF_THE_PAGE: &str = "  // The scripts of the page stand here.\n";
+/// The placeholder in `open.js` that is replaced by `SCRIPTS`.
+const OF_THE_PAGE: &str = "  // The page-level scripts are inserted here.\n";
 
-/// What stands in a page once, in the order in which the scripts need each other. `run.js` has a line where those
-/// belong that draw one run.
+/// The page-level scripts, in dependency order.
 const SCRIPTS: [&str; 7] = [
-    include_str!("../../assets/page/words.js"),
+    include_str!("../../assets/page/util.js"),
     include_str!("../../assets/page/slots.js"),
     include_str!("../../assets/page/run.js"),
     include_str!("../../assets/page/axis.js"),
@@ -54,53 +54,51 @@ const SCRIPTS: [&str; 7] = [
     include_str!("../../assets/page/controls.js"),
 ];
 
-/// That line.
-const OF_A_RUN: &str = "  // The scripts of a run stand here.\n";
+/// The placeholder in `run.js` that is replaced by `RUN_SCRIPTS`.
+const OF_A_RUN: &str = "  // The per-run scripts are inserted here.\n";
 
-/// The scripts that draw one run.
+/// The scripts that are evaluated once for each run, in dependency order.
 const RUN_SCRIPTS: [&str; 11] = [
     include_str!("../../assets/page/names.js"),
     include_str!("../../assets/page/state.js"),
     include_str!("../../assets/page/steps.js"),
-    include_str!("../../assets/page/sentence.js"),
+    include_str!("../../assets/page/captions.js"),
     include_str!("../../assets/page/stage.js"),
     include_str!("../../assets/page/messages.js"),
     include_str!("../../assets/page/menu.js"),
-    include_str!("../../assets/page/pulse.js"),
+    include_str!("../../assets/page/heartbeats.js"),
     include_str!("../../assets/page/matrix.js"),
-    include_str!("../../assets/page/score.js"),
+    include_str!("../../assets/page/timeline.js"),
     include_str!("../../assets/page/log.js"),
 ];
 
-/// A line of a node's log, and when it was written.
+/// A timestamped line from a node's log.
 #[derive(Debug, Clone)]
 pub struct Logged {
-    /// By the clock of the run, not by the node's own.
+    /// Virtual time, unaffected by the node's clock skew.
     pub at: Time,
-    /// The line.
     pub line: LogLine,
 }
 
-/// A run that is to be shown.
+/// The inputs needed to render one run.
 #[derive(Debug)]
 pub struct Shown<'a> {
-    /// What the run is called, mostly as the scenario's file.
+    /// The display name, usually the scenario's file name.
     pub name: &'a str,
-    /// What has happened.
     pub story: &'a Story<'a>,
-    /// The same in lines: says where the story begins.
+    /// The timeline of the run, which defines time zero for the page.
     pub timeline: &'a Timeline,
-    /// What nodes have written to their logs.
     pub logs: &'a [Logged],
-    /// The nodes whose shards are shown; if there are none, as many shards as fit, those first in which something
-    /// happens.
+    /// Restricts the page to the shards of these nodes. If empty, the page shows as many shards as
+    /// fit, preferring those with activity.
     pub only: &'a [NodeNo],
 }
 
-/// Writes the page of a run, or of two side by side. Without any, it is one that waits for its `showRuns` to be called.
+/// Writes the page for one run, or for two runs side by side. If `runs` is empty, the page stays
+/// blank until the embedding page calls `showRuns`.
 ///
 /// # Errors
-/// If `out` does not take it.
+/// Returns an error if writing to `out` fails.
 pub fn html(runs: &[Shown<'_>], out: &mut dyn Write) -> io::Result<()> {
     for line in FRAME.lines() {
         match line.trim() {
@@ -121,7 +119,8 @@ fn data(run: &Shown<'_>, out: &mut dyn Write) -> io::Result<()> {
     let mut json = Vec::new();
     write_json(&mut json, &Data::of(run))?;
     out.write_all(b"<script type=\"application/json\">")?;
-    // A text such as `</script>` would end the element. In JSON, `<` stands in strings only.
+    // Escape `<` so that `</script>` in the data cannot close the element. This is safe because `<`
+    // only occurs inside JSON strings.
     for part in json.split_inclusive(|&byte| byte == b'<') {
         match part.split_last() {
             Some((b'<', text)) => {

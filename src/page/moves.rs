@@ -1,31 +1,31 @@
-//! Joins what nodes hear of slots that move. A resharding moves them one by one, and scattered slots change their
-//! owners one by one, although a single message tells of them.
+//! Coalesces slot ownership changes. Resharding moves slots one at a time, and a single message
+//! about scattered slots produces one change per range, which would flood the page with events.
 
 use std::collections::BTreeMap;
 
 use crate::page::event::{PageEvent, PageEventKind};
 use sim_engine::network::NodeNo;
 
-/// Slots that a node hears of within so many microseconds are told at once.
+/// The window, in microseconds, within which a node's slot changes are merged.
 const TOGETHER: u64 = 250_000;
 
-/// Events as they come.
+/// An event list that merges consecutive slot changes as they are added.
 #[derive(Default)]
 pub(super) struct PageEvents {
     events: Vec<PageEvent>,
-    /// The moves that each node has heard of last, which more may join.
+    /// The most recent slot changes of each node, which later changes may be merged into.
     open: BTreeMap<u32, OpenEvent>,
 }
 
 struct OpenEvent {
     since: u64,
     until: u64,
-    /// Where they stand among the events. Several are of one time.
+    /// Indices into the event list. If there is more than one, the events have the same timestamp.
     events: Vec<usize>,
 }
 
 impl PageEvents {
-    /// Takes the next event.
+    /// Appends an event, or merges it into an earlier slot change.
     pub(super) fn add(&mut self, mut event: PageEvent) {
         if let PageEventKind::Slots { node, ref mut runs, from, to } = event.what {
             if let Some(earlier) = self.earlier(node, event.at, (from, to)) {
@@ -42,12 +42,13 @@ impl PageEvents {
         self.events.push(event);
     }
 
-    /// A node does something else: that comes after what it has heard until then.
+    /// Stops merging into this node's earlier slot changes, so that they stay ordered before its
+    /// next event.
     pub(super) fn end_of(&mut self, node: NodeNo) {
         self.open.remove(&node.0);
     }
 
-    /// The event that a move joins.
+    /// Returns the earlier event that this slot change can be merged into, if any.
     fn earlier(
         &mut self,
         node: u32,
@@ -69,14 +70,14 @@ impl PageEvents {
         Some(&mut self.events[place])
     }
 
-    /// All events, in order.
+    /// Returns all events, sorted by time.
     pub(super) fn events(mut self) -> Vec<PageEvent> {
         self.events.sort_by_key(|event| event.at);
         self.events
     }
 }
 
-/// Adds slots to an event, which is then as late as the last of them.
+/// Adds slot ranges to an event and advances its timestamp to `now`.
 fn extend(event: &mut PageEvent, now: u64, more: &[(u16, u16)]) {
     event.at = now;
     let PageEventKind::Slots { runs, .. } = &mut event.what else { return };
@@ -92,7 +93,8 @@ fn extend(event: &mut PageEvent, now: u64, more: &[(u16, u16)]) {
 mod tests {
     use super::*;
 
-    /// The events that are left of moves of single slots: when, by which node, from which to which, and the slot.
+    /// Merges moves given as (time, node, from, to, slot), and returns (time, node, number of
+    /// ranges) for each resulting event.
     fn joined(moves: &[(u64, u32, u32, u32, u16)]) -> Vec<(u64, u32, usize)> {
         let mut all = PageEvents::default();
         for &(at, node, from, to, slot) in moves {
@@ -102,7 +104,7 @@ mod tests {
         }
         let summary = |event: &PageEvent| match &event.what {
             PageEventKind::Slots { node, runs, .. } => (event.at, *node, runs.len()),
-            _ => unreachable!("only slots move here"),
+            _ => unreachable!("the test only adds slot events"),
         };
         all.events().iter().map(summary).collect()
     }

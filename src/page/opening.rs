@@ -1,6 +1,7 @@
-//! How everything was before the first thing was done to the cluster.
-//! In a cluster that runs, all nodes agree, so it is enough to say what each believes of itself, and where any node
-//! believes something else.
+//! The state of the cluster just before the first fault or command.
+//!
+//! In a converged cluster all nodes agree, so the page stores each node's view of itself plus the
+//! few places where another node's view differs.
 
 use std::collections::BTreeMap;
 
@@ -18,12 +19,12 @@ use sim_store::id::NodeIx;
 use sim_store::slot::owners::{OwnedRun, Owners};
 use sim_store::time::Time;
 
-/// How everything was.
 #[derive(Serialize)]
 pub(super) struct Opening {
-    /// What each node is and has, in its own view.
+    /// Each node's view of itself.
     nodes: Vec<Own>,
-    /// What nodes believe of others that those do not believe of themselves, and their suspicions.
+    /// Events that apply the remaining state: views that differ from `nodes`, failure flags and
+    /// keys.
     otherwise: Vec<PageEventKind>,
 }
 
@@ -31,21 +32,22 @@ pub(super) struct Opening {
 struct Own {
     up: bool,
     ok: bool,
-    /// The node that it is a replica of.
+    /// The node's master, or `None` if it is a master itself.
     master: Option<u32>,
     epoch: u64,
-    /// The slots that it owns, as runs.
+    /// The owned slots as inclusive ranges.
     slots: Vec<(u16, u16)>,
 }
 
-/// The first turn of the story that begins at a time. Of what happened just then, something may have come before.
+/// Returns the index of the first event to display. Events at exactly `zero` are skipped if they
+/// precede the fault or command.
 pub(super) fn begin(story: &Story<'_>, zero: Time) -> usize {
     let is_deed = |turn: &Turn| turn.is_deed() || turn.act.ends_or_begins();
     let is_first = |turn: &Turn| turn.at > zero || turn.at == zero && is_deed(turn);
     story.turns.iter().position(is_first).unwrap_or(story.turns.len())
 }
 
-/// How everything was at a time.
+/// Returns the state of the cluster at time `zero`.
 pub(super) fn opening(story: &Story<'_>, zero: Time, cast: &ShownNodes) -> Opening {
     let mut view = story.opening().clone();
     story.turns[..begin(story, zero)].iter().for_each(|turn| turn.act.show_to(&mut view));
@@ -62,7 +64,7 @@ pub(super) fn opening(story: &Story<'_>, zero: Time, cast: &ShownNodes) -> Openi
     Opening { nodes: nodes.iter().map(|&node| own(story, &view, node)).collect(), otherwise }
 }
 
-/// The slots of each node by its own word.
+/// Builds a slot map from the slots that each node claims for itself.
 fn agreed(view: &View, nodes: &[NodeNo]) -> Owners<NodeIx> {
     let mut agreed = Owners::new();
     for run in nodes.iter().flat_map(|&node| own_slots(view.node(node))) {
@@ -86,7 +88,7 @@ fn own(story: &Story<'_>, view: &View, node: NodeNo) -> Own {
     }
 }
 
-/// The master of the node with this role, if it is a replica.
+/// Returns the node's master if the role is replica.
 pub(super) fn master(story: &Story<'_>, role: NodeRole) -> Option<u32> {
     match role {
         NodeRole::Replica(Some(master)) => story.node(master).map(|master| master.0),
@@ -94,7 +96,8 @@ pub(super) fn master(story: &Story<'_>, role: NodeRole) -> Option<u32> {
     }
 }
 
-/// What a node believes of another one, where that does not believe so itself.
+/// Returns the failure flags and reports that `node` holds for `of`, and any differences from that
+/// peer's view of itself.
 fn other_beliefs(story: &Story<'_>, view: &View, node: NodeNo, of: NodeNo) -> Vec<PageEventKind> {
     let (its, other) = (view.node(node), view.node(of));
     let (node, about) = (node.0, of.0);
@@ -120,7 +123,7 @@ fn other_beliefs(story: &Story<'_>, view: &View, node: NodeNo, of: NodeNo) -> Ve
     beliefs
 }
 
-/// The slots that have another owner for a node than by the word of the owners.
+/// Returns the slots whose owner in this node's view differs from the `agreed` map.
 fn other_owners(
     story: &Story<'_>,
     agreed: &Owners<NodeIx>,

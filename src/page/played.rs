@@ -1,4 +1,4 @@
-//! A run with all that a page needs to know of it.
+//! Runs a scenario and records the events, timeline and logs that a page needs.
 
 use std::ops::ControlFlow;
 
@@ -10,16 +10,15 @@ use sim_runner::story::{Story, Timeline};
 use sim_scenario::plan::Plan;
 use sim_store::time::Time;
 
-/// A run that is over.
+/// A completed run, ready to be rendered.
 #[derive(Debug)]
 pub struct Played<'a> {
-    /// What has happened in it.
     pub story: Story<'a>,
     timeline: Timeline,
     logs: Vec<Logged>,
 }
 
-/// Keeps what nodes write to their logs, and passes on the rest.
+/// A sink that collects log lines and forwards all other records.
 struct Logs<'s> {
     kept: Vec<Logged>,
     sink: &'s mut dyn Sink,
@@ -40,7 +39,7 @@ impl Sink for Logs<'_> {
 }
 
 impl<'a> Played<'a> {
-    /// Carries out a plan. `sink` is told of everything but logs.
+    /// Runs a plan. `sink` receives every record except log lines.
     pub fn of(plan: &'a Plan, sink: &mut dyn Sink) -> Played<'a> {
         let options = Options { live_logs: LiveLogs::All, ..Options::default() };
         let mut logs = Logs { kept: Vec::new(), sink };
@@ -49,7 +48,8 @@ impl<'a> Played<'a> {
         Played { story, timeline, logs: logs.kept }
     }
 
-    /// The run as it is shown: called `name`, and with the shards of the nodes in `only` alone, if there are any.
+    /// Returns the inputs for rendering this run under `name`. If `only` is not empty, the page is
+    /// limited to the shards of those nodes.
     #[must_use]
     pub fn shown(&'a self, name: &'a str, only: &'a [NodeNo]) -> Shown<'a> {
         Shown { name, story: &self.story, timeline: &self.timeline, logs: &self.logs, only }

@@ -1,4 +1,4 @@
-//! Puts what has happened into the words of the page.
+//! Converts the events of a run into the page's event format.
 
 use crate::page::cast::ShownNodes;
 use crate::page::event::{PageEvent, PageEventKind};
@@ -19,7 +19,7 @@ use sim_runner::story::timeline::{Plot, was_never_linked};
 use sim_runner::story::{Act, Story, Timeline, Turn};
 use sim_store::id::{GroupIx, NodeIx};
 
-/// Everything from the beginning of the story on.
+/// Returns all events from time zero onwards that concern the displayed nodes.
 pub(super) fn events(story: &Story<'_>, timeline: &Timeline, cast: &ShownNodes) -> Vec<PageEvent> {
     let mut reader = StoryReader { story, timeline, fates: Fates::of(story) };
     let (mut surplus, mut moves) = (Surplus::default(), PageEvents::default());
@@ -81,7 +81,7 @@ impl StoryReader<'_> {
         }
     }
 
-    /// What a line of the time line says that tells of a turn.
+    /// Returns the text of the first timeline row that covers this event and matches the predicate.
     fn line(&self, turn: usize, is_it: impl Fn(&Plot) -> bool) -> Option<&str> {
         let mut lines = self.timeline.lines.iter();
         let line = lines.find(|line| line.told.contains(&turn) && is_it(&line.plot))?;
@@ -90,7 +90,7 @@ impl StoryReader<'_> {
 
     fn fault(&self, number: usize, fault: &Fault) -> Option<PageEventKind> {
         Some(match fault {
-            // The end and the beginning of a process are told for themselves.
+            // Process starts and exits have their own events.
             Fault::Start(_) | Fault::Kill(_) | Fault::Crash(_) | Fault::Terminate(_) => {
                 return None;
             }
@@ -155,7 +155,8 @@ impl StoryReader<'_> {
                 PageEventKind::Candidate { node, delay: delay.0, rank }
             }
             Notice::DataTooOld { age, allowed } => {
-                // As the time line counts: from the last that the replica heard of its master.
+                // Match the timeline, which measures the age from the replica's last contact with
+                // its master.
                 let patience = self.fates.view().node(NodeNo(node)).node_timeout();
                 let age = (!was_never_linked(age)).then_some((age + patience).0);
                 PageEventKind::TooOld { node, age, allowed: (allowed + patience).0 }
@@ -215,16 +216,17 @@ fn between_nodes(ways: &[(Site, Site)]) -> Vec<(u32, u32)> {
     ways.iter().filter_map(way).collect()
 }
 
-/// Why a vote is not given, in words that continue "it does not vote for 7003:".
+/// Returns the reason for refusing a vote, worded from the voter's side to follow "7001 refuses to
+/// vote for 7003".
 fn denial(why: Denial) -> &'static str {
     match why {
-        Denial::OldRequest(_) => "the request is of an epoch that is over",
-        Denial::AlreadyVoted => "it has given its vote in this epoch",
-        Denial::IsMaster => "that is a master",
-        Denial::MasterUnknown => "its master is unknown",
-        Denial::MasterUp => "its master has not failed, as far as is known here",
-        Denial::JustStarted => "it has just been started",
-        Denial::TooSoon(_) => "it has voted for another replica of the same master not long ago",
-        Denial::OldSlot(..) => "another node has the slots with a newer epoch",
+        Denial::OldRequest(_) => "the request is for an old epoch",
+        Denial::AlreadyVoted => "it has already voted in this epoch",
+        Denial::IsMaster => "the candidate is a master",
+        Denial::MasterUnknown => "the candidate's master is unknown",
+        Denial::MasterUp => "it has not marked the candidate's master as FAIL",
+        Denial::JustStarted => "it has only just started",
+        Denial::TooSoon(_) => "it recently voted for a replica of the same master",
+        Denial::OldSlot(..) => "another node owns the slots with a newer config epoch",
     }
 }

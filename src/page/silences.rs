@@ -1,11 +1,11 @@
-//! The times in which nodes waited for an answer, also where it came before they suspected anything.
+//! Adds events for unanswered pings, including those that are answered before the node timeout.
 
 use crate::page::cast::ShownNodes;
 use crate::page::event::{PageEvent, PageEventKind};
 use sim_runner::story::Story;
 use sim_store::time::Time;
 
-/// Adds to the events of a story when others fell silent, and when they answered.
+/// Adds an event for the start and the end of each wait for a ping reply.
 pub(super) fn add(story: &Story<'_>, zero: Time, cast: &ShownNodes, events: &mut Vec<PageEvent>) {
     let silences = story.deliveries.silences().iter();
     for silence in silences.filter(|silence| silence.to.is_none_or(|to| to > zero)) {

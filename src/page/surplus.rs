@@ -1,17 +1,17 @@
-//! Leaves out reports that change nothing: a node that holds another one for failed already still hears so from all
-//! others. In a large cluster these are nearly all reports that there are.
+//! Filters out failure reports about nodes that the receiver has already marked as FAIL. They have
+//! no effect, and in a large cluster they make up almost all reports.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::page::event::{PageEvent, PageEventKind};
 
-/// The failures that each node believes in, and the nodes that have reported them since. Such a report counts again
-/// if that changes.
+/// Maps each (observer, failed node) pair to the reporters whose reports were suppressed. The
+/// reports are emitted if the FAIL flag is cleared, because they then count again.
 #[derive(Debug, Default)]
 pub(super) struct Surplus(BTreeMap<(u32, u32), BTreeSet<u32>>);
 
 impl Surplus {
-    /// What is told when this happens next.
+    /// Processes the next event and returns the events to emit in its place.
     pub(super) fn without(&mut self, event: PageEvent) -> Vec<PageEvent> {
         let mut told = Vec::new();
         match event.what {

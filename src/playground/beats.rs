@@ -1,4 +1,4 @@
-//! The pulse of a cluster: which node pings which, and when the answers come. A page draws it while time passes.
+//! Records the pings and pongs on the cluster bus so that the playground can animate them.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -17,27 +17,27 @@ use sim_scenario::load;
 use sim_store::id::Ids;
 use sim_store::time::{EventId, Span, Time};
 
-/// So much is told at once.
+/// The length of virtual time covered by one reply.
 const PERIOD: Span = Span::secs(10);
 
-/// When a packet was read, by which node, which one had sent it, and when.
+/// A delivered packet as (delivery time, receiver, sender, send time).
 type Read = (u64, u32, u32, u64);
 
-/// What nodes say to each other only to show that they are there.
+/// The heartbeat traffic within one period.
 #[derive(Debug, Default, Serialize)]
 pub(super) struct Beats {
-    /// Pings, in the order in which they were read.
+    /// Delivered pings, in order of delivery.
     beats: Vec<Read>,
-    /// The answers to them.
+    /// Delivered pongs.
     answers: Vec<Read>,
-    /// Pings that were not read: when they were sent, to which node, and by which.
+    /// Undelivered pings as (send time, receiver, sender).
     unheard: Vec<(u64, u32, u32)>,
 }
 
-/// Takes down pings and their answers from a time on.
+/// An observer that records the pings and pongs delivered at or after `from`.
 struct BeatRecorder {
     from: Time,
-    /// What was sent and not read yet, by the sender's end of the link and the event that sent it.
+    /// Packets in flight, keyed by the sender's end of the link and the event that sent them.
     under_way: BTreeMap<(LinkId, EventId), Ping>,
     beats: Beats,
 }
@@ -85,7 +85,7 @@ impl Observer for BeatRecorder {
     }
 }
 
-/// The pings that are read in the ten seconds from a time on.
+/// Runs the scenario and returns the heartbeats in the ten seconds starting at `from`.
 pub(super) fn beats(text: &str, from: u64) -> Result<Beats, Mistakes> {
     let plan = load("scenario", text.as_bytes(), &[]).map_err(|bad| mistake::of(&bad))?;
     let from = Time(from);

@@ -1,4 +1,4 @@
-//! Challenges on the page: which there are, one to play, and the judge.
+//! Handles the playground's requests to list, open and judge challenges.
 
 use serde_json::{Value, json};
 
@@ -13,14 +13,14 @@ impl From<NoChallenge> for PageMistake {
     }
 }
 
-/// All challenges, each with a line that invites to it.
+/// Lists all challenges, each with a one-line description.
 pub(super) fn list() -> Result<Value, Mistakes> {
     let all = Challenge::all().map_err(|error| vec![error.into()])?;
     let entry = |its: &Challenge| json!({ "name": its.name, "line": its.line() });
     Ok(json!({ "challenges": all.iter().map(entry).collect::<Vec<_>>() }))
 }
 
-/// The challenge that a link names, as `1.lost-write.3`.
+/// Returns the challenge for a link such as `1.lost-write.3`.
 pub(super) fn open(link: &str) -> Result<Value, Mistakes> {
     let bad = |error: crate::challenge::BadLink| {
         vec![PageMistake::plain(error.to_string()).hint(error.hint())]
@@ -41,7 +41,8 @@ pub(super) fn open(link: &str) -> Result<Value, Mistakes> {
     }))
 }
 
-/// What a player's scenario comes to, and the link that sends the result to another player.
+/// Judges a player's scenario. If it solves the challenge, the reply includes a link for sharing
+/// the result.
 pub(super) fn judge(name: &str, text: &str) -> Result<Value, Mistakes> {
     let its = Challenge::named(name).map_err(|error| vec![error.into()])?;
     let attempt = its.judge("scenario", text.as_bytes());

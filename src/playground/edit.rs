@@ -1,4 +1,4 @@
-//! Changes to the text of a scenario that leave the rest of it as it was written, with its remarks.
+//! Edits the text of a scenario while preserving its formatting and comments.
 
 use toml_edit::{Array, Decor, Document, DocumentMut, Item, Value};
 
@@ -9,14 +9,15 @@ use sim_scenario::units::{self, human};
 use sim_scenario::{load, parse};
 use sim_store::time::Span;
 
-/// What is done last can be watched for so long.
+/// How long the script keeps running after the last action, so that its effects can be observed.
 const AFTERMATH: Span = Span::secs(60);
 
-/// Lets a step be done so long after the script has begun, and the script last until its effects can be seen. Lines behind the
-/// first are typed into its redis-cli.
+/// Inserts a step `at` microseconds into the script, and extends the script if necessary. Any
+/// further lines of `step` are input to its redis-cli session.
 pub(super) fn act(text: &str, at: u64, step: &str, lasts: u64) -> Result<String, Mistakes> {
     let mut document = read(text)?;
-    // A person's moments are milliseconds. What is seen at a moment has happened before it.
+    // Round up to whole milliseconds so that the step runs after everything the user has already
+    // seen.
     let at = Span::millis(at.div_ceil(1_000).max(1));
     let steps = document["script"]["steps"].as_array_mut().ok_or_else(no_steps)?;
     let is_typed = |entry: &Value| entry.as_str().is_some_and(|line| line.starts_with('>'));
@@ -28,12 +29,12 @@ pub(super) fn act(text: &str, at: u64, step: &str, lasts: u64) -> Result<String,
     lines.zip(place + 1..).for_each(|(typed, place)| insert(steps, place, typed));
     let (needed, lasts) = (at + AFTERMATH, Span(lasts));
     if needed > lasts {
-        // Whole seconds read better.
+        // Round up to whole seconds for readability.
         let more = Span::secs((needed.0 - lasts.0).div_ceil(1_000_000));
         wait_longer(steps, more);
     }
     let changed = document.to_string();
-    // A mistake in what was typed is told at once, and the text stays as it is.
+    // Reject the edit if it would make a valid scenario invalid.
     match load("scenario", changed.as_bytes(), &[]) {
         Err(rejected) if load("scenario", text.as_bytes(), &[]).is_ok() => {
             Err(mistake::elsewhere(&rejected))
@@ -42,7 +43,7 @@ pub(super) fn act(text: &str, at: u64, step: &str, lasts: u64) -> Result<String,
     }
 }
 
-/// Lets a script take longer.
+/// Extends the script by one minute.
 pub(super) fn go_on(text: &str) -> Result<String, Mistakes> {
     let mut document = read(text)?;
     let steps = document["script"]["steps"].as_array_mut().ok_or_else(no_steps)?;
@@ -50,18 +51,18 @@ pub(super) fn go_on(text: &str) -> Result<String, Mistakes> {
     Ok(document.to_string())
 }
 
-/// When a step behind `after` is done.
+/// Returns the delay of an `after` step.
 fn due(entry: &Value) -> Option<Span> {
     let mut words = entry.as_str()?.split_whitespace();
     words.next().filter(|&word| word == "after")?;
     units::positive(words.next()?).ok()
 }
 
-/// Puts a step into a list, written as the others are.
+/// Inserts a step with the same indentation as its neighbours.
 fn insert(steps: &mut Array, place: usize, step: &str) {
     let like = steps.get(place).or_else(|| steps.get(place.checked_sub(1)?));
     let before = like.and_then(|step| step.decor().prefix()).and_then(|prefix| prefix.as_str());
-    // Remarks above a step stay with it.
+    // Copy only the indentation, not any comments above the neighbouring step.
     let line = before
         .filter(|prefix| prefix.contains('\n'))
         .map_or("\n  ", |prefix| &prefix[prefix.rfind('\n').unwrap_or(0)..]);
@@ -73,7 +74,7 @@ fn insert(steps: &mut Array, place: usize, step: &str) {
     }
 }
 
-/// Lets the last wait of a script take longer, or adds one.
+/// Extends the script's final `wait`, or appends one if there is none.
 fn wait_longer(steps: &mut Array, more: Span) {
     let last = steps.len().checked_sub(1);
     let waits = last.and_then(|last| steps.get(last)?.as_str()?.strip_prefix("wait "));
@@ -88,8 +89,8 @@ fn wait_longer(steps: &mut Array, more: Span) {
     }
 }
 
-/// Gives a key another value: `config.cluster-node-timeout`, `seed`. A table that is not there yet stands before the
-/// script.
+/// Sets a key such as `seed` or `config.cluster-node-timeout`. A missing table is inserted before
+/// `[script]`.
 pub(super) fn set(text: &str, key: &str, value: &str) -> Result<String, Mistakes> {
     let mut document = read(text)?;
     let value: Value = value.parse().unwrap_or_else(|_| Value::from(value));
@@ -117,7 +118,7 @@ fn decorated(mut value: Value, decor: Decor) -> Value {
     value
 }
 
-/// The text as something that can be changed. What is wrong with it has to be put right first.
+/// Parses the scenario into an editable document, failing if it has syntax errors.
 fn read(text: &str) -> Result<DocumentMut, Mistakes> {
     parse("scenario", text.as_bytes(), &[]).map_err(|rejected| mistake::of(&rejected))?;
     let source = Source::new("scenario", text);
@@ -129,5 +130,5 @@ fn read(text: &str) -> Result<DocumentMut, Mistakes> {
 }
 
 fn no_steps() -> Mistakes {
-    vec![PageMistake::plain("the script has no list of steps")]
+    vec![PageMistake::plain("the script has no `steps` array")]
 }

@@ -1,11 +1,10 @@
-//! What is wrong with a text, for a page that underlines it.
+//! Errors in the form that the playground needs to display and underline them.
 
 use serde::Serialize;
 
 use sim_scenario::diagnostic::{Diagnostic, Rejected};
 use sim_scenario::source::Source;
 
-/// One mistake.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
 pub(super) struct PageMistake {
     message: String,
@@ -13,21 +12,20 @@ pub(super) struct PageMistake {
     label: String,
     #[serde(skip_serializing_if = "Option::is_none")]
     hint: Option<String>,
-    /// The line, counted from 1; none if it is about no place.
+    /// The 1-based line number, or `None` if the error has no location.
     #[serde(skip_serializing_if = "Option::is_none")]
     line: Option<usize>,
-    /// The words to underline, in units of UTF-16, as a browser counts.
+    /// The range to underline, in UTF-16 code units to match JavaScript string indices.
     from: usize,
     to: usize,
 }
 
 impl PageMistake {
-    /// One that has no place.
+    /// Creates an error without a source location.
     pub(super) fn plain(message: impl Into<String>) -> PageMistake {
         PageMistake { message: message.into(), ..PageMistake::default() }
     }
 
-    /// The same, with what would do.
     pub(super) fn hint(self, hint: impl Into<String>) -> PageMistake {
         PageMistake { hint: Some(hint.into()), ..self }
     }
@@ -49,7 +47,7 @@ impl PageMistake {
     }
 }
 
-/// Everything that is wrong with a scenario.
+/// Converts all diagnostics of a rejected scenario.
 pub(super) fn of(rejected: &Rejected) -> Vec<PageMistake> {
     rejected
         .diagnostics
@@ -58,7 +56,7 @@ pub(super) fn of(rejected: &Rejected) -> Vec<PageMistake> {
         .collect()
 }
 
-/// The same about words that do not stand in the text that the page has.
+/// Converts diagnostics without their locations, for errors in text that the editor does not show.
 pub(super) fn elsewhere(rejected: &Rejected) -> Vec<PageMistake> {
     of(rejected)
         .into_iter()

@@ -1,10 +1,10 @@
-//! What a page in a browser can ask the simulator, and what it is told: questions and replies in JSON.
+//! The JSON protocol between the playground page and the simulator.
 //!
-//! All that such a page knows of a cluster is the text of a scenario. Whatever is done at some moment, be it to a
-//! process, to the network or at a terminal, becomes a line of that text, and the run is made anew. So the text alone
-//! says everything: `sim run` replays it to the byte.
+//! The page's only state is the text of a scenario. Every user action, whether a fault or a
+//! terminal command, is added to that text as a step and the scenario is run again. `sim run`
+//! therefore reproduces any playground session exactly.
 //!
-//! *Architecture invariant:* a question changes nothing, and its reply depends on nothing else.
+//! *Architecture invariant:* requests are stateless. A reply depends only on its request.
 
 mod beats;
 mod challenge;
@@ -27,65 +27,66 @@ use sim_scenario::plan::lesson::{Check, Lesson};
 use sim_store::rng::Seed;
 use sim_store::rules::Version;
 
-/// What can be asked.
 #[derive(Debug, Deserialize)]
 #[serde(tag = "ask", rename_all = "kebab-case", deny_unknown_fields)]
 enum PageRequest {
-    /// The page that shows runs.
+    /// Returns the HTML of the embedded run viewer.
     Viewer,
-    /// Which scenarios and lessons there are, and what their words mean.
+    /// Lists the built-in scenarios, lessons, glossary terms and server versions.
     Library,
-    /// A scenario that comes along. Of a lesson it is what the learner finds.
+    /// Returns a built-in scenario. For a lesson, this is the starting scenario plus the lesson's
+    /// text.
     Open { name: String },
-    /// What happens in a scenario.
+    /// Runs a scenario and returns its events.
     Run { name: String, text: String },
-    /// Which nodes ping each other, in the ten seconds from a time on.
+    /// Returns the pings and pongs in the ten seconds starting at `from`.
     Beats { text: String, from: Whole },
-    /// The scenario in which something is also done at a time, in microseconds since the script began. `lasts` says how
-    /// long the script takes.
+    /// Adds a step to the scenario. `at` is the time of the step and `lasts` is the current length
+    /// of the script, both in microseconds.
     Act { text: String, at: Whole, step: String, lasts: Whole },
-    /// The scenario with more time at its end.
+    /// Extends the final `wait` of the scenario.
     GoOn { text: String },
-    /// The scenario with another value for a key, such as `config.cluster-node-timeout`.
+    /// Sets a scenario key, such as `config.cluster-node-timeout`.
     Set { text: String, key: String, value: String },
-    /// Whether an answer to a question of a lesson is right.
+    /// Checks the answer to a lesson's question.
     Answer { lesson: String, question: LessonQuestion, answer: String },
-    /// Whether a scenario reaches the goal of a lesson.
+    /// Checks whether a scenario reaches a lesson's goal.
     Judge { lesson: String, text: String },
-    /// Which challenges there are.
+    /// Lists the built-in challenges.
     Challenges,
-    /// The challenge that a link names.
+    /// Returns the challenge that a link refers to.
     Challenge { link: String },
-    /// Whether a scenario has done what a challenge asks for.
+    /// Checks whether a scenario solves a challenge.
     Attempt { challenge: String, text: String },
-    /// A figure of a lesson, after so many runs more. `values` are those of the runs before.
+    /// Updates one of a lesson's statistics with `runs` more seeds. `values` holds the results so
+    /// far.
     Figure { lesson: String, number: Whole, runs: Whole, values: Vec<Option<u64>> },
 }
 
-/// Which question of a lesson.
 #[derive(Debug, Clone, Copy, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 enum LessonQuestion {
-    /// What will happen.
+    /// The prediction that is made before the experiment.
     Predict,
-    /// Whether it was understood.
+    /// The comprehension check at the end of the lesson.
     Check,
 }
 
-/// Why there is no reply.
+/// The errors returned for a failed request.
 type Mistakes = Vec<PageMistake>;
 
-/// Answers a question in JSON, in JSON. If that cannot be done, the reply has `mistakes`.
+/// Handles a JSON request and returns a JSON reply. On failure, the reply contains a `mistakes`
+/// array.
 #[must_use]
 pub fn answer(question: &[u8]) -> Vec<u8> {
     let reply = serde_json::from_slice(question)
-        .map_err(|error| vec![PageMistake::plain(format!("this cannot be asked: {error}"))])
+        .map_err(|error| vec![PageMistake::plain(format!("invalid request: {error}"))])
         .and_then(reply);
     reply.unwrap_or_else(|mistakes| written(&json!({ "mistakes": mistakes })))
 }
 
 fn written(reply: &impl Serialize) -> Vec<u8> {
-    // All keys are texts, and no number is infinite: that is all that JSON refuses.
+    // Serialisation cannot fail because all map keys are strings.
     serde_json::to_vec(reply).unwrap_or_default()
 }
 
@@ -109,7 +110,7 @@ fn reply(question: PageRequest) -> Result<Vec<u8>, Mistakes> {
                 (LessonQuestion::Predict, _) => &lesson.predict,
                 (LessonQuestion::Check, Some(Check::Question(question))) => question,
                 (LessonQuestion::Check, _) => {
-                    return Err(vec![PageMistake::plain("nothing is asked there")]);
+                    return Err(vec![PageMistake::plain("this lesson has no check question")]);
                 }
             };
             written(&json!({ "right": asked.is_right(&answer), "answer": asked.answer }))
@@ -124,7 +125,7 @@ fn reply(question: PageRequest) -> Result<Vec<u8>, Mistakes> {
     })
 }
 
-/// The page of `sim page`, with no run in it.
+/// Returns the HTML of `sim page` without any run data.
 fn viewer() -> String {
     let mut html = Vec::new();
     // Writing to memory cannot fail.
@@ -147,14 +148,14 @@ fn library() -> serde_json::Value {
 
 fn shipped(name: &str) -> Result<Shipped, Mistakes> {
     Shipped::named(name)
-        .ok_or_else(|| vec![PageMistake::plain(format!("there is no scenario `{name}`"))])
+        .ok_or_else(|| vec![PageMistake::plain(format!("unknown scenario `{name}`"))])
 }
 
 fn lesson_named(name: &str) -> Result<(&'static [u8], Lesson), Mistakes> {
     let text = shipped(name)?.text();
     let lesson = load(name, text, &[]).map_err(|rejected| mistake::of(&rejected))?.lesson;
     let lesson =
-        lesson.ok_or_else(|| vec![PageMistake::plain(format!("`{name}` is no lesson"))])?;
+        lesson.ok_or_else(|| vec![PageMistake::plain(format!("`{name}` is not a lesson"))])?;
     Ok((text, lesson))
 }
 
@@ -190,14 +191,14 @@ fn open(name: &str) -> Result<serde_json::Value, Mistakes> {
 fn judge(name: &str, text: &str) -> Result<serde_json::Value, Mistakes> {
     let (_, lesson) = lesson_named(name)?;
     let Some(Check::Goal(goal)) = &lesson.check else {
-        return Err(vec![PageMistake::plain("there is no goal to reach")]);
+        return Err(vec![PageMistake::plain("this lesson has no goal")]);
     };
     let verdict = lesson::judge(goal, "scenario", text.as_bytes());
     Ok(match verdict.map_err(|rejected| mistake::of(&rejected))? {
         GoalResult::Reached => json!({ "reached": true }),
         GoalResult::NotYet(why) => json!({ "reached": false, "why": why }),
         GoalResult::NotThisWay(step) => {
-            json!({ "reached": false, "why": format!("not with `{step}`") })
+            json!({ "reached": false, "why": format!("`{step}` is not allowed in this lesson") })
         }
     })
 }
@@ -211,7 +212,7 @@ fn figure(
     let (text, lesson) = lesson_named(name)?;
     let figure = usize::try_from(number).ok().and_then(|number| lesson.figures.get(number));
     let figure =
-        figure.ok_or_else(|| vec![PageMistake::plain(format!("there is no figure {number}"))])?;
+        figure.ok_or_else(|| vec![PageMistake::plain(format!("this lesson has no figure {number}"))])?;
     let measured = measured(figure, name, text)
         .map_err(|error| vec![PageMistake::plain(error.to_string())])?;
     let first = values.len() as u64;

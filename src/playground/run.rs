@@ -1,4 +1,5 @@
-//! What happens in a scenario: the data of its page, and what every redis-cli has printed.
+//! Handles the `run` request, which returns the viewer's data and the output of every redis-cli
+//! command.
 
 use std::ops::ControlFlow;
 
@@ -12,11 +13,11 @@ use sim_scenario::load;
 use sim_scenario::plan::Plan;
 use sim_store::rules::Version;
 
-/// What happens in a scenario. Times are microseconds since the run began.
+/// The result of running a scenario. Times are in microseconds since the start of the run.
 #[derive(Serialize)]
 struct RunReply<'a> {
     page: Data<'a>,
-    /// When the script began, and when the run was over.
+    /// The time at which the script started.
     began: u64,
     ended: u64,
     ending: &'static str,
@@ -26,18 +27,18 @@ struct RunReply<'a> {
     settings: SliderValues,
 }
 
-/// What sliders show.
+/// The current values of the controls in the settings panel.
 #[derive(Serialize)]
 struct SliderValues {
-    /// As text: JavaScript has no exact numbers above 2^53.
+    /// Serialised as a string because JavaScript numbers lose precision above 2^53.
     seed: String,
-    /// In milliseconds.
+    /// The node timeout in milliseconds.
     timeout: i64,
-    /// How long a message is under way at most, in microseconds.
+    /// The maximum network latency in microseconds.
     latency: u64,
-    /// None if there is no `[cluster]` that has them.
+    /// The number of replicas per master, or `None` if the scenario has no `[cluster]` table.
     replicas: Option<usize>,
-    /// The name of the version that the first node is.
+    /// The server version of the first node.
     version: &'static str,
 }
 
@@ -53,26 +54,26 @@ impl SliderValues {
     }
 }
 
-/// A run of redis-cli.
+/// One invocation of redis-cli.
 #[derive(Debug, Default, Serialize)]
 struct ToolRun {
     at: u64,
-    /// When it ended, if it did.
+    /// The exit time, or `None` if the command was still running when the run ended.
     until: Option<u64>,
     line: String,
     printed: String,
 }
 
-/// Keeps what every redis-cli prints.
+/// A sink that collects the output of every redis-cli invocation.
 #[derive(Default)]
 struct Terminals {
     commands: Vec<ToolRun>,
-    /// The one that was run last by the script, the one in the background, and those beside the script, as places in
-    /// the list.
+    /// The index in `commands` of the latest foreground job. The next two fields do the same for
+    /// the background job and for concurrent `after` steps.
     foreground: Option<usize>,
     background: Option<usize>,
     beside: Vec<usize>,
-    /// The one that has printed last: what is typed is typed there.
+    /// The job that printed most recently. Typed input is echoed to this job.
     last: Option<Job>,
 }
 
@@ -125,13 +126,13 @@ impl Sink for Terminals {
     }
 }
 
-/// Carries a scenario out and says what has happened.
+/// Runs a scenario and returns the serialised reply.
 pub(super) fn reply(name: &str, text: &str) -> Result<Vec<u8>, Mistakes> {
     let plan = load(name, text.as_bytes(), &[]).map_err(|rejected| mistake::of(&rejected))?;
     if plan.nodes.len() > NODES_MAX {
         let message =
-            format!("{} nodes are too many for this page: it shows {NODES_MAX}", plan.nodes.len());
-        let hint = "save the scenario, and run it with `sim run`, which takes 10,000";
+            format!("too many nodes for the playground: {} (the limit is {NODES_MAX})", plan.nodes.len());
+        let hint = "save the scenario and use `sim run`, which supports up to 10,000 nodes";
         return Err(vec![PageMistake::plain(message).hint(hint)]);
     }
     let mut terminals = Terminals::default();

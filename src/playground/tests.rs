@@ -1,4 +1,4 @@
-//! Questions as a page asks them.
+//! Tests of the playground's JSON protocol.
 
 use serde_json::{Value, json};
 
@@ -86,7 +86,7 @@ fn nodes_beat_with_the_pings_that_they_read() {
     let beats = reply["beats"].as_array().unwrap();
     let of = |node: u32| beats.iter().filter(|beat| beat[1] == node).count();
     assert!(of(1) > 5 && of(5) > 5, "{reply}");
-    assert_eq!(of(0), 0, "a dead node has no pulse");
+    assert_eq!(of(0), 0, "a dead node should receive no pings");
     assert!(beats.iter().all(|beat| (1_100_000..=11_100_000).contains(&beat[0].as_u64().unwrap())));
 }
 
@@ -160,7 +160,7 @@ fn a_cluster_that_is_too_large_is_refused_at_once() {
     let reply = ask(&json!({ "ask": "run", "name": "mine", "text": text }));
     assert_eq!(
         reply["mistakes"][0]["message"],
-        "5000 nodes are too many for this page: it shows 200"
+        "too many nodes for the playground: 5000 (the limit is 200)"
     );
 }
 
@@ -189,7 +189,7 @@ fn a_time_with_a_fraction_is_a_whole_number_of_microseconds() {
     let beats = |from: Value| ask(&json!({ "ask": "beats", "text": TEXT, "from": from }));
     assert_eq!(beats(json!(1_100_000.4)), beats(json!(1_100_000)));
     let refused = [
-        (json!(null), "nothing"),
+        (json!(null), "null"),
         (json!(-5), "-5"),
         (json!("soon"), "`soon`"),
         (json!(1e300), "1e300"),
@@ -198,7 +198,7 @@ fn a_time_with_a_fraction_is_a_whole_number_of_microseconds() {
     for (wrong, found) in refused {
         let reply = at(wrong);
         let said = reply["mistakes"][0]["message"].as_str().unwrap();
-        let needed = format!("a number from 0 to 9007199254740991 is needed where {found}");
+        let needed = format!("expected a number from 0 to 9007199254740991, found {found}");
         assert!(said.contains(&needed), "{said}");
     }
 }

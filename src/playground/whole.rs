@@ -1,15 +1,15 @@
-//! Whole numbers, as a page sends them. JavaScript has one kind of number, so a time that a page has computed may come with a
-//! fraction, and a large number may come as text.
+//! Lenient deserialisation of integers sent by JavaScript. All JavaScript numbers are floats, so a
+//! computed time may have a fractional part and a large value may be sent as a string.
 
 use std::fmt;
 
 use serde::de::{Error, Visitor};
 use serde::{Deserialize, Deserializer};
 
-/// The largest number up to which JavaScript tells every whole number from the next: 2^53 - 1. As microseconds, 285 years.
+/// JavaScript's `Number.MAX_SAFE_INTEGER`, which is about 285 years in microseconds.
 const MAX: u64 = (1 << 53) - 1;
 
-/// A whole number from 0 to [`MAX`]. A fraction is rounded.
+/// An integer from 0 to [`MAX`]. Fractional input is rounded.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Whole(pub(super) u64);
 
@@ -42,26 +42,26 @@ impl Visitor<'_> for AnyNumber {
 
     fn visit_f64<E: Error>(self, number: f64) -> Result<Whole, E> {
         let rounded = number.round();
-        // A little less than 0 is 0. The comparison is false for what is no number at all.
+        // Small negative values round to zero. NaN fails the range check.
         if (0.0..=MAX as f64).contains(&rounded) {
             Ok(Whole(rounded as u64))
         } else {
-            // As 1e300, not with 300 digits.
+            // Debug formatting prints `1e300` instead of 300 digits.
             Err(refused(format!("{number:?}")))
         }
     }
 
     fn visit_str<E: Error>(self, text: &str) -> Result<Whole, E> {
         let number: f64 = text.trim().parse().map_err(|_| refused(format!("`{text}`")))?;
-        // Text is exact where a fraction is not asked for.
+        // Prefer parsing as an integer to avoid losing precision.
         text.trim().parse().map_or_else(|_| self.visit_f64(number), |number| self.visit_u64(number))
     }
 
     fn visit_unit<E: Error>(self) -> Result<Whole, E> {
-        Err(refused("nothing"))
+        Err(refused("null"))
     }
 }
 
 fn refused<E: Error>(found: impl fmt::Display) -> E {
-    E::custom(format!("a number from 0 to {MAX} is needed where {found} stands"))
+    E::custom(format!("expected a number from 0 to {MAX}, found {found}"))
 }

@@ -1,5 +1,5 @@
-// What `sim page` writes, in a real browser. `.ci/page` runs it, with the program in SIM, Chromium in CHROMIUM and
-// playwright-core in a folder that TOOLS names.
+// Browser tests of the output of `sim page`. `.ci/page` sets the required variables: SIM (the
+// binary), CHROMIUM (the browser) and TOOLS (a directory with playwright-core).
 
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
@@ -13,7 +13,7 @@ import { pathToFileURL } from "node:url";
 const { SIM, CHROMIUM, TOOLS } = process.env;
 const { chromium } = createRequire(join(TOOLS, "package.json"))("playwright-core");
 
-const folder = mkdtempSync(join(tmpdir(), "sim-page-"));
+const directory = mkdtempSync(join(tmpdir(), "sim-page-"));
 let browser;
 
 before(async () => {
@@ -30,139 +30,139 @@ before(async () => {
 
 after(async () => {
   await browser?.close();
-  rmSync(folder, { recursive: true });
+  rmSync(directory, { recursive: true });
 });
 
-// Writes the page of a scenario.
+// Generates the page for a scenario and returns its URL.
 function write(scenario, name, ...options) {
-  const file = join(folder, `${name}.html`);
+  const file = join(directory, `${name}.html`);
   execFileSync(SIM, ["page", scenario, "-o", file, ...options], { stdio: ["ignore", "inherit", "inherit"] });
   return pathToFileURL(file).href;
 }
 
-// Opens a page. Whatever it asks for besides itself, and whatever it complains of, fails the test at its end.
+// Opens a page. Any network request, console warning or error fails the test.
 async function open(t, address, options = {}) {
   const page = await browser.newPage({ viewport: { width: 1600, height: 900 }, ...options });
-  const wrong = [];
+  const errors = [];
   page.on(
     "request",
     (request) =>
-      request.url().split("#")[0] === address.split("#")[0] || wrong.push(`asks for ${request.url()}`),
+      request.url().split("#")[0] === address.split("#")[0] || errors.push(`unexpected request for ${request.url()}`),
   );
   page.on(
     "console",
-    (message) => ["error", "warning"].includes(message.type()) && wrong.push(message.text()),
+    (message) => ["error", "warning"].includes(message.type()) && errors.push(message.text()),
   );
-  page.on("pageerror", (error) => wrong.push(error.stack));
+  page.on("pageerror", (error) => errors.push(error.stack));
   t.after(async () => {
     await page.close();
-    assert.deepEqual(wrong, []);
+    assert.deepEqual(errors, []);
   });
   await page.goto(address);
   return page;
 }
 
 const masterDies = write("scenarios/master_dies.toml", "master_dies");
-const sentence = (page) => page.locator(".what").textContent();
+const headline = (page) => page.locator(".what").textContent();
 
-// Goes on until the sentence matches, and gives the match.
-async function goOnTo(page, what) {
+// Steps forward until the headline matches, and returns the match.
+async function stepTo(page, what) {
   for (;;) {
-    const found = what.exec(await sentence(page));
+    const found = what.exec(await headline(page));
     if (found) return found;
-    assert.ok(await page.locator("#next").isEnabled(), `no step says ${what}`);
+    assert.ok(await page.locator("#next").isEnabled(), `no headline matches ${what}`);
     await page.keyboard.press("ArrowRight");
   }
 }
 
-test("the keys go through the story from the crash to the new master", async (t) => {
+test("the arrow keys step from the kill to the promotion", async (t) => {
   const page = await open(t, masterDies);
-  assert.match(await sentence(page), /All nodes answer/);
-  const story = [
+  assert.match(await headline(page), /All nodes are healthy/);
+  const headlines = [
     /^7000 is killed/,
-    /suspects 7000/,
-    /tells 70\d\d that it suspects 7000/,
-    /declares 7000 failed/,
-    /take 7000 for failed, because/,
-    /^7003 asks the masters/,
+    /flags 7000 as PFAIL/,
+    /sends 70\d\d a failure report for 7000/,
+    /marks 7000 as FAIL:/,
+    /mark 7000 as FAIL after a broadcast/,
+    /^7003 requests votes/,
     /votes for 7003/,
     /^7003 is the new master of slots 0–5460/,
   ];
-  for (const what of story) await goOnTo(page, what);
+  for (const what of headlines) await stepTo(page, what);
   assert.match(await page.locator(".band").first().textContent(), /served/);
-  const last = await sentence(page);
+  const last = await headline(page);
   await page.keyboard.press("ArrowLeft");
-  assert.notEqual(await sentence(page), last);
+  assert.notEqual(await headline(page), last);
   await page.keyboard.press("Home");
-  assert.match(await sentence(page), /All nodes answer/);
+  assert.match(await headline(page), /All nodes are healthy/);
 });
 
-test("a link opens the page at its moment, also amid several events of one time", async (t) => {
+test("a link restores the moment, even between simultaneous events", async (t) => {
   const page = await open(t, masterDies);
-  // The last report and what comes of it happen at the same time.
-  await goOnTo(page, /declares 7000 failed/);
+  // The last failure report and the resulting FAIL have the same timestamp.
+  await stepTo(page, /marks 7000 as FAIL:/);
   for (const key of ["ArrowLeft", "ArrowRight"]) {
     await page.keyboard.press(key);
     const other = await open(t, await page.locator("#link").evaluate((link) => link.href));
-    assert.equal(await sentence(other), await sentence(page));
+    assert.equal(await headline(other), await headline(page));
   }
 });
 
-test("the slider and the lanes go to any time", async (t) => {
+test("the slider and the timeline seek to any time", async (t) => {
   const page = await open(t, masterDies);
   await page.locator("#time").fill("10000");
-  const end = await sentence(page);
-  assert.doesNotMatch(end, /All nodes answer/);
+  const end = await headline(page);
+  assert.doesNotMatch(end, /All nodes are healthy/);
   const box = await page.locator(".lanes").boundingBox();
   await page.mouse.click(box.x + box.width * 0.3, box.y + box.height / 2);
-  assert.notEqual(await sentence(page), end);
+  assert.notEqual(await headline(page), end);
 });
 
-test("a click on the name of a moment leads there, and keys go from name to name", async (t) => {
+test("milestones can be reached by clicking and with the page keys", async (t) => {
   const page = await open(t, masterDies);
-  const moments = { "first suspicion": /suspects? 7000/, "declared failed": /declares 7000 failed/, "new master": /^7003 is the new master/ };
-  for (const [name, says] of Object.entries(moments)) {
+  const moments = { "first PFAIL": /flags? 7000 as PFAIL/, "marked FAIL": /marks 7000 as FAIL:/, "new master": /^7003 is the new master/ };
+  for (const [name, pattern] of Object.entries(moments)) {
     await page.locator(".names").getByRole("button", { name, exact: true }).click();
-    assert.match(await sentence(page), says, name);
+    assert.match(await headline(page), pattern, name);
   }
   await page.keyboard.press("Home");
-  for (const says of [/^7000 is killed/, ...Object.values(moments).slice(0, 2), /asks the masters/, /new master/, /serve clients again/]) {
+  for (const pattern of [/^7000 is killed/, ...Object.values(moments).slice(0, 2), /requests votes/, /new master/, /serve clients again/]) {
     await page.keyboard.press("PageDown");
-    assert.match(await sentence(page), says);
+    assert.match(await headline(page), pattern);
   }
   await page.keyboard.press("PageUp");
-  assert.match(await sentence(page), /new master/);
+  assert.match(await headline(page), /new master/);
 });
 
-test("no step changes what clients get without saying so", async (t) => {
+test("a caption announces every shard that starts refusing clients", async (t) => {
   for (const scenario of ["partition", "minority_with_clients"]) {
     const page = await open(t, write(`scenarios/${scenario}.toml`, `${scenario}-service`));
     const steps = await page.evaluate(() => {
-      const told = [];
+      const captions = [];
       for (const next = document.querySelector("#next"); !next.disabled; next.click()) {
         const bands = [...document.querySelectorAll(".band")].filter(({ textContent }) => textContent.includes("refused"));
-        told.push({ refused: bands.length, said: document.querySelector("header").textContent });
+        captions.push({ refused: bands.length, text: document.querySelector("header").textContent });
       }
-      return told;
+      return captions;
     });
     assert.ok(steps.some(({ refused }) => refused));
-    steps.slice(1).forEach(({ refused, said }, at) => refused > steps[at].refused && assert.match(said, /refuses? clients/));
+    steps.slice(1).forEach(({ refused, text: caption }, at) => refused > steps[at].refused && assert.match(caption, /refuses? clients/));
   }
 });
 
-test("lost writes are a moment with a name, a number and a cause", async (t) => {
+test("lost writes get a milestone, a count and a cause", async (t) => {
   const page = await open(t, write("scenarios/minority_with_clients.toml", "lost"));
   await page.locator(".names").getByRole("button", { name: "writes lost" }).click();
-  const [, writes] = /^(\d+) writes that were answered with OK are lost/.exec(await sentence(page));
+  const [, writes] = /^(\d+) acknowledged writes are lost/.exec(await headline(page));
   assert.ok(Number(writes) > 100);
-  assert.match(await page.locator(".why").textContent(), /7003 takes over without them: 7000 had not passed them on/);
+  assert.match(await page.locator(".why").textContent(), /7003 was promoted before 7000 had replicated them/);
   assert.match(await page.locator(".band").first().textContent(), new RegExp(`${writes} writes lost`));
   assert.equal(await page.locator(".bar.lost").count(), 2);
   await page.locator(".names").getByRole("button", { name: "all served" }).click();
-  assert.match(await sentence(page), /All clients can write again/);
+  assert.match(await headline(page), /All clients can write again/);
 });
 
-// The contrast between two colours as a browser gives them, from 1 to 21.
+// Returns the WCAG contrast ratio of two CSS `rgb()` colours, from 1 to 21.
 function contrast(one, other) {
   const light = (colour) => {
     const [red, green, blue] = colour.match(/\d+/g).map((part) => (part / 255 <= 0.03928 ? part / 255 / 12.92 : ((part / 255 + 0.055) / 1.055) ** 2.4));
@@ -172,26 +172,26 @@ function contrast(one, other) {
   return bright / dark;
 }
 
-test("no service looks the same in light and dark, and like nothing else", async (t) => {
+test("outages have the same distinct style in light and dark mode", async (t) => {
   const address = write("scenarios/minority_with_clients.toml", "colours");
   const colours = [];
   for (const colorScheme of ["light", "dark"]) {
     const page = await open(t, address, { colorScheme });
-    await goOnTo(page, /^7000 refuses clients/);
+    await stepTo(page, /^7000 refuses clients/);
     const colourOf = (name) => page.locator(name).first().evaluate((it) => getComputedStyle(it).fill);
     colours.push(await colourOf(".bar.refused"));
     assert.notEqual(colours.at(-1), await colourOf(".bar.served"));
     const stripes = await page.locator(".stripes").first().evaluate((it) => getComputedStyle(it).stroke);
-    assert.ok(contrast(stripes, colours.at(-1)) >= 3, "the stripes can be seen");
+    assert.ok(contrast(stripes, colours.at(-1)) >= 3, "the stripes should be visible");
     assert.match(await page.locator(".band.out").first().evaluate((it) => getComputedStyle(it).backgroundImage), /repeating-linear/);
   }
   assert.equal(colours[0], colours[1]);
 });
 
-test("who waits for an answer is drawn so, also if the answer comes before anybody is suspected", async (t) => {
+test("an unanswered ping is shown even if it never leads to PFAIL", async (t) => {
   const page = await open(t, write("scenarios/gray_failure.toml", "gray"));
-  await goOnTo(page, /^7000 goes on/);
-  // The stop before has lasted for 2.7 of the 3 s after which a node would be suspected.
+  await stepTo(page, /^7000 resumes/);
+  // The pause lasted 2.7 s, just under the node timeout of 3 s.
   const at = await page.evaluate(() => Number(/t=(\d+)/.exec(document.getElementById("link").href)[1]));
   await page.evaluate((at) => (location.hash = `t=${at - 50_000}`), at);
   await page.waitForFunction(() => document.querySelectorAll(".chip.silent").length > 0);
@@ -199,18 +199,18 @@ test("who waits for an answer is drawn so, also if the answer comes before anybo
   await page.waitForFunction(() => document.querySelectorAll(".chip.silent").length === 0);
 });
 
-test("a replica that has no data of its master is said to have none", async (t) => {
+test("the caption explains that a replica has never synced", async (t) => {
   const page = await open(t, write("scenarios/replica_died_first.toml", "no-data"));
-  await goOnTo(page, /^7003 may not take over/);
-  assert.equal(await page.locator(".why").textContent(), "It has no data of its master.");
+  await stepTo(page, /^7003 cannot fail over/);
+  assert.equal(await page.locator(".why").textContent(), "It has never synced with its master.");
 });
 
-test("a seed above 2^53 is that of the run", async (t) => {
+test("a seed above 2^53 is displayed exactly", async (t) => {
   const page = await open(t, write("scenarios/master_dies.toml", "seed", "--seed", "9007199254740993"));
   assert.match(await page.locator("#run").textContent(), /seed 9007199254740993,/);
 });
 
-test("playing goes on by itself until it is stopped", async (t) => {
+test("playback continues until it is stopped", async (t) => {
   const page = await open(t, masterDies);
   await page.locator("#play").click();
   await page.waitForFunction(() => /killed/.test(document.querySelector(".what").textContent));
@@ -218,21 +218,21 @@ test("playing goes on by itself until it is stopped", async (t) => {
   assert.equal(await page.locator("#play").textContent(), "Run");
 });
 
-test("matrix, log and CLUSTER NODES say what a node knows at the moment", async (t) => {
+test("the matrix, log and CLUSTER NODES show the node's current view", async (t) => {
   const page = await open(t, masterDies);
-  const [, name] = await goOnTo(page, /^(\d+) declares 7000 failed/);
-  assert.equal(await page.locator(`td[title="${name} holds for failed 7000"]`).textContent(), "✕");
+  const [, name] = await stepTo(page, /^(\d+) marks 7000 as FAIL:/);
+  assert.equal(await page.locator(`td[title="${name} has FAIL set for 7000"]`).textContent(), "✕");
   await page.locator(".card", { has: page.locator(`b:text-is("${name}")`) }).click();
   assert.match(await page.locator(".panel").textContent(), /Marking node 7000 as failing \(quorum reached\)/);
   await page.getByLabel("CLUSTER NODES").check();
   assert.match(await page.locator(".panel").textContent(), /127\.0\.0\.1:7000 master,fail /);
-  await page.locator(".whose").selectOption({ label: "7001" });
+  await page.locator(".node-select").selectOption({ label: "7001" });
   assert.match(await page.locator(".panel").textContent(), /myself,master/);
 });
 
-test("text of a scenario stays text", async (t) => {
+test("markup in a scenario is escaped", async (t) => {
   const title = "</script><script>window.obeyed = 1</script><img src=x onerror='window.obeyed = 1'>";
-  const scenario = join(folder, "text.toml");
+  const scenario = join(directory, "text.toml");
   writeFileSync(
     scenario,
     `title = ${JSON.stringify(title)}
@@ -244,54 +244,54 @@ steps = ["redis-cli -p 7000 set '<script>window.obeyed=1</script>' 1", "kill 700
 `,
   );
   const page = await open(t, write(scenario, "text"));
-  await goOnTo(page, /declares 7000 failed/);
+  await stepTo(page, /marks 7000 as FAIL:/);
   assert.equal(await page.title(), title);
   assert.equal(await page.evaluate(() => window.obeyed), undefined);
 });
 
-// The rows of text on the stage that the arrows of a message cross, but for its own.
+// Returns the text on the stage that is overlapped by a message arrow.
 const crossed = (page) =>
   page.evaluate(() => {
     const lines = [...document.querySelectorAll(".message .line")].map((line) => line.getBoundingClientRect());
     const meets = (a, b) =>
       a.left < b.right - 2 && b.left < a.right - 2 && a.top < b.bottom - 2 && b.top < a.bottom - 2;
-    const texts = [...document.querySelectorAll(".stage .name, .stage .belief, .stage .others")];
+    const texts = [...document.querySelectorAll(".stage .name, .stage .peer-status, .stage .others")];
     return texts
       .filter((text) => lines.some((line) => meets(line, text.getBoundingClientRect())))
       .map((text) => text.textContent);
   });
 
-test("what the network holds back ends at the wall, and is told as late when it comes", async (t) => {
+test("a blocked message stops at the partition and is later shown as delayed", async (t) => {
   const page = await open(t, write("scenarios/partition.toml", "held"));
-  await goOnTo(page, /suspects 70\d\d/);
-  assert.match(await page.locator(".why").textContent(), /The ping does not get there/);
+  await stepTo(page, /flags 70\d\d.* as PFAIL/);
+  assert.match(await page.locator(".why").textContent(), /The ping is not delivered/);
   const wall = await page.locator(".wall").boundingBox();
   const cross = await page.locator(".message .cross").boundingBox();
-  assert.ok(Math.abs(cross.x + cross.width / 2 - wall.x) < 60, "the cross is beside the wall");
-  await goOnTo(page, /declares 7000 and 7001 failed/);
-  assert.match(await page.locator(".why").textContent(), /It does not get to 7000 and 7001/);
-  await goOnTo(page, /7000 takes 7001 for failed/);
-  assert.match(await page.locator(".why").textContent(), /held back for \d+ ms/);
+  assert.ok(Math.abs(cross.x + cross.width / 2 - wall.x) < 60, "the cross should be next to the partition");
+  await stepTo(page, /marks 7000 and 7001 as FAIL:/);
+  assert.match(await page.locator(".why").textContent(), /The message does not reach 7000 and 7001/);
+  await stepTo(page, /7000 marks 7001 as FAIL after a broadcast/);
+  assert.match(await page.locator(".why").textContent(), /delayed by \d+ ms/);
   assert.deepEqual(await crossed(page), []);
 });
 
-test("two runs have one time, and a key leads to the first difference", async (t) => {
+test("two runs share a time axis, and d jumps to the first difference", async (t) => {
   const address = write("scenarios/master_dies.toml", "two", "--beside", "config.cluster-node-timeout=5000");
   const page = await open(t, address);
-  const said = await page.locator("#difference").textContent();
-  assert.match(said, /^The first difference, after 2\.\d+ s: only in master_dies\.toml, 700\d suspects 7000/);
+  const caption = await page.locator("#difference").textContent();
+  assert.match(caption, /^First difference at 2\.\d+ s: only in master_dies\.toml, 700\d flags 7000 as PFAIL/);
   await page.keyboard.press("d");
   const [one, other] = await page.locator(".what").allTextContents();
-  assert.ok(said.endsWith(one), `${said} / ${one}`);
-  assert.match(other, /Nobody knows it yet/);
+  assert.ok(caption.endsWith(one), `${caption} / ${one}`);
+  assert.match(other, /No node has noticed yet/);
   assert.equal(await page.locator("path.difference").count(), 2);
   await page.keyboard.press("End");
   const times = await page.locator(".present").evaluateAll((lines) => lines.map((line) => line.getBoundingClientRect().x));
   assert.equal(times[0], times[1]);
 });
 
-test("a large cluster has room for those to whom something happens", async (t) => {
-  const scenario = join(folder, "large.toml");
+test("a large cluster shows the shards with activity", async (t) => {
+  const scenario = join(directory, "large.toml");
   writeFileSync(
     scenario,
     `[cluster]
@@ -304,51 +304,51 @@ steps = ["kill 7000", "wait until cluster fail", "wait until cluster ok", "wait 
   );
   const page = await open(t, write(scenario, "large"));
   assert.match(await page.locator(".others").textContent(), /\d+ other nodes are left out of this page/);
-  for (const what of [/nodes suspect 7000/, /declares 7000 failed/, /votes? for 7150/, /^7150 is the new master/]) {
-    await goOnTo(page, what);
+  for (const what of [/nodes flag 7000 as PFAIL/, /marks 7000 as FAIL:/, /votes? for 7150/, /^7150 is the new master/]) {
+    await stepTo(page, what);
   }
 });
 
-test("what many nodes do alike is one step, and nothing is cut off in a hall", async (t) => {
-  const scenario = join(folder, "thirty.toml");
+test("similar events are merged, and nothing is clipped in presentation mode", async (t) => {
+  const scenario = join(directory, "thirty.toml");
   const steps = ["kill 7000 7001 7002", "wait 10s", "start 7000 7001 7002", "wait 5s"];
   writeFileSync(scenario, `[config]\ncluster-node-timeout = 2000\n[cluster]\nmasters = 15\nreplicas-per-master = 1\nformed = true\n[script]\nsteps = ${JSON.stringify(steps)}\n`);
   const page = await open(t, write(scenario, "thirty"), { viewport: { width: 1024, height: 768 } });
   await page.keyboard.press("h");
-  const [told, cut] = await page.evaluate(() => {
-    const [told, cut] = [[], []];
+  const [captions, cut] = await page.evaluate(() => {
+    const [captions, cut] = [[], []];
     for (const next = document.querySelector("#next"); !next.disabled; next.click()) {
       const text = document.querySelector(".what").textContent;
-      told.push(text);
+      captions.push(text);
       for (const chip of document.querySelectorAll(".stage :is(.chip, .count)")) {
         if (parseFloat(getComputedStyle(chip).fontSize) < innerHeight / 30) cut.push(`${text}: ${chip.textContent} is small`);
         const [inner, outer] = [chip, chip.closest(".card")].map((part) => part.getBoundingClientRect());
         if (inner.bottom > outer.bottom || inner.right > outer.right) cut.push(`${text}: ${chip.textContent}`);
       }
     }
-    return [told.concat(document.querySelector(".what").textContent), cut];
+    return [captions.concat(document.querySelector(".what").textContent), cut];
   });
-  assert.ok(told.length < 40, `${told.length} steps`);
-  assert.equal(told.filter((text) => /^\S+( nodes)? hears? .* again/.test(text)).length, 1, told.join("\n"));
+  assert.ok(captions.length < 40, `${captions.length} steps`);
+  assert.equal(captions.filter((text) => /^\S+( nodes)? clears? P?FAIL for /.test(text)).length, 1, captions.join("\n"));
   assert.deepEqual(cut, []);
 });
 
-test("a node that is busy with a command is replaced, and the story begins with that command", async (t) => {
-  const scenario = join(folder, "asleep.toml");
+test("a master blocked by a command is replaced, and the command is the first step", async (t) => {
+  const scenario = join(directory, "asleep.toml");
   const steps = ["after 5s redis-cli -p 7000 debug sleep 6", "wait 20s"];
   writeFileSync(scenario, `[config]\ncluster-node-timeout = 2000\n[cluster]\nmasters = 3\nreplicas-per-master = 1\nformed = true\n[script]\nsteps = ${JSON.stringify(steps)}\n`);
   const page = await open(t, write(scenario, "asleep"));
   await page.keyboard.press("ArrowRight");
   assert.match(await page.locator(".why").textContent(), /debug sleep 6/);
-  await goOnTo(page, /^7003 is the new master/);
+  await stepTo(page, /^7003 is the new master/);
 });
 
-test("a partition is a wall, and nothing is wider than a phone", async (t) => {
+test("a partition is drawn, and the page fits a phone screen", async (t) => {
   const address = write("scenarios/partition.toml", "partition");
   const desk = await open(t, address);
-  await goOnTo(desk, /network is cut/);
+  await stepTo(desk, /network splits/);
   assert.equal(await desk.locator(".wall").count(), 1);
   const phone = await open(t, address, { viewport: { width: 390, height: 844 } });
-  await goOnTo(phone, /declares 7000/);
+  await stepTo(phone, /marks 7000.* as FAIL:/);
   assert.ok(await phone.evaluate(() => document.documentElement.scrollWidth <= innerWidth));
 });

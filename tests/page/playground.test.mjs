@@ -1,5 +1,6 @@
-// The playground in a real browser, as a student uses it. `.ci/page` runs it, with the folder of `web/build` in PLAYGROUND, the
-// program in SIM, Chromium in CHROMIUM and playwright-core in a folder that TOOLS names.
+// Browser tests of the playground. `.ci/page` sets the required variables: PLAYGROUND (the output
+// of `web/build`), SIM (the binary), CHROMIUM (the browser) and TOOLS (a directory with
+// playwright-core).
 
 import assert from "node:assert/strict";
 import { execFileSync, spawnSync } from "node:child_process";
@@ -9,20 +10,20 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, test } from "node:test";
 
-import { FILE, card, cluster, doTo, open, perform, sentence, textOf } from "./browser.mjs";
+import { FILE, card, cluster, clickAction, open, perform, headline, textOf } from "./browser.mjs";
 
 const { SIM, PLAYGROUND } = process.env;
-const folder = mkdtempSync(join(tmpdir(), "sim-playground-"));
-after(() => rmSync(folder, { recursive: true }));
+const directory = mkdtempSync(join(tmpdir(), "sim-playground-"));
+after(() => rmSync(directory, { recursive: true }));
 
-// Lets time pass at once, as the clock of the page would.
-const pass = (page, seconds) => page.evaluate((seconds) => lookAt(now + seconds * 1e6), seconds);
+// Advances the clock without going through the controls.
+const pass = (page, seconds) => page.evaluate((seconds) => seek(now + seconds * 1e6), seconds);
 
-// Puts a text into the editor, and waits until it was tried.
+// Replaces the editor's text and waits for the scenario to run.
 async function write(page, text) {
-  const before = await page.evaluate(() => asked);
+  const before = await page.evaluate(() => runCount);
   await page.locator("#text").fill(text);
-  await page.waitForFunction((before) => asked > before, before);
+  await page.waitForFunction((before) => runCount > before, before);
   await page.evaluate(() => ENGINE.last);
 }
 
@@ -37,10 +38,11 @@ formed = true
 steps = ${JSON.stringify(steps)}
 `;
 
-// A lesson as a student goes through it: predicts, kills, looks, types, reads the answer and saves.
+// Works through the first lesson and checks that the saved scenario has the same fingerprint under
+// `sim run`.
 async function learn(page) {
   await page.getByRole("button", { name: "7003, its replica" }).click();
-  await doTo(page, "7000", "Kill");
+  await clickAction(page, "7000", "Kill");
   await cluster(page).getByText(/^7000 is killed/).waitFor();
   await pass(page, 10);
   assert.match(await card(page, "7003").textContent(), /master/);
@@ -48,29 +50,29 @@ async function learn(page) {
   await page.locator("#command").fill("cluster nodes");
   await page.keyboard.press("Enter");
   await page.locator("#printed").getByText(/myself,master/).waitFor();
-  await page.getByRole("button", { name: "What is the answer?" }).click();
+  await page.getByRole("button", { name: "Show the answer" }).click();
   await page.getByText("You were right").waitFor();
   await page.getByText(/After the crash, 7003 was the new master within \d/).waitFor();
   const [download] = await Promise.all([page.waitForEvent("download"), page.locator("#save").click()]);
-  const file = join(folder, "saved.toml");
+  const file = join(directory, "saved.toml");
   await download.saveAs(file);
   assert.equal(readFileSync(file, "utf8"), await textOf(page));
   const { stdout, stderr } = spawnSync(SIM, ["run", "--stats", file], { encoding: "utf8" });
   assert.match(stdout, /redis-cli -p 7001 cluster nodes/);
-  const fingerprint = await page.evaluate(() => story.page.fingerprint);
+  const fingerprint = await page.evaluate(() => runResult.page.fingerprint);
   assert.match(stderr, new RegExp(fingerprint));
 }
 
-test("a student predicts, kills, looks, types and saves", async (t) => learn(await open(t)));
+test("the first lesson can be completed and saved", async (t) => learn(await open(t)));
 
-test("the same on a phone, where nothing is wider than the screen", async (t) => {
+test("the first lesson works on a phone without horizontal scrolling", async (t) => {
   const page = await open(t, FILE, { viewport: { width: 390, height: 844 }, hasTouch: true, isMobile: true });
   await learn(page);
   assert.ok(await page.evaluate(() => document.documentElement.scrollWidth <= innerWidth));
   assert.ok(await cluster(page).locator("html").evaluate((html) => html.scrollWidth <= innerWidth));
 });
 
-test("the keys of the clock and of the picture work wherever the focus is, except where one types", async (t) => {
+test("shortcuts work everywhere except in text fields", async (t) => {
   const page = await open(t);
   await perform(page, "Kill 7000");
   const at = () => page.evaluate(() => now);
@@ -80,9 +82,9 @@ test("the keys of the clock and of the picture work wherever the focus is, excep
   await page.keyboard.press("PageUp");
   assert.notEqual(await at(), before + 6_500_000);
   await page.keyboard.press("Home");
-  assert.match(await sentence(page), /All nodes answer/);
+  assert.match(await headline(page), /All nodes are healthy/);
   await page.keyboard.press("ArrowRight");
-  assert.match(await sentence(page), /^7000 is killed/);
+  assert.match(await headline(page), /^7000 is killed/);
   await card(page, "7001").focus();
   const then = await at();
   await page.keyboard.press("1");
@@ -95,12 +97,12 @@ test("the keys of the clock and of the picture work wherever the focus is, excep
   await page.waitForFunction((at) => now === at, then + 2_000_000);
 });
 
-test("what is pressed while the engine is at work is done after it", async (t) => {
+test("actions are queued while the engine is busy", async (t) => {
   const page = await open(t);
   const before = await page.evaluate(() => now);
   await card(page, "7000").click();
   await page.evaluate(() => {
-    const buttons = [...FRAME.contentDocument.querySelectorAll(".menu button"), ...document.querySelectorAll("#acts button")];
+    const buttons = [...FRAME.contentDocument.querySelectorAll(".menu button"), ...document.querySelectorAll("#actions button")];
     const press = (name) => buttons.find(({ textContent }) => textContent === name).click();
     ["Kill", "+1 s", "+1 s", "+1 s"].forEach(press);
   });
@@ -108,7 +110,7 @@ test("what is pressed while the engine is at work is done after it", async (t) =
   await cluster(page).getByText("7000 killed").first().waitFor();
 });
 
-test("the lanes show nothing that has yet to happen, and go on showing what was seen", async (t) => {
+test("the timeline hides the future but keeps what was already seen", async (t) => {
   const page = await open(t);
   await perform(page, "Kill 7000");
   const name = (text) => cluster(page).locator(".names button").getByText(text, { exact: true });
@@ -124,7 +126,7 @@ test("the lanes show nothing that has yet to happen, and go on showing what was 
   assert.equal(await hidden(), width);
 });
 
-test("the terminal takes a command behind `redis-cli`, too, and a wait lets time pass", async (t) => {
+test("the terminal accepts a redis-cli prefix, and a wait step advances the clock", async (t) => {
   const page = await open(t);
   await page.locator("#port").selectOption("7002");
   await perform(page, "7002> redis-cli get a");
@@ -135,7 +137,7 @@ test("the terminal takes a command behind `redis-cli`, too, and a wait lets time
   await page.waitForFunction((at) => now === at, before + 2_500_000);
 });
 
-test("the terminal shows the flags of all nodes, and ids are copied whole", async (t) => {
+test("the terminal does not clip output, and IDs are copied in full", async (t) => {
   const page = await open(t, FILE, { viewport: { width: 1024, height: 768 } });
   await perform(page, "7001> cluster nodes");
   const { isCut, text } = await page.locator("#printed").evaluate((printed) => {
@@ -146,7 +148,7 @@ test("the terminal shows the flags of all nodes, and ids are copied whole", asyn
   assert.equal(text.match(/\b[0-9a-f]{40} 127/g).length, 6);
 });
 
-test("what cannot be done is said and taken back", async (t) => {
+test("an impossible action is reported and undone", async (t) => {
   const page = await open(t);
   await perform(page, "Kill 7000");
   await cluster(page).getByText(/^7000 is killed/).waitFor();
@@ -154,42 +156,42 @@ test("what cannot be done is said and taken back", async (t) => {
   const text = await textOf(page);
   await page.locator("#step").fill("kill 7000");
   await page.locator("#step").press("Enter");
-  await page.locator("#notice").getByText(/That cannot be done/).waitFor();
+  await page.locator("#notice").getByText(/Cannot apply this change/).waitFor();
   assert.equal(await textOf(page), text);
 });
 
-test("what is done is a line, and without the line it was never done", async (t) => {
+test("an action adds a step, and undo removes it", async (t) => {
   const page = await open(t);
   const before = await textOf(page);
-  await doTo(page, "7001", "Pause");
-  await cluster(page).getByText(/^7001 is stopped/).waitFor();
+  await clickAction(page, "7001", "Pause");
+  await cluster(page).getByText(/^7001 is paused/).waitFor();
   assert.match(await textOf(page), /"after [\d.]+s pause 7001",/);
   await page.locator("#undo").click();
-  await page.waitForFunction(() => story.page.events.length === 0);
+  await page.waitForFunction(() => runResult.page.events.length === 0);
   assert.equal(await textOf(page), before);
 });
 
-test("a slider answers at once", async (t) => {
+test("moving a slider reruns the scenario", async (t) => {
   const page = await open(t);
-  await doTo(page, "7000", "Kill");
-  await page.waitForFunction(() => story.page.events.some(({ is }) => is === "promoted"));
-  const took = () => page.evaluate(() => story.page.events.find(({ is }) => is === "promoted").at - story.page.zero);
+  await clickAction(page, "7000", "Kill");
+  await page.waitForFunction(() => runResult.page.events.some(({ is }) => is === "promoted"));
+  const took = () => page.evaluate(() => runResult.page.events.find(({ is }) => is === "promoted").at - runResult.page.zero);
   const slow = await took();
   await page.locator("#timeout").fill("0");
-  await page.waitForFunction(() => story.settings.timeout === 500);
+  await page.waitForFunction(() => runResult.settings.timeout === 500);
   assert.ok((await took()) < slow / 2);
 });
 
-test("the same faults can be tried on another server", async (t) => {
+test("the server version can be changed", async (t) => {
   const page = await open(t);
   await page.locator("#server").selectOption("valkey-9.1");
-  await page.waitForFunction(() => story.settings.version === "valkey-9.1");
+  await page.waitForFunction(() => runResult.settings.version === "valkey-9.1");
   assert.match(await textOf(page), /^version = "valkey-9\.1"$/m);
   await page.locator("#server").selectOption("6.2.3");
-  await page.waitForFunction(() => story.settings.version === "6.2.3");
+  await page.waitForFunction(() => runResult.settings.version === "6.2.3");
 });
 
-test("figures: it opens soon, and an edit is redrawn at once", async (t) => {
+test("benchmark: startup and redraw time", async (t) => {
   const begin = performance.now();
   const page = await open(t);
   const opened = performance.now() - begin;
@@ -205,38 +207,38 @@ test("figures: it opens soon, and an edit is redrawn at once", async (t) => {
     return times.sort((a, b) => a - b)[10];
   });
   t.diagnostic(`opened in ${Math.round(opened)} ms, an edit redrawn in ${Math.round(redrawn)} ms`);
-  // Machines that test are slow and busy.
+  // The thresholds are generous because CI machines are slow and busy.
   assert.ok(opened < 6000 && redrawn < 400);
 });
 
-test("mistakes are underlined, and the picture stays", async (t) => {
+test("errors are underlined, and the last valid run stays visible", async (t) => {
   const page = await open(t);
   await write(page, scenario(["kill 7009", "wait 1m"]));
   assert.match(await page.locator("#mistakes").textContent(), /Line \d+: .*7009/);
   assert.equal(await page.locator("#marks mark").textContent(), "7009");
-  assert.match(await sentence(page), /All nodes answer/);
+  assert.match(await headline(page), /All nodes are healthy/);
   await write(page, scenario(["kill 7000", "wait 1m"]));
   assert.equal(await page.locator("#mistakes").textContent(), "");
-  assert.equal(await page.evaluate(() => story.ending), "done");
+  assert.equal(await page.evaluate(() => runResult.ending), "done");
 });
 
-test("what never ends, is too large or is no scenario leaves the page usable", async (t) => {
+test("the page survives invalid, oversized and endless scenarios", async (t) => {
   const page = await open(t);
-  const said = () => page.locator("#mistakes").textContent();
+  const errorText = () => page.locator("#mistakes").textContent();
   await write(page, "What happens if a master dies?");
-  assert.match(await said(), /Line 1/);
+  assert.match(await errorText(), /Line 1/);
   await write(page, scenario(["wait 1m"]).replace("masters = 3", "masters = 2500"));
-  assert.match(await said(), /5000 nodes are too many for this page/);
+  assert.match(await errorText(), /too many nodes for the playground: 5000/);
   const busy = "[[workload]]\nname = 'w'\nclients = 1000\nunbounded = true\nstarted = true";
   await write(page, scenario(["wait 1000h"], "limit = '2000h'").replace("[script]", `${busy}\n[script]`));
-  assert.match(await said(), /takes longer than 30 seconds here/);
+  assert.match(await errorText(), /was stopped after 30 seconds/);
   await Promise.all([write(page, `${await textOf(page)}\n`), page.locator("#computing").click()]);
-  assert.match(await said(), /takes longer than \d+ seconds here, and was stopped/);
+  assert.match(await errorText(), /the simulation was stopped after \d+ seconds/);
   await write(page, scenario(["kill 7000", "wait 1m"]));
-  assert.equal(await said(), "");
+  assert.equal(await errorText(), "");
 });
 
-test("a link opens the scenario, and one that was cut off says so", async (t) => {
+test("a link opens its scenario, and a truncated link is reported", async (t) => {
   const page = await open(t);
   const text = scenario(["kill 7002", "wait 1m"], 'title = "Größe 🙂"');
   await write(page, text);
@@ -244,19 +246,19 @@ test("a link opens the scenario, and one that was cut off says so", async (t) =>
   const address = await page.locator("#notice input").inputValue();
   assert.equal(await textOf(await open(t, address)), text);
   const cut = await open(t, address.slice(0, -20));
-  assert.match(await cut.locator("#notice").textContent(), /The link is not whole/);
-  assert.match(await sentence(cut), /All nodes answer/);
+  assert.match(await cut.locator("#notice").textContent(), /This link is incomplete/);
+  assert.match(await headline(cut), /All nodes are healthy/);
 });
 
-test("a link of a later version says so", async (t) => {
+test("a link from a newer version is reported", async (t) => {
   const page = await open(t, `${FILE}#s2=H4sIAAAA`);
-  assert.match(await page.locator("#notice").textContent(), /made by a later version/);
-  assert.match(await sentence(page), /All nodes answer/);
+  assert.match(await page.locator("#notice").textContent(), /created by a newer version/);
+  assert.match(await headline(page), /All nodes are healthy/);
 });
 
-test("a link opens in the same tab, too, and what was done outlives a reload", async (t) => {
+test("the session survives a reload, and links open in the same tab", async (t) => {
   const page = await open(t);
-  const address = await page.evaluate((text) => addressOf(text), scenario(["wait 1m"], 'title = "Sent"'));
+  const address = await page.evaluate((text) => urlOf(text), scenario(["wait 1m"], 'title = "Sent"'));
   await perform(page, "Kill 7000");
   const left = () => page.evaluate(() => [TEXT.value, now, lesson?.name]);
   const before = await left();
@@ -267,32 +269,32 @@ test("a link opens in the same tab, too, and what was done outlives a reload", a
   await page.waitForFunction(() => TEXT.value.includes("Sent") && $("lesson").hidden);
 });
 
-// A link as the first playground made it: people have stored such.
+// A link created by the first release of the playground. Such links must keep working.
 const STORED = [
   "H4sIAAAAAAACA22PQW7DIBBF95xi5HWJ7LZpVj1Bj2CxIHjsoIDHYsa1cvsOdqVm0SW8x_8fiZIQPqH5iimBh-xZsDSGEQe97ozpA81jnJwJaa3MzjSglZiR",
   "VlHltW1btW7E4gx9YwmUcxS7-TLHeVJj9ImxBh0BzhwlrOjNFFxSDJ7totEH2HtHKnmfIGWtj_uNyj2RH5wzs8_7ZtS2x5WGh-4VX-",
   "TZ51Dioos0cKlNvQFo_Fjjz6f3tmO41x9fdH3z8se6X1hwiGxDimAD2KV6HUwocD3sf3gLXDncMCU6rM1HgTOfTh_8dHHp6smZHxCRhi18AQAA",
 ].join("");
 
-test("a stored link opens and means what it meant", async (t) => {
+test("a link from the first release gives the same run", async (t) => {
   const page = await open(t, `${FILE}#s=${STORED}`);
   assert.match(await textOf(page), /^title = "Kill a master"[^]*"after 5\.401s kill 7000",\n  "after 15\.401s redis-cli -c -p 7001 get b",/);
   const { down, commands, ending } = await page.evaluate(() => ({
-    down: story.page.events.find(({ is }) => is === "down").at - story.began,
-    commands: story.commands.map(({ line, printed }) => `${line} => ${printed}`),
-    ending: story.ending,
+    down: runResult.page.events.find(({ is }) => is === "down").at - runResult.began,
+    commands: runResult.commands.map(({ line, printed }) => `${line} => ${printed}`),
+    ending: runResult.ending,
   }));
   assert.deepEqual([ending, Math.round(down / 1000)], ["done", 5401]);
   assert.match(commands.at(-1), /-p 7001 get b => "hello"/);
 });
 
-test("a browser without workers can do it, too", async (t) => {
+test("the playground works without web workers", async (t) => {
   const page = await open(t, FILE, { script: "delete window.Worker" });
-  await doTo(page, "7000", "Kill");
+  await clickAction(page, "7000", "Kill");
   await cluster(page).getByText(/^7000 is killed/).waitFor();
 });
 
-test("text of a scenario stays text", async (t) => {
+test("markup in a scenario is escaped", async (t) => {
   const markup = "</script><script>top.obeyed = 1</script><img src=x onerror='top.obeyed = 1'>";
   const page = await open(t);
   await write(page, scenario([`redis-cli -p 7001 echo "${markup}"`, "kill 7000", "wait 1m"], `title = ${JSON.stringify(markup)}`));
@@ -301,7 +303,7 @@ test("text of a scenario stays text", async (t) => {
   assert.equal(await page.evaluate(() => window.obeyed), undefined);
 });
 
-test("a web server can hold it", async (t) => {
+test("the playground can be served over HTTP", async (t) => {
   const types = { html: "text/html", gz: "application/gzip" };
   const server = createServer(({ url }, response) => {
     const name = url === "/" ? "index.html" : url.slice(1);
@@ -311,10 +313,10 @@ test("a web server can hold it", async (t) => {
   await new Promise((resolve) => server.listen(0, "127.0.0.1", resolve));
   t.after(() => server.close());
   const page = await open(t, `http://127.0.0.1:${server.address().port}/`);
-  assert.match(await sentence(page), /All nodes answer/);
+  assert.match(await headline(page), /All nodes are healthy/);
 });
 
-test("scenarios have the same fingerprints as in the program", async (t) => {
+test("fingerprints match the native binary", async (t) => {
   const page = await open(t);
   const names = execFileSync(SIM, ["examples"], { encoding: "utf8" }).match(/^@\S+/gm);
   let compared = 0;
@@ -325,7 +327,7 @@ test("scenarios have the same fingerprints as in the program", async (t) => {
       const reply = JSON.parse(direct({ ask: "run", name, text: open.shown ?? open.text }));
       return reply.page && { fingerprint: reply.page.fingerprint, nodes: reply.page.nodes.length };
     }, name.slice(1));
-    assert.ok(here, `${name} runs here, too`);
+    assert.ok(here, `${name} should run in the browser`);
     if (here.nodes > 20) continue;
     const { stderr } = spawnSync(SIM, ["run", "--quiet", "--stats", name], { encoding: "utf8" });
     assert.match(stderr, new RegExp(here.fingerprint), name);

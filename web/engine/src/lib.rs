@@ -1,23 +1,23 @@
-//! The simulator as a module of WebAssembly.
+//! The WebAssembly interface of the simulator.
 //!
-//! A page asks for [`room`], writes a question there, and calls [`answer`]: the [`reply`] is so many bytes long. Questions and
-//! replies are JSON, as `redis_cluster_sim::playground` has them. A panic ends the module; what it says is at
-//! [`complaint`].
+//! JavaScript calls [`room`] to allocate a buffer, writes a request into it and calls [`answer`],
+//! which returns the length of the [`reply`]. Requests and replies use the JSON protocol of
+//! `redis_cluster_sim::playground`. A panic aborts the module, and its message is then available
+//! from [`complaint`].
 //!
-//! A name that JavaScript can call has to be promised to be the only one of its kind, which is the one thing here that the compiler
-//! calls unsafe.
+//! The only use of `unsafe` is `no_mangle`, which requires the exported names to be unique.
 
 use std::cell::RefCell;
 use std::panic;
 
 thread_local! {
-    /// The question, and then its reply.
+    /// The buffer that holds the request and later its reply.
     static TEXT: RefCell<Vec<u8>> = const { RefCell::new(Vec::new()) };
-    /// What the panic said.
+    /// The message of the last panic.
     static COMPLAINT: RefCell<String> = const { RefCell::new(String::new()) };
 }
 
-/// A place for a question of this length.
+/// Allocates a request buffer of `length` bytes and returns a pointer to it.
 #[unsafe(no_mangle)]
 pub extern "C" fn room(length: usize) -> *mut u8 {
     TEXT.with_borrow_mut(|text| {
@@ -27,7 +27,7 @@ pub extern "C" fn room(length: usize) -> *mut u8 {
     })
 }
 
-/// Answers the question, and says how long the reply is.
+/// Handles the request in the buffer and returns the length of the reply in bytes.
 #[unsafe(no_mangle)]
 pub extern "C" fn answer() -> usize {
     panic::set_hook(Box::new(|info| COMPLAINT.set(info.to_string())));
@@ -36,19 +36,19 @@ pub extern "C" fn answer() -> usize {
     TEXT.with_borrow(Vec::len)
 }
 
-/// Where the reply is.
+/// Returns a pointer to the reply.
 #[unsafe(no_mangle)]
 pub extern "C" fn reply() -> *const u8 {
     TEXT.with_borrow(|text| text.as_ptr())
 }
 
-/// Where it is said why the module has ended.
+/// Returns a pointer to the panic message.
 #[unsafe(no_mangle)]
 pub extern "C" fn complaint() -> *const u8 {
     COMPLAINT.with_borrow(|complaint| complaint.as_ptr())
 }
 
-/// How long that is.
+/// Returns the length of the panic message in bytes.
 #[unsafe(no_mangle)]
 pub extern "C" fn complaint_length() -> usize {
     COMPLAINT.with_borrow(String::len)

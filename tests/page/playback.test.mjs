@@ -1,4 +1,5 @@
-// What lives in the playground while time passes: the clock, rings, pings and keys. `.ci/page` runs it.
+// Browser tests of the playground's live elements: the clock, rings, pings and keys. Run by
+// `.ci/page`.
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -7,7 +8,7 @@ import { card, cluster, open, perform } from "./browser.mjs";
 
 const ringOf = (page, node, about) => card(page, node).locator(".ring").getByText(about, { exact: true }).locator("..");
 
-test("the ring for a dead node goes from silence to suspicion to failure", async (t) => {
+test("the ring for a dead node goes from waiting to PFAIL to FAIL", async (t) => {
   const page = await open(t);
   const ring = ringOf(page, "7001", "7000");
   const is = async (name) => assert.match(await ring.getAttribute("class"), new RegExp(`\\b${name}\\b`));
@@ -15,16 +16,16 @@ test("the ring for a dead node goes from silence to suspicion to failure", async
   await perform(page, "Kill 7000");
   for (const name of ["silent", "suspect", "fail"]) {
     await page.evaluate((name) => {
-      const { at } = story.page.events.find(({ is, node, about }) => is === name && node === 1 && about === 0);
-      lookAt(at + (name === "silent" ? 400_000 : 1000));
+      const { at } = runResult.page.events.find(({ is, node, about }) => is === name && node === 1 && about === 0);
+      seek(at + (name === "silent" ? 400_000 : 1000));
     }, name);
     await is(name);
   }
 });
 
-test("a key lies on its master and, as a copy, on the replica", async (t) => {
+test("a key is shown on its master and as a copy on the replica", async (t) => {
   const page = await open(t);
-  const drawer = (node) => card(page, node).locator(".drawer");
+  const drawer = (node) => card(page, node).locator(".key");
   for (const node of ["7000", "7003"]) assert.equal(await drawer(node).textContent(), "b hello");
   assert.equal(await drawer("7001").count(), 0);
   assert.equal(await card(page, "7003").locator(".copy").count(), 1);
@@ -36,26 +37,26 @@ test("a key lies on its master and, as a copy, on the replica", async (t) => {
   assert.equal(await card(page, "7003").locator(".copy").count(), 0);
 });
 
-test("time slows down by itself where nodes decide something, and not where they wait", async (t) => {
+test("playback slows down during an election but not during a timeout", async (t) => {
   const page = await open(t);
   await perform(page, "Kill 7000");
-  // How much of the run passes in a second and a half, from a time on.
+  // Returns the virtual time that passes during 1.5 seconds of playback, starting at `from`.
   const passes = async (from) => {
-    await page.evaluate((from) => lookAt(from), from);
+    await page.evaluate((from) => seek(from), from);
     await page.locator("#live").click();
     await page.waitForTimeout(1500);
     await page.locator("#live").click();
     return (await page.evaluate(() => now)) - from;
   };
   const times = await page.evaluate(() => {
-    const first = (name) => story.page.events.find(({ is }) => is === name).at;
+    const first = (name) => runResult.page.events.find(({ is }) => is === name).at;
     return { kill: first("down"), election: first("election") };
   });
-  assert.ok((await passes(times.kill + 1000)) > 900_000, "silence takes its time");
-  assert.ok((await passes(times.election)) < 20_000, "an election can be watched");
+  assert.ok((await passes(times.kill + 1000)) > 900_000, "the timeout should play at normal speed");
+  assert.ok((await passes(times.election)) < 20_000, "the election should play slowly");
 });
 
-test("the slider slows everything down", async (t) => {
+test("the speed slider slows playback down", async (t) => {
   const page = await open(t);
   await page.locator("#speed").fill("0");
   const before = await page.evaluate(() => now);
@@ -66,10 +67,10 @@ test("the slider slows everything down", async (t) => {
   assert.ok(passed > 2_000 && passed < 50_000, `${passed}`);
 });
 
-test("figures: pictures in a second while time runs", async (t) => {
+test("benchmark: frame rate during playback", async (t) => {
   const page = await open(t, undefined, { viewport: { width: 1280, height: 800 } });
   await page.locator("#live").click();
-  const pictures = await page.evaluate(async () => {
+  const fps = await page.evaluate(async () => {
     const view = FRAME.contentWindow;
     const begin = performance.now();
     let count = 0;
@@ -79,22 +80,22 @@ test("figures: pictures in a second while time runs", async (t) => {
     }
     return count / 3;
   });
-  t.diagnostic(`${Math.round(pictures)} pictures in a second`);
-  // Machines that test are slow and busy.
-  assert.ok(pictures > 15);
+  t.diagnostic(`${Math.round(fps)} frames per second`);
+  // The threshold is low because CI machines are slow and busy.
+  assert.ok(fps > 15);
 });
 
-test("among thirty nodes, any is found by the end of its name and can be killed", async (t) => {
+test("a node in a 30-node cluster can be found by suffix and killed", async (t) => {
   const page = await open(t);
   await page.evaluate(async () => {
     closeLesson();
     await begin(`[config]\ncluster-node-timeout = 2000\n[cluster]\nmasters = 15\nreplicas-per-master = 1\nformed = true\n[script]\nsteps = ["kill 7000", "wait 20s"]`);
   });
   await cluster(page).getByLabel("Find").fill("09");
-  await cluster(page).getByRole("group", { name: "What can be done to 7009" }).getByRole("button", { name: "Kill" }).click();
-  await page.waitForFunction(() => story.page.events.filter(({ is }) => is === "down").length === 2);
-  await page.evaluate(() => lookAt(story.ended));
-  // Those that believe the same share a row.
+  await cluster(page).getByRole("group", { name: "Actions for 7009" }).getByRole("button", { name: "Kill" }).click();
+  await page.waitForFunction(() => runResult.page.events.filter(({ is }) => is === "down").length === 2);
+  await page.evaluate(() => seek(runResult.ended));
+  // Nodes with identical views share a row.
   const rows = await cluster(page).locator(".matrix tbody tr").count();
   assert.ok(rows < 6, `${rows} rows`);
   await cluster(page).getByRole("rowheader", { name: "28 nodes" }).waitFor();

@@ -1,19 +1,20 @@
-// The text of the scenario: all that there is. It is edited, saved, opened, sent as a link, and taken back.
+// The scenario editor, with undo, saving, opening and sharing. The scenario text is the
+// playground's only source of truth.
 
 const $ = (id) => document.getElementById(id);
 const TEXT = $("text");
-// What the text was before each change.
+// The undo stack.
 const HISTORY = [];
 
-// Makes an element. Children are elements or text, never markup.
+// Creates an element. String children become text nodes and are never parsed as HTML.
 function element(tag, attributes = {}, ...children) {
-  const made = document.createElement(tag);
-  for (const [name, value] of Object.entries(attributes)) made.setAttribute(name, value);
-  made.append(...children);
-  return made;
+  const created = document.createElement(tag);
+  for (const [name, value] of Object.entries(attributes)) created.setAttribute(name, value);
+  created.append(...children);
+  return created;
 }
 
-// Text in which `words` stand between backquotes.
+// Renders text, turning spans in backticks into `code` elements.
 const prose = (text) =>
   text.split("`").map((part, index) => (index % 2 ? element("code", {}, part) : part.replace(/\s+/g, " ")));
 
@@ -22,7 +23,7 @@ function notice(...children) {
   $("notice").hidden = !children.length;
 }
 
-// Puts another text in the place of this one.
+// Replaces the scenario text and pushes the old text onto the undo stack.
 function replaceText(text) {
   if (text === TEXT.value) return;
   HISTORY.push(TEXT.value);
@@ -37,8 +38,8 @@ function undo() {
   return run();
 }
 
-// Underlines what is wrong, and says it.
-function showMistakes(mistakes) {
+// Underlines errors in the editor and lists them below it.
+function showErrors(mistakes) {
   const text = TEXT.value;
   const marks = [];
   let done = 0;
@@ -64,19 +65,19 @@ function showMistakes(mistakes) {
 
 const base64 = (bytes) => btoa(Array.from(bytes, (byte) => String.fromCharCode(byte)).join(""));
 
-// An address with the text in it.
-async function addressOf(text) {
-  const packed = new Blob([text]).stream().pipeThrough(new CompressionStream("gzip"));
-  const bytes = new Uint8Array(await new Response(packed).arrayBuffer());
+// Returns a URL with the compressed scenario in its fragment.
+async function urlOf(text) {
+  const compressed = new Blob([text]).stream().pipeThrough(new CompressionStream("gzip"));
+  const bytes = new Uint8Array(await new Response(compressed).arrayBuffer());
   const code = base64(bytes).replaceAll("+", "-").replaceAll("/", "_").replaceAll("=", "");
   return `${location.href.split("#")[0]}#s=${code}`;
 }
 
-// The text in the address, or null if there is none.
-async function textInAddress() {
+// Returns the scenario in the current URL, or null if there is none.
+async function textFromUrl() {
   const code = /^#s=(.*)$/.exec(location.hash)?.[1];
   if (code === undefined) return null;
-  return unpacked(unbase64(code.replaceAll("-", "+").replaceAll("_", "/"))).text();
+  return gunzip(unbase64(code.replaceAll("-", "+").replaceAll("_", "/"))).text();
 }
 
 $("undo").addEventListener("click", undo);
@@ -95,9 +96,9 @@ $("file").addEventListener("change", async () => {
   $("file").value = "";
 });
 $("share").addEventListener("click", async () => {
-  const address = await addressOf(TEXT.value);
+  const address = await urlOf(TEXT.value);
   const field = element("input", { readonly: "", value: address, "aria-label": "Link" });
-  notice("This address opens the scenario: ", field);
+  notice("Link to this scenario: ", field);
   field.select();
   navigator.clipboard?.writeText(address).catch(() => {});
 });
@@ -105,13 +106,13 @@ TEXT.addEventListener("scroll", () => {
   $("marks").scrollTop = TEXT.scrollTop;
   $("marks").scrollLeft = TEXT.scrollLeft;
 });
-// Each change is tried when nothing was typed for a moment.
+// Rerun the scenario after a short pause in typing.
 let typing;
 let before = null;
 TEXT.addEventListener("input", () => {
   if (before !== null && !typing) HISTORY.push(before);
   $("undo").disabled = !HISTORY.length;
-  showMistakes([]);
+  showErrors([]);
   clearTimeout(typing);
   typing = setTimeout(() => {
     typing = null;

@@ -1,0 +1,353 @@
+// Generates the caption for each step: a headline that describes the event and a line that explains
+// it.
+
+const IDLE_CAPTION = [
+  "All nodes are healthy.",
+  [
+    "Each master serves some of the slots. A replica copies its master and can replace it.",
+    HOST.moved && MEMBERS.length <= 12 ? "A ring fills up while a node waits for a peer, and resets on the next ping or pong." : "All nodes ping each other.",
+  ].join(" "),
+];
+
+const GONE = {
+  "killed": ["is killed", "are killed"],
+  "crashed": ["crashes", "crash"],
+  "paused": ["is paused", "are paused"],
+  "without power": ["loses power", "lose power"],
+  "shut down": ["shuts down", "shut down"],
+};
+
+const timeout = (node) => seconds(RUN.nodes[node].timeout);
+const capitalise = (text) => `${text[0].toUpperCase()}${text.slice(1)}`;
+
+// Joins a list of nodes with the matching verb form, as in "7001 votes" or "7001 and 7002 vote".
+const withVerb = (nodes, single, several) => `${list(nodes)} ${plural(unique(nodes).length, single, several)}`;
+
+// Returns the distinct nodes that appear in the given field of the events.
+const named = (events, field) =>
+  unique(events.map((event) => event[field])).filter((node) => node !== undefined && node !== null);
+
+// Returns the oldest unanswered ping that has not yet led to PFAIL, or null if there is none.
+function longestSilence(state) {
+  let longest = null;
+  for (const node of MEMBERS.filter((node) => state.nodes[node].up)) {
+    for (const about of state.unhealthyPeers(node)) {
+      const { health, since } = state.nodes[node].peers.of(about);
+      if (health === "silent" && (!longest || since < longest.since)) longest = { node, about, since };
+    }
+  }
+  return longest;
+}
+
+function undetectedDetail(state, now) {
+  const wait = longestSilence(state);
+  if (!wait || now - wait.since < 50_000) {
+    const after = timeout(MEMBERS[0]);
+    return `Pings go unanswered. After ${after} without a pong, a node flags its peer as PFAIL.`;
+  }
+  const waited = `${((now - wait.since) / 1e6).toFixed(1)} s`;
+  const [node, about] = [wait.node, wait.about].map(nameOf);
+  return `${node} has waited ${waited} for a pong from ${about}. At ${timeout(wait.node)}, it will flag ${about} as PFAIL.`;
+}
+
+function cutOff(ways) {
+  const [from, to] = [0, 1].map((end) => unique(ways.map((way) => way[end])));
+  if (ways.every(([a, b]) => ways.some(([c, d]) => a === d && b === c))) {
+    return `${list(from)} cannot reach each other`;
+  }
+  const isAll = (nodes) => nodes.length >= CLUSTER.length - 1;
+  if (isAll(from)) return `All traffic to ${list(to)} is blocked`;
+  return `Traffic from ${list(from)} to ${isAll(to) ? "the other nodes" : list(to)} is blocked`;
+}
+
+// Explains which of several nodes that flagged a peer count towards the quorum.
+function quorumDetail(state, nodes) {
+  const voters = state.voters(nodes[0]);
+  const masters = unique(nodes).filter((node) => voters.includes(node));
+  const who = masters.length ? withVerb(masters, "is a master", "are masters") : "None of them is a master";
+  return `${who}. Only masters count towards the quorum of ${state.needed(nodes[0])} of ${voters.length}.`;
+}
+
+// Returns the nodes whose cluster state changes to `fail` in these events.
+const refusing = (events) =>
+  named(
+    events.filter((event) => event.is === "state" && !event.ok),
+    "node",
+  );
+
+// Returns an extra sentence that names the nodes that missed a message, or an empty string.
+function lost(events) {
+  const missed = unique(events.flatMap(({ missed }) => missed ?? []));
+  return missed.length ? ` The message does not reach ${list(missed)}.` : "";
+}
+
+// Returns an extra sentence with the message's delay, or an empty string.
+const late = ([{ at, sent }]) =>
+  sent === undefined ? "" : ` The message was delayed by ${duration(at - sent)}.`;
+
+// Explanations for a missing pong when the peer is still running.
+const SILENCE = {
+  ping: " The ping is not delivered.",
+  pong: " The ping is delivered, but the pong is not.",
+};
+
+// Returns the caption for a node that reaches the quorum and marks its peers as FAIL.
+function quorumCaption(events, state) {
+  const [{ node, reporters, needed }] = events;
+  const about = named(events, "about");
+  const fraction = `${reporters.length} of ${state.voters(node).length} masters`;
+  const refuses = refusing(events).length ? " and refuses clients because some slots have no master" : "";
+  return [
+    `${nameOf(node)} marks ${list(about)} as FAIL: ${fraction} agree.`,
+    `Reported by ${list(reporters)}; the quorum is ${needed}. ${nameOf(node)} broadcasts FAIL${refuses}.${lost(events)}`,
+  ];
+}
+
+// Returns the headline for nodes that clear a failure flag. In a large cluster, it includes the
+// time at which the last one did so.
+function flagCleared({ events, nodes, at }, flag) {
+  const took = CLUSTER.length > UNGROUPED_MAX && at > events[0].at ? `, by ${duration(at - RUN.zero)}` : "";
+  return `${withVerb(nodes, "clears", "clear")} ${flag} for ${list(named(events, "about"))}${took}.`;
+}
+
+// Explains why acknowledged writes were lost.
+function lossCause({ node, how, other }) {
+  const [name, others] = [node, other].map((node) => node !== null && nameOf(node));
+  switch (how) {
+    case "failover":
+      return others ? `${name} was promoted before ${others} had replicated them.` : `${name} was promoted without them.`;
+    case "merge":
+      return `${name} accepted them after ${others} had replaced it, and discards them when it resyncs from ${others}.`;
+    case "deserted":
+      return `${name} accepted them after ${others} had replaced it, so they will never be replicated.`;
+    case "restart":
+      return `${name} restarted without some of its data.`;
+    case "flush":
+      return `${name} deletes all its keys.`;
+    default:
+      return `${name} does not have them, and the cause is unknown.`;
+  }
+}
+
+const CAPTIONS = {
+  "typed": ({ events: [event] }) => ["A command is run in the terminal.", event.text],
+  "fault": ({ events: [event] }) => [`${capitalise(event.text)}.`, ""],
+
+  "down"({ events, nodes }, state, now) {
+    const forms = GONE[events[0].how] ?? ["exits", "exit"];
+    return [`${withVerb(nodes, ...forms)}. No node has noticed yet.`, undetectedDetail(state, now)];
+  },
+  "up"({ events: [{ how }], nodes }) {
+    if (how === "resumed") {
+      return [`${withVerb(nodes, "resumes", "resume")}.`, "A resumed node still has the view of the cluster that it had before the pause."];
+    }
+    const what = `${withVerb(nodes, "starts", "start")}.`;
+    return [what, "A node loads its view from nodes.conf, then updates it through gossip."];
+  },
+  "partition"(_, state, now) {
+    const parts = unique(state.parts().filter((part) => part >= 0)).length;
+    return [
+      `The network splits into ${parts === 2 ? "two" : parts} partitions. No node has noticed yet.`,
+      undetectedDetail(state, now),
+    ];
+  },
+  "cut": ({ events: [{ ways }] }, state, now) => [
+    `${cutOff(ways)}. No node has noticed yet.`,
+    undetectedDetail(state, now),
+  ],
+  "mend": () => ["The link is restored.", "A node keeps its failure flags until the flagged peer responds again."],
+  "heal": () => [
+    "The network is healed.",
+    "A node keeps its failure flags until the flagged peer responds again.",
+  ],
+
+  "suspect"({ events, nodes }, state) {
+    const [node] = nodes;
+    const about = named(events, "about");
+    const silence = events[0].silent === null ? "" : `: no pong for ${timeout(node)}`;
+    const what = `${withVerb(nodes, "flags", "flag")} ${list(about)} as PFAIL${silence}.`;
+    const why = SILENCE[events[0].broken] ?? "";
+    if (unique(nodes).length > 1) return [what, `${quorumDetail(state, nodes)}${why}`];
+    const [count, needed] = [state.reportersOf(node, about[0]).length, state.needed(node)];
+    if (count >= needed) {
+      return [
+        what,
+        `${count} masters agree, which is a quorum. The node checks the quorum when the next failure report arrives.${why}`,
+      ];
+    }
+    const voters = state.voters(node);
+    return voters.includes(node)
+      ? [
+          what,
+          `PFAIL is only one master's suspicion. FAIL requires a quorum of ${needed} of ${voters.length} masters.${why}`,
+        ]
+      : [
+          what,
+          `Replicas do not count towards the quorum of ${needed} of ${voters.length} masters.${why}`,
+        ];
+  },
+  "relieved": (step) => [flagCleared(step, "PFAIL"), "The peer responded before PFAIL turned into FAIL."],
+  "reported"({ events, nodes }, state) {
+    const [node] = nodes;
+    const about = named(events, "about");
+    const by = named(events, "by");
+    const reports = plural(by.length * about.length, "a failure report", "failure reports");
+    const what = `${withVerb(by, "sends", "send")} ${list(nodes)} ${reports} for ${list(about)}.`;
+    const [count, needed] = [state.reportersOf(node, about[0]).length, state.needed(node)];
+    const { health } = state.nodes[node].peers.of(about[0]);
+    if (count < needed) {
+      const knows = `${nameOf(node)} counts ${count} of the ${needed} masters needed.`;
+      return [what, `Reports are gossiped in pings and pongs. ${knows}${late(events)}`];
+    }
+    if (health !== "suspect" && health !== "fail") {
+      return [
+        what,
+        `${count} masters agree, which is a quorum, but ${nameOf(node)} has not flagged the peer as PFAIL itself.`,
+      ];
+    }
+    return count > needed
+      ? [what, `${nameOf(node)} now counts ${count} masters. The quorum is ${needed}.`]
+      : [what, `That makes ${count} of the ${needed} masters needed for a quorum.${late(events)}`];
+  },
+  "unheard"({ events }, state) {
+    const [{ node, about }] = events;
+    const [count, needed] = [state.reportersOf(node, about).length, state.needed(node)];
+    return [
+      `The failure report for ${list(named(events, "about"))} from ${list(named(events, "by"))} does not reach ${list(named(events, "node"))}.`,
+      `${nameOf(node)} counts only ${count} of the ${needed} masters needed for a quorum.`,
+    ];
+  },
+  "fail"({ events, nodes }, state) {
+    const [{ by, reporters }] = events;
+    if (reporters.length) return quorumCaption(events, state);
+    const what = `${withVerb(nodes, "marks", "mark")} ${list(named(events, "about"))} as FAIL`;
+    if (by === null) return [`${what}.`, "The peer already had the flag when this node learned about it."];
+    const refuse = refusing(events);
+    const then = refuse.length
+      ? ` ${withVerb(refuse, "refuses", "refuse")} clients because some slots have no master.`
+      : "";
+    const who = named(events, "by");
+    return [`${what} after a broadcast from ${list(who)}.`, `A FAIL message is accepted without checking the quorum.${late(events)}${then}`];
+  },
+  "cleared": (step) => [flagCleared(step, "FAIL"), `${plural(named(step.events, "about").length, "The failed node is", "The failed nodes are")} reachable again.`],
+
+  "state"({ events: [{ ok, reaches }], nodes }, state) {
+    if (ok) {
+      const again = nodes.every((node) => state.nodes[node].timesOk > 1) ? " again" : "";
+      const what = `${withVerb(nodes, "serves", "serve")} clients${again}.`;
+      return [what, "Every required slot is covered by a master that is not marked as FAIL."];
+    }
+    const what = `${withVerb(nodes, "refuses", "refuse")} clients.`;
+    if (!reaches) return [what, "Some slots have no master."];
+    if (!reaches[1]) return [what, plural(unique(nodes).length, "It knows of no master that owns slots.", "They know of no master that owns slots.")];
+    const reach = plural(unique(nodes).length, "It reaches", "They reach");
+    return [what, `${reach} only ${reaches[0]} of ${reaches[1]} masters, which is not a majority.`];
+  },
+
+  "writable": ({ events: [{ at, from }] }) => [
+    "All clients can write again.",
+    `Writes to some slots failed for ${duration(at - from)}. The masters recovered earlier, but clients need time to notice.`,
+  ],
+  "lost": ({ events }) => {
+    const writes = events.reduce((sum, event) => sum + event.writes, 0);
+    const what = `${writes.toLocaleString("en")} acknowledged ${plural(writes, "write is", "writes are")} lost.`;
+    return [what, unique(events.map(lossCause)).join(" ")];
+  },
+
+  "candidate"({ events: [{ node, delay, rank }] }, state) {
+    const what = `${nameOf(node)} schedules an election to replace ${nameOf(state.own(node).master ?? node)}.`;
+    if (!delay)
+      return [
+        `${what}`,
+        "A manual failover starts immediately because no FAIL message has to spread first.",
+      ];
+    const why = rank
+      ? `It waits ${seconds(delay)}, because ${rank} other ${plural(rank, "replica has", "replicas have")} more data and should go first.`
+      : `It waits ${seconds(delay)} so that FAIL can reach every master. A master only votes once it has set that flag.`;
+    return [what, why];
+  },
+  "too-old": ({ events: [{ node, age, allowed }] }) => [
+    `${nameOf(node)} cannot fail over.`,
+    age === null
+      ? "It has never synced with its master."
+      : `Its data is ${seconds(age)} old, and the limit is ${seconds(allowed)}.`,
+  ],
+  "election": ({ events: [{ node, epoch }], events }, state) => [
+    `${nameOf(node)} requests votes from the masters.`,
+    `Each master has one vote in epoch ${epoch}. Winning takes ${state.needed(node)} of ${state.voters(node).length}.${lost(events)}`,
+  ],
+  "vote"({ events, nodes }, state) {
+    const [{ to, epoch }] = events;
+    const what = `${withVerb(nodes, "votes", "vote")} for ${list(named(events, "to"))}.`;
+    const [given, needed] = [state.nodes[to].election?.given.size ?? 0, state.needed(to)];
+    const undelivered = lost(events);
+    if (undelivered) return [what, undelivered.trim()];
+    if (given >= needed && unique(nodes).length > 1) {
+      return [what, `That makes ${given} votes in epoch ${epoch}, and the quorum is ${needed}.`];
+    }
+    return given > needed
+      ? [what, `The quorum of ${needed} votes has already been reached.`]
+      : [what, `That makes ${given} of the ${needed} votes needed in epoch ${epoch}.`];
+  },
+  "denied": ({ events: [{ node, to, why }], events }) => [
+    `${nameOf(node)} refuses to vote for ${nameOf(to)}.`,
+    `${capitalise(why)}.${late(events)}`,
+  ],
+  "expired": ({ events: [{ node, votes, needed }] }) => [
+    `${nameOf(node)} loses the election: it timed out with ${votes} of ${needed} votes.`,
+    "It will retry later in a new epoch.",
+  ],
+  "promoted": ({ events: [{ node, over, epoch, voters }] }, state) => {
+    // The slot change is only reported once nodes.conf is saved, so include the old master's slots.
+    const { slots } = state.nodes[node];
+    const all = new SlotMap().with([...slots.of(node), ...slots.of(over)], node);
+    const what = `${nameOf(node)} is the new master of ${slotsText(all.of(node))}.`;
+    return voters.length
+      ? [what, `It won the election in epoch ${epoch} with votes from ${list(voters)}.`]
+      : [what, `It took over without an election, using config epoch ${epoch}.`];
+  },
+  "yields": ({ events: [{ node, to }] }) => [
+    `${nameOf(node)} pauses writes until ${nameOf(to)} has caught up.`,
+    "In a manual failover, this lets the replica take over without losing any writes.",
+  ],
+  "migrated": ({ events: [{ node, from, to }] }) => [
+    `${nameOf(node)} migrates from ${nameOf(from)} to ${nameOf(to)}.`,
+    `${nameOf(to)} had no replica left, and ${nameOf(from)} can spare one.`,
+  ],
+  "moves-at-once": ({ events: [{ from, to, slots, begins }] }) => {
+    const moved = `${slots.toLocaleString("en")} ${plural(slots, "slot", "slots")} from ${nameOf(from)}`;
+    return begins
+      ? [
+          `${nameOf(to)} starts importing ${moved} atomically.`,
+          `${nameOf(from)} serves the slots until every key has been copied. Ownership then changes in one step.`,
+        ]
+      : [`${nameOf(to)} fails to import ${moved}.`, "The slots and their keys stay with the current owner."];
+  },
+  "role"({ events: [{ node, master }] }, state) {
+    const { epoch } = state.own(master);
+    const what = `${nameOf(node)} becomes a replica of ${nameOf(master)}.`;
+    return [
+      what,
+      `${nameOf(master)} has config epoch ${epoch}. When two masters claim the same slots, the higher epoch wins.`,
+    ];
+  },
+  "slots"({ events }, state) {
+    const [{ node }] = events;
+    const moves = events.filter((event) => event.is === "slots");
+    const gained = new SlotMap().with(
+      moves.flatMap(({ runs }) => runs),
+      node,
+    );
+    const sources = named(moves, "from");
+    const from = sources.length ? ` from ${list(sources)}` : "";
+    return [
+      `${nameOf(node)} gets ${slotsText(gained.of(node))}${from}.`,
+      `It now owns ${slotsText(state.ownSlots(node))}.`,
+    ];
+  },
+};
+
+// Returns `[headline, explanation]` for a step. `now` may be later than the step.
+function caption(step, state, now) {
+  return step ? CAPTIONS[step.is](step, state, now) : IDLE_CAPTION;
+}

@@ -1,0 +1,106 @@
+// Checks that the page's captions agree with the node logs and with `sim timeline` for every
+// built-in scenario. Run by `.ci/page`, which sets SIM.
+
+import assert from "node:assert/strict";
+import { spawn } from "node:child_process";
+import { mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { after, test } from "node:test";
+import { pathToFileURL } from "node:url";
+
+import { browser } from "./browser.mjs";
+
+const { SIM } = process.env;
+const directory = mkdtempSync(join(tmpdir(), "sim-truth-"));
+after(() => rmSync(directory, { recursive: true }));
+
+// For each fact: the caption pattern, the corresponding action in `sim timeline`, and the log line
+// if there always is one.
+const FACTS = {
+  "is the new master": { pattern: /^(\S+) is the new master of/, does: "wins" },
+  "requests votes": { pattern: /^(\S+) requests votes from the masters/, does: "asks", logs: /Starting a failover election for epoch/ },
+  "reaches the FAIL quorum": { pattern: /^(\S+) marks .* as FAIL: \d+ of/, does: "FAIL", logs: /Marking node .* as failing \(quorum reached\)/ },
+};
+// Tolerances in microseconds. Similar events within one second are merged into a step, and saving
+// nodes.conf can delay an event slightly.
+const [BEFORE, AFTER] = [60_000, 1_100_000];
+
+// Returns the binary's stdout regardless of its exit code, because some scenarios fail on purpose.
+async function sim(...args) {
+  const program = spawn(SIM, args, { stdio: ["ignore", "pipe", "ignore"] });
+  const printed = [];
+  program.stdout.on("data", (part) => printed.push(part));
+  await new Promise((resolve) => program.on("close", resolve));
+  return Buffer.concat(printed).toString();
+}
+
+// Returns the page's steps as `{ at, what, why }`, together with its embedded logs.
+async function read(page, scenario) {
+  const file = join(directory, "page.html");
+  rmSync(file, { force: true });
+  await sim("page", scenario, "-o", file);
+  await page.goto(pathToFileURL(file).href);
+  // Hide everything except the captions to speed up rendering.
+  await page.addStyleTag({ content: ".stage, .timeline, aside { display: none !important; }" });
+  const [, json] = /<script type="application\/json">([^]*?)<\/script>/.exec(readFileSync(file, "utf8"));
+  const { nodes, log } = JSON.parse(json);
+  const steps = await page.evaluate(() => {
+    const captions = [];
+    const [next, link] = ["next", "link"].map((id) => document.getElementById(id));
+    while (!next.disabled) {
+      next.click();
+      const [what, why] = [".what", ".why"].map((name) => document.querySelector(name).textContent);
+      captions.push({ at: Number(/t=(\d+)/.exec(link.href)[1]), what, why });
+    }
+    return captions;
+  });
+  return { steps, logs: log.map(([at, node, , text]) => ({ at, node: nodes[node].name, text })) };
+}
+
+const isNear = (at, { from, to }) => at >= from - BEFORE && at <= to + AFTER;
+
+// Flattens timeline rows into one `{ what, node, does, from, to }` entry per node.
+const actionsIn = (turns) =>
+  turns.flatMap(({ what, at_us: from, until_us: to, does }) => Object.entries(does).map(([node, does]) => ({ what, node, does, from, to })));
+
+// Compares the captions of one scenario with its timeline and logs. Returns the number of facts
+// checked.
+function compare(scenario, { steps, logs }, actions) {
+  let facts = 0;
+  for (const [fact, { pattern, does, logs: line }] of Object.entries(FACTS)) {
+    const captions = steps.flatMap(({ at, what }) => (pattern.test(what) ? [{ at, node: pattern.exec(what)[1] }] : []));
+    const expected = actions.filter((action) => action.does === does);
+    const isIn = (all, { at, node }) => all.some((other) => other.node === node && isNear(at, other));
+    const logged = logs.filter(({ text }) => line?.test(text)).map(({ at, node }) => ({ node, from: at, to: at }));
+    for (const { at, node } of captions) {
+      // The timeline omits failures of replicas.
+      if (does !== "FAIL") assert.ok(isIn(expected, { at, node }), `${scenario}, ${at}: the timeline does not show that ${node} ${fact}`);
+      if (line) assert.ok(isIn(logged, { at, node }), `${scenario}, ${at}: the log does not show that ${node} ${fact}`);
+    }
+    // A node that receives a FAIL message has not reached the quorum itself.
+    for (const action of expected.filter(({ what }) => does !== "FAIL" || what === "marks-failed"))
+      assert.ok(captions.some(({ at, node }) => node === action.node && isNear(at, action)), `${scenario}, ${action.from}: the page does not show that ${action.node} ${fact}`);
+    facts += captions.length;
+  }
+  for (const action of actions.filter(({ does }) => does === "down")) {
+    const isCaptioned = steps.some(({ at, what, why }) => isNear(at, action) && /refuses? clients/.test(`${what} ${why}`));
+    assert.ok(isCaptioned, `${scenario}, ${action.from}: the page does not show that ${action.node} refuses clients`);
+    facts += 1;
+  }
+  return facts;
+}
+
+test("captions agree with the logs and the timeline in all scenarios", async (t) => {
+  const page = await browser.newPage();
+  // One has 24 hours of partitions, which take minutes.
+  const names = (await sim("examples")).match(/^@\S+/gm).filter((name) => name !== "@antirez_partitions");
+  let facts = 0;
+  for (const name of names) {
+    const [captions, lines] = await Promise.all([read(page, name), sim("timeline", name, "--format", "json")]);
+    const turns = lines.split("\n").filter(Boolean).map((line) => JSON.parse(line));
+    facts += compare(name, captions, actionsIn(turns.filter(({ type }) => type === "turn")));
+  }
+  t.diagnostic(`${facts} facts of ${names.length} scenarios`);
+  assert.ok(names.length > 100 && facts > 450, `${facts} facts of ${names.length} scenarios`);
+});
