@@ -160,7 +160,7 @@ fn what_is_waited_for_in_vain_ends_with_3() {
 fn the_line_that_nobody_answers_is_pointed_at() {
     let steps = r#"["in background: redis-cli -c -p 7000", "> blpop queue 0", "> get queue",
         "wait for redis-cli"]"#;
-    let output = sim(&["run", &with_steps("unanswered.toml", steps)]);
+    let output = sim(&["run", &with_steps("blocked.toml", steps)]);
     assert_ends(&output, 3, "the run reached its time limit of 1h");
     assert_ends(
         &output,
@@ -193,7 +193,7 @@ fn a_question_without_an_answer_and_an_answer_without_a_question_end_with_2() {
     let path = with_steps("unread.toml", r#"["redis-cli -p 7000", "> quit", "> ping"]"#);
     assert_ends(&sim(&["run", &path]), 2, "redis-cli exited before it read this input");
     let path = with_steps("monitor.toml", r#"["redis-cli -p 7000 monitor"]"#);
-    assert_ends(&sim(&["run", &path]), 2, "`monitor` is not simulated");
+    assert_ends(&sim(&["run", &path]), 2, "`monitor` is not supported in a redis-cli step");
 }
 
 #[test]
