@@ -58,7 +58,9 @@ fn sources() -> Vec<String> {
 /// Returns the rule numbers cited in `source`, without any letter suffix (`§5.9.2b` cites rule
 /// 5.9.2).
 fn cited(source: &str) -> Vec<String> {
-    let marked = source.replace("cli §", "§cli:");
+    // Join the lines first, because a comment may wrap in the middle of a redis-cli citation.
+    let lines = source.lines().map(|line| line.trim_start_matches([' ', '/', '!']));
+    let marked = lines.collect::<Vec<_>>().join(" ").replace("cli §", "§cli:");
     let rests = marked.split('§').skip(1);
     rests
         .filter_map(|rest| {
