@@ -229,7 +229,7 @@ fn what_is_no_listing_is_named() {
     let amid = |line: &str| NODES.replacen('\n', &format!("\n{line}\n"), 1);
     assert_eq!(mistake(&amid("10.0.0.1:6379@16379 slave")).0, Problem::NoNode);
     let remark = cluster(&amid("the next one is new"));
-    assert_eq!(remark.notes, ["line 2 is taken for a remark: the next one is new"]);
+    assert_eq!(remark.notes, ["ignored line 2 as a comment: the next one is new"]);
     let short = NODES.replacen("b6635ace8b", "", 1);
     assert!(matches!(mistake(&short), (Problem::NoId, place) if place.len() == 30));
 }

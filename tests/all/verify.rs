@@ -1,6 +1,6 @@
-//! `sim verify`: bad input, clean ends, and comparisons with real servers.
+//! Tests for `sim verify`: invalid input, cleanup, and comparisons with real servers.
 #![cfg(unix)]
-#![allow(clippy::disallowed_methods)] // Real processes live in real time.
+#![allow(clippy::disallowed_methods)] // Real processes need wall-clock time.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
@@ -25,7 +25,8 @@ fn complaint(args: &[&str]) -> String {
     said
 }
 
-/// A program that says it is a server, and then does this.
+/// Writes a fake `redis-server` that answers `--version` and otherwise runs the shell command
+/// `does`.
 fn mock_server(folder: &TempDir, does: &str) -> PathBuf {
     let path = folder.path().join("redis-server");
     let version = "Redis server v=6.2.14 sha=0:0 malloc=libc bits=64 build=0";
@@ -37,7 +38,7 @@ fn mock_server(folder: &TempDir, does: &str) -> PathBuf {
     path
 }
 
-/// The folders that runs have left behind.
+/// Returns the directories that were not cleaned up.
 fn left_behind(folder: &Path) -> Vec<PathBuf> {
     let entries = fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path());
     entries.filter(|path| path.is_dir()).collect()
@@ -46,7 +47,7 @@ fn left_behind(folder: &Path) -> Vec<PathBuf> {
 #[test]
 fn what_is_no_server_is_refused() {
     for (program, says) in [
-        ("/bin/echo", "is no server of Redis or Valkey"),
+        ("/bin/echo", "is not a Redis or Valkey server"),
         ("/no/such/server", "cannot run /no/such/server"),
     ] {
         let said = complaint(&["@master_dies", "--server", program]);
@@ -59,9 +60,9 @@ fn what_real_servers_cannot_do_is_refused_with_its_line() {
     let folder = tempfile::tempdir().unwrap();
     let server = mock_server(&folder, "exit 1");
     let said = complaint(&["@power_failure", "--server", server.to_str().unwrap()]);
-    assert!(said.contains("`power-off` cannot be done on real servers"), "{said}");
+    assert!(said.contains("`power-off` is not supported on real servers"), "{said}");
     assert!(said.contains("@power_failure:"), "the line: {said}");
-    assert!(said.contains("only the process of a server can be ended"), "{said}");
+    assert!(said.contains("only the server process can be stopped"), "{said}");
 }
 
 #[test]
@@ -109,7 +110,7 @@ fn nothing_is_left_running_if_the_program_is_killed() {
     wait_until("its files are gone", &|| left_behind(folder.path()).is_empty());
 }
 
-/// The folder of real servers, if there are any.
+/// Returns the directory of the real server binaries, if one is configured.
 fn servers() -> Option<PathBuf> {
     let folder = std::env::var_os("REAL_REDIS_DIR");
     if folder.is_none() {
@@ -118,18 +119,20 @@ fn servers() -> Option<PathBuf> {
     folder.map(PathBuf::from)
 }
 
-/// How much has to be the same.
+/// How closely a real run must match the simulation.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Strictness {
     Everything,
-    /// What nodes say in the end, and whether all steps could be done: a race takes another course each time.
+    /// Compares only the final CLUSTER NODES output and whether all steps completed, since races
+    /// resolve differently in each run.
     End,
 }
 
-/// In these, chance decides which slots go where, or a node notices a cut later than behind proxies.
+/// Scenarios whose final state may differ, because slot ownership depends on a race or because the
+/// proxies change when a partition is detected.
 const OTHER_ENDS: [&str; 2] = ["two_reshards_lose_slots", "restarted_master_needs_no_majority"];
 
-/// Whether a comparison has found nothing that counts.
+/// Returns true if the report has no differences that matter at this strictness.
 fn is_well(said: &Value, strictness: Strictness) -> bool {
     let texts = said["texts"].as_array().unwrap().iter();
     let mut nodes = texts.filter(|text| text["kind"] == "nodes");
@@ -139,16 +142,16 @@ fn is_well(said: &Value, strictness: Strictness) -> bool {
             && nodes.all(|text| text["differences"].as_array().unwrap().is_empty())
 }
 
-/// Compares scenarios with real servers, some at a time. Real servers keep real time: when the machine makes one late,
-/// that comparison is made once more.
+/// Compares scenarios with real servers, `at_once` at a time. Failed comparisons are retried,
+/// because a loaded machine can delay the real servers.
 fn assert_same(scenarios: Vec<PathBuf>, at_once: usize, strictness: Strictness) {
     let Some(server) = servers().map(|folder| folder.join("redis-server")) else { return };
     let compare = |scenario: &Path| {
         let (scenario, server) = (scenario.to_str().unwrap(), server.to_str().unwrap());
         let output = sim(&[scenario, "--server", server, "--format", "json"]);
-        // Some of it cannot be done on real servers.
+        // Skip scenarios with steps that real servers do not support.
         let errors = String::from_utf8_lossy(&output.stderr).into_owned();
-        let is_refused = errors.contains("cannot be done on real servers");
+        let is_refused = errors.contains("is not supported on real servers");
         let said = serde_json::from_slice(&output.stdout);
         let has_other_end = OTHER_ENDS.iter().any(|name| scenario.contains(name));
         let is_same = said.as_ref().is_ok_and(|said| {
@@ -192,7 +195,7 @@ fn what_operators_do_goes_as_on_real_servers() {
 #[test]
 #[ignore = "needs real Redis (REAL_REDIS_DIR)"]
 fn weaknesses_show_on_real_servers() {
-    // Those that take five minutes come first, so that the others go on beside them.
+    // Start the five-minute scenarios first so that the shorter ones run alongside them.
     let takes_long =
         |file: &PathBuf| fs::read_to_string(file).is_ok_and(|text| text.contains("\"wait 5m\""));
     let (long, short): (Vec<PathBuf>, Vec<PathBuf>) =
@@ -200,7 +203,8 @@ fn weaknesses_show_on_real_servers() {
     assert_same([long, short].concat(), 10, Strictness::End);
 }
 
-/// Compares a scenario of tests/data/verify with Valkey, if there is one.
+/// Compares a scenario in tests/data/verify with a real Valkey. Returns `None` if `REAL_VALKEY` is
+/// unset.
 fn compare_with_valkey(name: &str) -> Option<Value> {
     let Some(server) = std::env::var_os("REAL_VALKEY").map(PathBuf::from) else {
         eprintln!("SKIPPED: set REAL_VALKEY to a valkey-server");

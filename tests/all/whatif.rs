@@ -1,4 +1,4 @@
-//! What `sim whatif` says of a cluster, and whether its advice is good.
+//! Tests the predictions of `sim whatif` and checks that its advice works.
 
 mod agreement;
 mod planned;
@@ -13,7 +13,8 @@ use redis_cluster_sim::whatif::{
     Advice, Answer, Bench, Each, FaultOutcome, Reason, WhatifQuestion,
 };
 
-/// Six masters with a replica each on six machines: three masters on one, two nodes of one shard on another.
+/// Six masters with one replica each on six hosts. One host has three masters, and another has both
+/// nodes of a shard.
 const NODES: &str = include_str!("../../examples/nodes.txt");
 
 fn pool() -> rayon::ThreadPool {
@@ -44,7 +45,7 @@ fn answer(question: &WhatifQuestion<'_>) -> Answer {
     answer
 }
 
-/// What an administrator would type for a piece of advice.
+/// Returns the steps that an operator would run for each piece of recovery advice.
 fn cures(answer: &Answer) -> Vec<Vec<String>> {
     let restart = || {
         let names: Vec<String> = answer.down.iter().map(|&node| answer.plan.name(node)).collect();
@@ -61,7 +62,8 @@ fn cures(answer: &Answer) -> Vec<Vec<String>> {
     each.collect()
 }
 
-/// Does what is advised after a fault, in a scenario that is written by hand, with so many seeds.
+/// Applies each piece of recovery advice in a separate scenario and asserts that the cluster
+/// recovers with every seed.
 fn try_advice(fault: &str, seeds: &str) {
     let answer = answer(&question(fault, 4));
     let cures = cures(&answer);
@@ -128,7 +130,7 @@ fn a_master_beside_its_only_replica_takes_its_slots_with_it() {
     );
 }
 
-/// What an answer says of a listing in `tests/data/whatif`.
+/// Runs a what-if analysis of a fault on the given listing.
 fn of_listing(listing: &str, fault: &str, runs: u32) -> Answer {
     let cluster = draft::cluster("nodes.txt", listing.as_bytes()).unwrap();
     answer(&WhatifQuestion { cluster, ..question(fault, runs) })
@@ -136,10 +138,10 @@ fn of_listing(listing: &str, fault: &str, runs: u32) -> Answer {
 
 /// Three masters with a replica each on three hosts.
 const THREE_HOSTS: &str = include_str!("../data/whatif/three-hosts.txt");
-/// The same after the process of a master has died and its replica has taken over.
+/// The same cluster after a master has crashed and its replica has been promoted.
 const A_DEAD_PROCESS: &str = include_str!("../data/whatif/a-dead-process.txt");
 
-/// The masters that were hit.
+/// Returns the names of the masters that the fault affects.
 fn hit(answer: &Answer) -> Vec<String> {
     let masters = answer.hit.iter().map(|&shard| answer.plan.masters[shard].node);
     masters.map(|node| answer.plan.name(node)).collect()
@@ -229,7 +231,7 @@ fn each_stands_for_all_of_a_kind() {
     assert_eq!((cases.len(), cases[5].faults[0].as_str()), (6, "kill host 10.0.0.6"));
 }
 
-/// Each command with its output in the document.
+/// Returns each example command in the manual with its output.
 fn examples() -> Vec<(&'static str, &'static str)> {
     let document = include_str!("../../docs/operators.md");
     let blocks = document.split("```console\n").skip(1);
@@ -274,13 +276,13 @@ fn outages_last_as_long_as_a_sweep_measures() {
             answer.trial.outage(&answer.hit).percentile(per_cent),
             promotion.percentile(per_cent).unwrap(),
         );
-        // Clients notice a little later, as they try again after up to a second.
+        // Clients see the recovery slightly later, because they back off for up to a second.
         let late = seen.as_millis() as i64 - measured.as_millis() as i64;
         assert!((-1_500..2_500).contains(&late), "{per_cent} %: {seen:?} for {measured:?}");
     }
 }
 
-/// What is printed for an answer.
+/// Renders an answer as plain text.
 fn said(question: &WhatifQuestion<'_>, answer: &Answer) -> String {
     let mut out = Vec::new();
     WhatifReport { question, answer }.text(&mut out).unwrap();
@@ -305,7 +307,7 @@ fn hosts_are_called_as_the_listing_calls_them() {
 
 #[test]
 fn a_cluster_that_is_down_already_is_mended_first() {
-    // Two of three masters are down, and their replicas run.
+    // All masters are down, but their replicas are still running.
     let down: String = THREE_HOSTS
         .lines()
         .map(|line| match line.contains(" master ") {
@@ -321,9 +323,9 @@ fn a_cluster_that_is_down_already_is_mended_first() {
     question.set = vec!["config.cluster-node-timeout=2000".to_owned()];
     let answer = answer(&question);
     assert_eq!(answer.verdict, FaultOutcome::DownAlready);
-    let said = said(&question, &answer);
-    assert!(said.starts_with("Redis is down already"), "{said}");
-    assert!(said.contains("No majority of the 3 masters"), "{said}");
+    let said = said(&question, &answer).split_whitespace().collect::<Vec<_>>().join(" ");
+    assert!(said.starts_with("Redis is already down"), "{said}");
+    assert!(said.contains("1 of 3 slot-owning masters left, there is no quorum"), "{said}");
     assert!(said.contains("cluster failover takeover"), "{said}");
 }
 
@@ -331,7 +333,7 @@ fn a_cluster_that_is_down_already_is_mended_first() {
 fn a_mitigation_that_cannot_be_tested_is_an_error() {
     let mut question = question("kill host 10.0.0.5", 1);
     assert!(answer(&question).untested.is_empty());
-    // The fault fits into the limit, but the wait before a mitigation does not.
+    // The time limit is long enough for the fault, but not for testing a mitigation.
     question.set = vec!["limit=130s".to_owned()];
     let untested = answer(&question).untested;
     assert!(untested[0].diagnostics[0].message.contains("time limit"), "{untested:?}");

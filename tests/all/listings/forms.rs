@@ -96,7 +96,7 @@ fn what_a_form_does_not_tell_is_assumed_and_noted() {
         fs::read_to_string("tests/data/listings/redis-py-slots-without-ids.txt").unwrap();
     let cluster = cluster(&without_ids);
     assert_eq!(cluster.nodes.len(), 6);
-    assert!(cluster.notes.iter().any(|note| note.contains("ids")), "{:?}", cluster.notes);
+    assert!(cluster.notes.iter().any(|note| note.contains("node IDs")), "{:?}", cluster.notes);
 }
 
 #[test]
@@ -140,7 +140,7 @@ fn nodes_that_are_listed_by_port_alone_are_on_one_machine() {
     let local = cluster(&ports);
     let names: Vec<String> = local.nodes.iter().map(ListedNode::called).collect();
     assert_eq!(names, ["127.0.0.1:7000", "127.0.0.1:7001"]);
-    assert!(local.notes[0].contains("ports only"), "{:?}", local.notes);
+    assert!(local.notes[0].contains("only ports"), "{:?}", local.notes);
     let same_port = NAMED.replace("db-1", "").replace("db-2", "");
     assert!(read(&same_port).is_err(), "two unnamed nodes share a port");
 }
@@ -236,7 +236,7 @@ fn a_lost_address_is_called_so() {
     let (problem, place) = mistake(&lost);
     let said = problem.to_string();
     assert!(
-        said.contains("has lost the address of 1f3e5d7c...: slots 8001-16383 are not served"),
+        said.contains("no address for 1f3e5d7c..., so it cannot route slots 8001-16383"),
         "{said}"
     );
     assert!(place.starts_with("1f3e5d7c"));
@@ -255,7 +255,7 @@ fn an_answer_that_is_none_says_why() {
     );
     assert!(
         why("Could not connect to Redis at 127.0.0.1:1: Connection refused\n")
-            .contains("not reached")
+            .contains("could not connect")
     );
     assert!(
         why("10.0.0.1:6379 (8b2e1d4f...) -> 7 keys | 9 slots | 1 slaves.\n")

@@ -1,4 +1,5 @@
-//! `sim whatif` and `sim run` say the same of the same fault: which slots are out and for how long, and what is lost.
+//! Checks that `sim whatif` and `sim run` report the same outages and lost writes for the same
+//! fault.
 
 use std::fmt::Write as _;
 use std::ops::ControlFlow;
@@ -16,7 +17,7 @@ use super::{no_files, pool};
 
 const TIMEOUT: &str = "config.cluster-node-timeout=1000";
 
-/// Three to five masters on three hosts, and a replica for most of them.
+/// A random cluster of three to five masters on three hosts. Most masters have a replica.
 struct Ground {
     listing: String,
     /// The first and the last slot of each master.
@@ -47,7 +48,7 @@ fn ground(lots: &mut SmallStream) -> Ground {
     ground
 }
 
-/// Something that happens to a node or a host, often only for a while.
+/// Generates a random fault on a node or host. Most faults are temporary.
 fn fault(ground: &Ground, lots: &mut SmallStream) -> String {
     let one_of = |lots: &mut SmallStream, words: &[&str]| {
         words[lots.below(words.len() as u32) as usize].to_owned()
@@ -66,7 +67,7 @@ fn fault(ground: &Ground, lots: &mut SmallStream) -> String {
     }
 }
 
-/// What `sim run` says of a run.
+/// The fault time, lost writes and outages that `sim run` reports.
 #[derive(Default)]
 struct Told {
     fault: Time,
@@ -87,7 +88,8 @@ impl Sink for Told {
 }
 
 impl Told {
-    /// The longest outage of a slot since the fault, and whether it was over at the end.
+    /// Returns the longest outage of a slot after the fault, and whether the slot recovered from
+    /// it.
     fn outage(&self, slot: u16) -> (Span, bool) {
         let its = self.outages.iter().filter(|it| it.first <= slot && slot <= it.last);
         let since = its.filter(|it| it.to > self.fault);
@@ -96,7 +98,7 @@ impl Told {
     }
 }
 
-/// The same as a scenario that a person writes.
+/// Runs the fault as an ordinary scenario.
 fn told(ground: &Ground, fault: &str) -> Told {
     let text = format!(
         "[cluster]\nnodes = '''\n{}'''\n[[workload]]\nname = \"clients\"\nclients = 10\nrate = 10\npipeline = 20\n\
@@ -134,13 +136,13 @@ fn compare(ground: &Ground, fault: &str) {
         assert!(ground.shards.contains(&(first.number(), last.number())));
         let (lasted, is_over) = told.outage(first.number());
         assert_eq!(answer.trial.always_serves(&[shard]), is_over, "slot {first}: {shown}");
-        // What is not over lasts until the run ends.
+        // An outage that never ends lasts as long as the run, so its duration is not comparable.
         if is_over {
             assert_eq!(answer.trial.outage(&[shard]).worst(), lasted, "slot {first}: {shown}");
         }
         missed.push((shard, lasted));
     }
-    // Where some slots were served all the time, exactly the others were hit.
+    // If some shard had no outage, then every shard that had one must be reported as affected.
     if missed.iter().any(|(_, lasted)| *lasted == Span::ZERO) {
         for (shard, lasted) in missed.into_iter().filter(|(_, lasted)| *lasted > Span::ZERO) {
             assert!(answer.hit.contains(&shard), "{lasted:?}, shard {shard}: {shown}");
@@ -148,7 +150,7 @@ fn compare(ground: &Ground, fault: &str) {
     }
 }
 
-/// Tries so many faults on each cluster.
+/// Compares `faults` random faults on each generated cluster.
 fn compare_all(clusters: std::ops::Range<u64>, faults: u32) {
     clusters.into_par_iter().for_each(|number| {
         let mut lots = Seed(number).small_stream(Purpose::Plan, 0, 0);

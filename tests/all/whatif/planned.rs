@@ -1,4 +1,4 @@
-//! What is printed for stops that an administrator plans, and for whole hosts.
+//! Tests the `sim whatif` report for planned maintenance and host-level faults.
 
 use std::path::Path;
 use std::process::Command;
@@ -9,14 +9,14 @@ use redis_cluster_sim::whatif::{Advice, FaultOutcome, Reason, WhatifQuestion};
 
 use super::{A_DEAD_PROCESS, THREE_HOSTS, answer, hit, question, said};
 
-/// A question about a listing, with a node timeout of two seconds, so that the run is short.
+/// Builds a question with a node timeout of two seconds to keep the run short.
 fn of(listing: &str, fault: &str) -> WhatifQuestion<'static> {
     let cluster = draft::cluster("nodes.txt", listing.as_bytes()).unwrap();
     let set = vec!["config.cluster-node-timeout=2000".to_owned()];
     WhatifQuestion { cluster, set, ..question(fault, 1) }
 }
 
-/// The printed answer in one line.
+/// Returns the printed answer with its whitespace collapsed.
 fn printed(listing: &str, fault: &str) -> String {
     let question = of(listing, fault);
     said(&question, &answer(&question)).split_whitespace().collect::<Vec<_>>().join(" ")
@@ -27,15 +27,15 @@ fn a_restart_of_a_host_names_the_reboot_and_both_name_the_failover_before() {
     let restart = printed(THREE_HOSTS, "restart host 10.0.0.1");
     assert!(restart.contains("sim whatif nodes.txt \"reboot host 10.0.0.1\""), "{restart}");
     let reboot = printed(THREE_HOSTS, "reboot host 10.0.0.1 for 20s");
-    assert!(!reboot.contains("For a reboot of the machine"), "{reboot}");
+    assert!(!reboot.contains("To simulate a reboot"), "{reboot}");
     for said in [restart, reboot] {
         let before =
-            "Before If you can plan it, let a replica take over first: redis-cli -h 10.0.0.";
+            "Before For planned maintenance, fail over to a replica first: redis-cli -h 10.0.0.";
         assert!(said.contains(before) && said.contains("cluster failover"), "{said}");
     }
 }
 
-/// A machine takes minutes to reboot, and the slots of a master without a replica wait for it.
+/// A reboot takes minutes, and a master without a live replica cannot be replaced in the meantime.
 #[test]
 fn a_reboot_takes_minutes_where_the_only_replica_is_down() {
     let down = THREE_HOSTS.replace("10.0.0.2:6380@16380 slave", "10.0.0.2:6380@16380 slave,fail");
@@ -51,11 +51,11 @@ fn a_reboot_takes_minutes_where_the_only_replica_is_down() {
 #[test]
 fn one_master_that_is_left_of_three_is_no_majority() {
     let said = printed(A_DEAD_PROCESS, "kill host 10.0.0.2");
-    assert!(said.contains("The other one is no majority and cannot elect a replica."), "{said}");
+    assert!(said.contains("The remaining master cannot form a quorum, so there is no failover."), "{said}");
 }
 
-/// Where half of the masters is left, a replica is promoted by force, and a current epoch that the listing states
-/// lets the others accept that.
+/// With only half of the masters left, a replica needs TAKEOVER. The current epoch from the listing
+/// ensures that the other nodes accept its new config epoch.
 #[test]
 fn a_takeover_is_advised_for_either_of_two_masters_8_5_1() {
     let two = "\
@@ -72,7 +72,8 @@ fn a_takeover_is_advised_for_either_of_two_masters_8_5_1() {
     }
 }
 
-/// Words of a fault need no quotes, and a host one of whose processes is dead already can be asked about.
+/// The fault can be given as separate arguments, and a host can be analysed even if one of its
+/// nodes is already down.
 #[test]
 fn each_host_gets_an_answer_although_a_process_is_dead() {
     let listing = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/data/whatif/a-dead-process.txt");
@@ -89,7 +90,8 @@ fn each_host_gets_an_answer_although_a_process_is_dead() {
     }
 }
 
-/// The program's answer about a listing of its own, in one line.
+/// Writes the listing to a file, runs `sim whatif` on it, and returns stdout with its whitespace
+/// collapsed.
 fn asked(name: &str, listing: &str, faults: &[&str]) -> String {
     let path = Path::new(env!("CARGO_TARGET_TMPDIR")).join(name);
     std::fs::write(&path, listing).unwrap();
@@ -113,7 +115,7 @@ fn a_replica_that_never_takes_over_by_itself_is_promoted_by_order() {
     assert!(matches!(&answer.verdict, FaultOutcome::Stuck(Reason::NoHeir(all)) if all.len() == 1));
     assert!(matches!(answer.advice[..], [Advice::Force { .. }, ..]), "{:?}", answer.advice);
     let said = said(&question, &answer).split_whitespace().collect::<Vec<_>>().join(" ");
-    assert!(said.contains("its only replica is configured not to take over"), "{said}");
+    assert!(said.contains("its only replica has automatic failover disabled"), "{said}");
     assert!(said.contains("redis-cli -h 10.0.0.2 -p 6380 cluster failover force"), "{said}");
 }
 
@@ -125,7 +127,8 @@ fn a_master_that_starts_again_without_its_last_writes_needs_an_append_only_file(
     assert!(matches!(advice, Some(Advice::AppendOnly { lost }) if lost.worst() == 0), "{advice:?}");
 }
 
-/// Clients miss the slots later than the fault comes: a partition is noticed after the node timeout.
+/// The outage starts later than the fault, because a partition is only detected after the node
+/// timeout.
 #[test]
 fn a_recovery_is_counted_from_the_fault() {
     let question = of(THREE_HOSTS, "partition 10.0.0.1:6379 10.0.0.2:6379 | rest");
@@ -133,8 +136,8 @@ fn a_recovery_is_counted_from_the_fault() {
     let all: Vec<usize> = answer.hit.iter().chain(&answer.others).copied().collect();
     let (lasts, over) = (answer.trial.outage(&all).worst(), answer.trial.over_after(&all).worst());
     assert!(over > lasts + Span::secs(1), "{over:?} {lasts:?}");
-    let said = said(&question, &answer);
-    assert!(said.contains("Meanwhile no key is served for"), "{said}");
+    let said = said(&question, &answer).split_whitespace().collect::<Vec<_>>().join(" ");
+    assert!(said.contains("During that time, all slots are unavailable for"), "{said}");
 }
 
 #[test]
@@ -145,10 +148,11 @@ fn hosts_that_reboot_one_after_another_may_leave_no_majority_for_a_while() {
         "after 80s reboot host 10.0.0.3 for 20s",
     ];
     let said = asked("rolling.txt", THREE_HOSTS, &faults);
-    assert!(said.contains("only when enough nodes are back to elect them"), "{said}");
+    assert!(said.contains("until enough masters are back to form a quorum"), "{said}");
 }
 
-/// A host with a master and its only replica is missed until it is back.
+/// If a master shares a host with its only replica, their slots are unavailable until the host is
+/// back.
 #[test]
 #[ignore = "slow: cargo test --profile ci --test all whatif:: -- --ignored"]
 fn a_host_that_has_to_come_back_is_no_host_whose_loss_is_survived() {
@@ -157,8 +161,8 @@ fn a_host_that_has_to_come_back_is_no_host_whose_loss_is_survived() {
         .replace("10.0.0.1:6380@16380", "10.0.0.2:6380@16380")
         .replace("10.0.0.9:6380@16380", "10.0.0.1:6380@16380");
     let said = asked("together.txt", &together, &["reboot each host"]);
-    let headline = "Redis survives the loss of 2 of 3 hosts. Without 10.0.0.1 it refuses";
-    assert!(said.starts_with(headline) && said.contains("until that is back"), "{said}");
+    let headline = "Redis survives the loss of 2 of 3 hosts. Without 10.0.0.1, ";
+    assert!(said.starts_with(headline) && said.contains("unavailable until it is back"), "{said}");
     assert!(said.contains("\"reboot host 10.0.0.1\""), "{said}");
 }
 
@@ -166,8 +170,8 @@ fn a_host_that_has_to_come_back_is_no_host_whose_loss_is_survived() {
 fn a_slot_without_an_owner_is_an_outage_already() {
     let hole = THREE_HOSTS.replace(" 0-5460", " 0-99 101-5460");
     let said = asked("hole.txt", &hole, &["kill", "host", "10.0.0.1"]);
-    assert!(said.starts_with("Redis is down already"), "{said}");
-    assert!(said.contains("Slot 100 is not served") && said.contains("addslots 100"), "{said}");
+    assert!(said.starts_with("Redis is already down"), "{said}");
+    assert!(said.contains("Slot 100 is unavailable") && said.contains("addslots 100"), "{said}");
 }
 
 #[test]

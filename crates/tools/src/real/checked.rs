@@ -27,11 +27,9 @@ const CONNECT_TIMEOUT: Duration = Duration::from_millis(100);
 /// The files that a server starts with.
 #[derive(Debug, Clone, Copy)]
 pub struct ServerFiles<'a> {
-    /// The name of the server's directory within that of the run.
+    /// The name of the server's subdirectory in the run directory.
     pub name: &'a str,
-    /// The text of redis.conf.
     pub config: &'a str,
-    /// The text of nodes.conf, if there is one.
     pub nodes_conf: Option<&'a str>,
 }
 
@@ -59,16 +57,15 @@ pub fn prepare_server(
     Ok(server)
 }
 
-/// Turns a node's name, which may be any hostname of a listing, into a single path component.
+/// Turns a node's name, which may be an arbitrary hostname, into a single path component.
 fn directory_name(name: &str) -> String {
     let is_plain = |at: usize, c: char| c.is_ascii_alphanumeric() || c == '_' || c == '.' && at > 0;
     name.char_indices().map(|(at, c)| if is_plain(at, c) { c } else { '-' }).collect()
 }
 
-/// The reason why a [`CheckedClient`] has no connection or no reply.
+/// An error from a [`CheckedClient`].
 #[derive(Debug, thiserror::Error)]
 pub enum CheckedError {
-    /// Nothing was sent.
     #[error(transparent)]
     NotAllowed(#[from] NotAllowed),
     /// The connection failed or timed out.
@@ -76,7 +73,7 @@ pub enum CheckedError {
     Io(#[from] io::Error),
 }
 
-/// A connection to a node of the run.
+/// A blocking connection that checks every command against the allow-list.
 #[derive(Debug)]
 pub struct CheckedClient {
     client: RespClient,
@@ -84,10 +81,7 @@ pub struct CheckedClient {
 }
 
 impl CheckedClient {
-    /// Connects to a node. The timeout also applies to each reply.
-    ///
-    /// # Errors
-    /// If the address is not that of a node, or if the node does not accept the connection.
+    /// Fails if the address is not on the allow-list, or the connection cannot be established.
     pub fn connect(
         allowlist: &Allowlist,
         address: SocketAddr,
@@ -130,7 +124,8 @@ impl CheckedConnection {
         Ok(CheckedConnection { stream, allowlist, unsent: Vec::new(), replies })
     }
 
-    /// Sends as much of a command as the socket takes. [`CheckedConnection::exchange`] sends the rest, and reports errors.
+    /// Queues a command and writes as much as the socket accepts. [`CheckedConnection::exchange`]
+    /// writes the remainder and reports I/O errors.
     pub(crate) fn send(&mut self, command: &Args) -> Result<(), NotAllowed> {
         self.allowlist.command(command)?;
         write_command(command, &mut self.unsent);
@@ -146,7 +141,8 @@ impl CheckedConnection {
         }
     }
 
-    /// Sends pending bytes, and passes on the replies that have arrived. Fails if the connection is lost.
+    /// Flushes pending output and passes each complete reply to `receive`. Fails if the connection
+    /// is lost.
     pub(crate) fn exchange(&mut self, mut receive: impl FnMut(Reply)) -> io::Result<()> {
         self.flush();
         let mut buffer = [0; 16 << 10];
@@ -170,12 +166,12 @@ impl CheckedConnection {
             PollFd::new(&it.stream, PollFlags::IN | writes)
         };
         let timeout = Timespec::try_from(timeout).unwrap_or_default();
-        // After an interruption the caller polls again.
+        // EINTR can be ignored, because the caller polls in a loop.
         let _ = poll(&mut all.map(interest).collect::<Vec<_>>(), Some(&timeout));
     }
 }
 
-/// A running `redis-cli` with a terminal of its own.
+/// A running `redis-cli` attached to its own pseudo-terminal.
 #[derive(Debug)]
 pub struct CheckedCli {
     terminal: TerminalProgram,
@@ -197,7 +193,8 @@ impl CheckedCli {
     ) -> Result<CheckedCli, RealError> {
         let input = allowlist.cli_arguments(arguments)?;
         let cannot = |cause| RealError::CannotRun { program: program.to_owned(), cause };
-        // A bare name is looked up in PATH. A relative path must survive the change of directory.
+        // A bare name is looked up in PATH. Other paths are made absolute, because the child runs
+        // in a different directory.
         let path = match program.components().count() {
             1 => PathBuf::from(program),
             _ => std::path::absolute(program).map_err(cannot)?,
@@ -215,10 +212,11 @@ impl CheckedCli {
         Ok(CheckedCli { terminal, allowlist: allowlist.clone(), input })
     }
 
-    /// Types a line. If the program has exited, [`CheckedCli::exit_code`] reports that.
+    /// Writes a line to the terminal. Write errors are ignored; use [`CheckedCli::exit_code`] to
+    /// detect that the program has exited.
     ///
     /// # Errors
-    /// If the line is not allowed.
+    /// Fails if the allow-list rejects the line.
     pub fn type_line(&mut self, line: &str) -> Result<(), NotAllowed> {
         self.allowlist.cli_input(self.input, line)?;
         let _ = self.terminal.type_line(line);
@@ -241,7 +239,6 @@ impl CheckedCli {
         self.terminal.exit_code()
     }
 
-    /// Kills the program.
     pub fn kill(&mut self) {
         self.terminal.kill();
     }

@@ -1,4 +1,5 @@
-//! A command of the user that runs beside this process, and whose descendants do not outlive it.
+//! Runs a user's command as a child process, and ensures that its descendants do not outlive this
+//! process.
 //!
 //! The command runs in a `GuardedGroup`, so a signal reaches all its processes exactly once, and they are killed
 //! even if this process is. On Linux this process is also a subreaper, and so finds daemons that left the group.
@@ -21,24 +22,24 @@ use crate::real::{GLANCE, RealError};
 pub const GRACE: Duration = Duration::from_secs(10);
 /// The time between SIGTERM and SIGKILL for the processes that a command leaves behind.
 const LEFTOVER_GRACE: Duration = Duration::from_secs(2);
-/// A shell adds this to the number of the signal that killed a program.
+/// Shells report death by a signal as 128 plus the signal number.
 const SIGNAL_BASE: i32 = 128;
 
 /// A running command. It reaps every child of this process, so no other code may wait for one meanwhile.
 #[derive(Debug)]
 pub struct SupervisedCommand {
-    /// The group, until it is killed.
+    /// The command's process group, or `None` once it has been killed.
     group: Option<GuardedGroup>,
     pid: Pid,
     exit_code: Option<u8>,
-    /// Children of this process that are not the command's: the guard, and any inherited through `exec`.
+    /// Children that do not belong to the command: the guard, and any inherited through `exec`.
     unrelated: BTreeSet<i32>,
-    /// The signal that asked the command to end, and the time of SIGKILL.
+    /// The termination signal that was sent, and the deadline for SIGKILL.
     ending: Option<(Signal, Instant)>,
-    /// The processes outside the group that have received that signal.
+    /// The processes outside the group that have already been sent the termination signal.
     signalled: BTreeSet<i32>,
     terminal: Option<File>,
-    /// The group that is stopped until it gets the terminal.
+    /// A process group that needs to become the terminal's foreground group to continue.
     wants_terminal: Option<Pid>,
     has_terminal: bool,
 }
@@ -49,7 +50,7 @@ impl SupervisedCommand {
     /// # Errors
     /// If the program cannot be run.
     pub fn spawn(command: &mut Command) -> Result<SupervisedCommand, RealError> {
-        // Without it, only the group is cleaned up.
+        // If this call fails, processes that leave the group are not cleaned up.
         #[cfg(target_os = "linux")]
         let _ = process::set_child_subreaper(Some(process::getpid()));
         let group = GuardedGroup::new(Path::new(""))?;
@@ -85,7 +86,7 @@ impl SupervisedCommand {
         if self.ending.is_none() {
             self.ending = Some((signal, Instant::now() + grace));
             self.signal_group(signal);
-            // A stopped process handles no signal.
+            // A stopped process cannot handle the signal until it is continued.
             self.signal_group(Signal::CONT);
         }
     }
@@ -117,7 +118,8 @@ impl SupervisedCommand {
     pub fn kill(&mut self) {
         self.take_back_terminal();
         self.group = None;
-        // Each round orphans the next generation. A process of another user may be impossible to kill.
+        // Killing a process reparents its children to this one, so repeat until no kill succeeds.
+        // Processes of other users may survive.
         loop {
             self.reap();
             let is_killed = |&pid: &Pid| process::kill_process(pid, Signal::KILL).is_ok();
@@ -128,9 +130,10 @@ impl SupervisedCommand {
         }
     }
 
-    /// Stops the command and this process, as Ctrl-Z asks, and returns when both are continued.
+    /// Handles Ctrl-Z by stopping the command and this process. Returns once both have been
+    /// resumed.
     pub fn suspend(&mut self) {
-        // Without a job-control shell, nothing would continue them.
+        // Only stop under a job-control shell, since nothing else would send SIGCONT.
         if process::getsid(None).ok() != Some(process::getpgrp()) {
             self.signal_group(Signal::TSTP);
             self.take_back_terminal();
@@ -145,7 +148,8 @@ impl SupervisedCommand {
         }
     }
 
-    /// Returns the command and its orphans. Every living descendant is below one of them.
+    /// Returns the command and its orphaned descendants, which are the roots of all its live
+    /// processes.
     fn alive(&self) -> Vec<Pid> {
         let mut alive = children();
         alive.retain(|pid| *pid != self.pid && !self.unrelated.contains(&pid.as_raw_pid()));
@@ -161,7 +165,8 @@ impl SupervisedCommand {
                 Some(Signal::TTIN | Signal::TTOU) => {
                     self.wants_terminal = process::getpgid(Some(pid)).ok();
                 }
-                // Ctrl-Z has reached only the command. The shell waits for this process to stop.
+                // Ctrl-Z only reached the command, but the shell is waiting for this process to
+                // stop.
                 Some(Signal::TSTP) if self.has_terminal => {
                     self.take_back_terminal();
                     let _ = process::kill_current_process_group(Signal::TSTP);
@@ -201,7 +206,8 @@ impl Drop for SupervisedCommand {
     }
 }
 
-/// Sets the terminal's foreground group. SIGTTOU would stop a background process that does so.
+/// Sets the terminal's foreground process group. SIGTTOU is blocked during the call, because it
+/// would stop a background process.
 fn set_foreground(terminal: &File, group: Pid) -> io::Result<()> {
     let mask = SigSet::from(nix::sys::signal::SIGTTOU).thread_swap_mask(SigmaskHow::SIG_BLOCK)?;
     let result = tcsetpgrp(terminal, group);
@@ -223,7 +229,8 @@ fn children() -> Vec<Pid> {
     let child = |entry: fs::DirEntry| {
         let pid = Pid::from_raw(entry.file_name().to_str()?.parse().ok()?)?;
         let stat = fs::read(entry.path().join("stat")).ok()?;
-        // The name in parentheses may contain anything. The state and the parent follow it.
+        // The command name in parentheses can contain any character, so split at the last `)`. The
+        // next two fields are the state and the parent PID.
         let stat = String::from_utf8_lossy(&stat);
         (stat.rsplit_once(") ")?.1.split(' ').nth(1)? == own).then_some(pid)
     };

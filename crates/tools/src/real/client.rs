@@ -1,4 +1,4 @@
-//! A blocking client of a server.
+//! A minimal blocking RESP client.
 
 use std::io::{self, BufRead, BufReader, Read, Write};
 use std::net::{SocketAddr, TcpStream};
@@ -7,10 +7,10 @@ use std::time::Duration;
 use sim_engine::codec::{Replies, write_command};
 use sim_store::resp::{Args, Reply};
 
-/// How long a reply may take, unless it is said otherwise.
+/// The default read timeout.
 const PATIENCE: Duration = Duration::from_secs(60);
 
-/// A connection to a server.
+/// A blocking connection to a Redis server.
 #[derive(Debug)]
 pub struct RespClient {
     reader: BufReader<TcpStream>,
@@ -18,18 +18,12 @@ pub struct RespClient {
 }
 
 impl RespClient {
-    /// Connects to a host.
-    ///
-    /// # Errors
-    /// If that does not listen there.
+    /// Connects with the default read timeout.
     pub fn connect(host: &str, port: u16) -> io::Result<RespClient> {
         RespClient::over(TcpStream::connect((host, port))?, PATIENCE)
     }
 
-    /// Connects to an address. Neither that nor any reply may take longer than this.
-    ///
-    /// # Errors
-    /// If nothing listens there, or does not answer.
+    /// Connects with a timeout, which also applies to every later read.
     pub fn connect_within(address: SocketAddr, patience: Duration) -> io::Result<RespClient> {
         RespClient::over(TcpStream::connect_timeout(&address, patience)?, patience)
     }
@@ -54,10 +48,10 @@ impl RespClient {
         self.hear()
     }
 
-    /// Waits for what the server says next: the reply to a command, or a message to a client that listens.
+    /// Reads the next reply or pub/sub message.
     ///
     /// # Errors
-    /// If the connection is lost, or nothing comes in time.
+    /// Fails if the connection is lost or the read times out.
     pub fn hear(&mut self) -> io::Result<Reply> {
         loop {
             let reply = self.replies.take();
@@ -74,7 +68,8 @@ impl RespClient {
         }
     }
 
-    /// The answer to SYNC: newlines while the server is busy, then a string without an end.
+    /// Reads the reply to SYNC: keep-alive newlines, followed by a bulk string with no trailing
+    /// CRLF.
     fn read_snapshot(&mut self) -> io::Result<Reply> {
         loop {
             let mut line = String::new();
@@ -97,5 +92,5 @@ impl RespClient {
 }
 
 fn bad_data(what: &str) -> io::Error {
-    io::Error::new(io::ErrorKind::InvalidData, format!("not RESP: {what}"))
+    io::Error::new(io::ErrorKind::InvalidData, format!("invalid RESP data: {what}"))
 }

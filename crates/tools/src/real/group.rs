@@ -1,4 +1,4 @@
-//! The processes that are started here, as one group that ends with this process.
+//! Process groups that are killed when this process exits, even if it crashes.
 
 use std::io::{self, Read as _};
 use std::os::unix::process::CommandExt as _;
@@ -10,25 +10,27 @@ use tempfile::TempDir;
 
 use crate::real::RealError;
 
-/// Waits until this process has closed the pipe, or has ended and so lost it. Then it removes the folder, if it is
-/// given one, and kills the group, itself included. It survives the signals that are meant for the other members.
+/// The shell script of the guard process. It blocks until its stdin closes, which happens when this
+/// process exits. It then removes the directory in `$1`, if any, and kills the whole group. It
+/// ignores the signals meant for other members.
 const GUARD: &str = r#"trap '' HUP INT QUIT TERM TSTP; echo; read -r _; [ -z "$1" ] || rm -rf -- "$1"; kill -KILL 0"#;
 
-/// A process group that is killed when it is dropped, or when this process ends in any way.
+/// A process group that is killed on drop, or when this process exits for any reason.
 #[derive(Debug)]
 pub(super) struct GuardedGroup {
     guard: Child,
 }
 
 impl GuardedGroup {
-    /// Starts the guard. It removes `folder`, unless that is empty, if this process dies.
+    /// Starts the guard process, which removes `folder` if this process dies. An empty path
+    /// disables the removal.
     pub(super) fn new(folder: &Path) -> Result<GuardedGroup, RealError> {
         let mut guard = Command::new("sh");
         guard.args(["-c", GUARD, "guard"]).arg(folder);
         guard.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null());
         let cannot = |cause| RealError::CannotRun { program: "sh".into(), cause };
         let mut group = GuardedGroup { guard: guard.process_group(0).spawn().map_err(cannot)? };
-        // The guard prints a newline once it ignores signals.
+        // Wait for the newline that the guard prints once its signal traps are installed.
         if let Some(mut ready) = group.guard.stdout.take() {
             ready.read_exact(&mut [0]).map_err(cannot)?;
         }
@@ -51,33 +53,33 @@ impl Drop for GuardedGroup {
     }
 }
 
-/// A group of processes and the folder of their files.
+/// A guarded process group with a working directory.
 #[derive(Debug)]
 pub struct ProcessGroup {
-    // Dropped first: its processes write into the folder.
+    // Declared first so that the processes are killed before their directory is removed.
     group: GuardedGroup,
     folder: GroupFolder,
 }
 
-/// Where the files are.
 #[derive(Debug)]
 enum GroupFolder {
-    /// It is removed in the end.
+    /// Removed on drop.
     Passing(TempDir),
-    /// It stays.
+    /// Left in place after the run.
     Kept(PathBuf),
 }
 
 impl ProcessGroup {
-    /// A group without processes. Its files are kept in a folder, if one is given.
+    /// Creates an empty group. Its files go into `keep` if given, and into a temporary directory
+    /// otherwise.
     ///
     /// # Errors
-    /// If no process can be started, or no folder made.
+    /// Fails if the directory cannot be created or the guard cannot be started.
     pub fn new(keep: Option<&Path>) -> Result<ProcessGroup, RealError> {
         let folder = match keep {
             Some(kept) => {
                 std::fs::create_dir_all(kept)
-                    .map_err(RealError::refused(format!("make the folder {}", kept.display())))?;
+                    .map_err(RealError::refused(format!("create directory {}", kept.display())))?;
                 let kept = std::path::absolute(kept).unwrap_or_else(|_| kept.to_owned());
                 GroupFolder::Kept(kept)
             }
@@ -85,7 +87,7 @@ impl ProcessGroup {
                 tempfile::Builder::new()
                     .prefix("sim-")
                     .tempdir()
-                    .map_err(RealError::refused("make a temporary folder"))?,
+                    .map_err(RealError::refused("create a temporary directory"))?,
             ),
         };
         let removed = match &folder {
@@ -95,7 +97,6 @@ impl ProcessGroup {
         Ok(ProcessGroup { group: GuardedGroup::new(removed)?, folder })
     }
 
-    /// The folder for the files of its processes.
     #[must_use]
     pub fn folder(&self) -> &Path {
         match &self.folder {
@@ -104,7 +105,7 @@ impl ProcessGroup {
         }
     }
 
-    /// Starts a process that belongs to the group.
+    /// Spawns a process in this group.
     ///
     /// # Errors
     /// If the program cannot be run.

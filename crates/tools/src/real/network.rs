@@ -1,8 +1,9 @@
-//! A network between real servers that can be broken: small proxies before their ports.
+//! TCP proxies that inject partitions and delays between real servers.
 //!
-//! Each server announces the ports of its proxies, so the others and clients come through them. A proxy knows the sender
-//! by what it says first, and holds back what is sent on a path that is cut. As kernels do, it tries again after pauses
-//! that double, so a path that was mended is quiet for a while.
+//! Each server announces the ports of its proxies, so all peers and clients connect through them. A
+//! proxy identifies the sender from the first bytes of a connection, and holds back data while the
+//! path is cut. It retries with exponential backoff, like TCP, so traffic does not resume
+//! immediately after a partition heals.
 
 use std::collections::BTreeMap;
 use std::io::{self, Read as _, Write as _};
@@ -20,23 +21,23 @@ use crate::real::ports::BUS_OFFSET;
 use sim_engine::network::graph::Paths;
 use sim_engine::network::{NodeNo, Site};
 
-/// When a kernel sends something again for the first time, and when it tries again to connect.
+/// The initial TCP retransmission timeouts for data and for SYN packets.
 const DATA_RETRY: Duration = Duration::from_millis(200);
 const CONNECTION_RETRY: Duration = Duration::from_secs(1);
-/// Where the sender's port for clients stands in each message of the cluster bus.
+/// The offset of the sender's client port in a cluster bus message header.
 const PORT_IN_MESSAGE: usize = 10;
-/// Where the sender's id stands there.
+/// The position of the sender's node ID in a cluster bus message header.
 const ID_IN_MESSAGE: Range<usize> = 40..80;
-/// What a replica says of itself before the port that it announces.
+/// The REPLCONF option that precedes a replica's announced port.
 const REPLICA_SAYS: &[u8] = b"listening-port\r\n";
-/// What a node that gets slots with all their keys says of itself before its id.
+/// The argument that precedes the importing node's ID during an atomic slot migration.
 const IMPORTER_SAYS: &[u8] = b"NODE-ID\r\n";
-/// The first messages of a connection are held against it so often.
+/// The number of reads at the start of a connection that are inspected to identify the sender.
 const INTRODUCTIONS: u32 = 4;
-/// No node: the sender is a client, or has not said yet which node it is.
+/// The sentinel node number for a client, or for a sender that has not been identified yet.
 const CLIENT: u32 = u32::MAX;
 
-/// Proxies before all servers.
+/// The proxies for all servers of a run.
 #[derive(Debug)]
 pub struct ProxyNetwork {
     shared: Arc<SharedPaths>,
@@ -46,22 +47,22 @@ pub struct ProxyNetwork {
 #[derive(Debug)]
 struct SharedPaths {
     paths: Mutex<Paths>,
-    /// The paths have changed, or all is over.
+    /// Notified when the paths change or the network shuts down.
     changed: Condvar,
     is_over: AtomicBool,
     /// The port that each node announces.
     announced: Vec<u16>,
-    /// The ids that nodes have had, as their messages say.
+    /// Maps the node IDs seen in bus messages to node numbers.
     ids: Mutex<BTreeMap<Vec<u8>, u32>>,
 }
 
-/// The way to one server.
+/// The proxies for one server's client port and bus port.
 #[derive(Debug)]
 struct ProxyDoor {
     node: NodeNo,
     announced: u16,
     real: u16,
-    /// While the server runs: the proxies that listen.
+    /// The listener threads, or `None` while the server is down.
     listening: Option<Listening>,
 }
 
@@ -71,7 +72,6 @@ struct Listening {
     threads: Vec<JoinHandle<()>>,
 }
 
-/// What a port is for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum PortKind {
     Clients,
@@ -79,7 +79,8 @@ enum PortKind {
 }
 
 impl ProxyNetwork {
-    /// Proxies for nodes with these announced and real ports. None of them listens yet.
+    /// Creates a proxy for each pair of announced and real port. Call [`open`](Self::open) to start
+    /// listening.
     #[must_use]
     pub fn new(ports: &[(u16, u16)]) -> ProxyNetwork {
         let nodes = u32::try_from(ports.len()).unwrap_or(u32::MAX);
@@ -101,7 +102,7 @@ impl ProxyNetwork {
         }
     }
 
-    /// A server is started: its proxies listen.
+    /// Starts accepting connections for a node. Does nothing if its proxies are already open.
     ///
     /// # Errors
     /// If another process has taken a port.
@@ -134,26 +135,26 @@ impl ProxyNetwork {
         Ok(())
     }
 
-    /// A server has ended: connections to it are refused.
+    /// Stops listening for a node, so that new connections are refused.
     pub fn close(&mut self, node: NodeNo) {
         let door = &mut self.doors[node.index()];
         let Some(Listening { is_open, threads }) = door.listening.take() else { return };
         is_open.store(false, Ordering::Relaxed);
         for (offset, thread) in [0, BUS_OFFSET].into_iter().zip(threads) {
-            // It waits for a connection, and sees then that it is to end. Until it has ended, the kernel still accepts
-            // connections for it.
+            // Connect once to wake the thread from `accept`, then join it. The kernel keeps
+            // accepting connections until the listener is dropped.
             if TcpStream::connect((Ipv4Addr::LOCALHOST, door.announced + offset)).is_ok() {
                 let _ = thread.join();
             }
         }
     }
 
-    /// The paths as they are.
+    /// Returns a copy of the current path states.
     pub fn paths(&self) -> Paths {
         self.shared.lock().clone()
     }
 
-    /// Changes paths.
+    /// Modifies the paths and wakes any blocked connections.
     pub fn change(&self, change: impl FnOnce(&mut Paths)) {
         change(&mut self.shared.lock());
         self.shared.changed.notify_all();
@@ -173,18 +174,19 @@ impl SharedPaths {
         self.paths.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Waits until something that was sent now gets through. `None`: all is over.
+    /// Blocks until data sent now would be delivered. Returns `None` if the network shuts down.
     fn pass(&self, from: Site, to: Site) -> Option<()> {
         let sent = Instant::now();
         self.wait_for_retry(DATA_RETRY, |paths| !paths.between(from, to).is_closed())?;
         let delay = self.lock().between(from, to).delay;
-        // Any number does that differs from message to message.
+        // The clock's nanoseconds are random enough for jitter.
         let lot = u64::from(sent.elapsed().subsec_nanos()) % (delay.high.0 - delay.low.0 + 1);
         thread::sleep(Duration::from_micros(delay.low.0 + lot));
         Some(())
     }
 
-    /// Waits until a connection that was asked for now comes about. `None`: it was given up before that, or all is over.
+    /// Blocks until a connection attempt would succeed. Returns `None` if the peer disconnects
+    /// first or the network shuts down.
     fn establish(&self, incoming: &TcpStream, from: Site, to: Site) -> Option<()> {
         let is_open = |paths: &Paths| {
             !paths.between(from, to).is_closed() && !paths.between(to, from).is_closed()
@@ -193,7 +195,8 @@ impl SharedPaths {
         (waited.is_zero() || !is_given_up(incoming)).then_some(())
     }
 
-    /// Waits until a try succeeds, and says how long that took. `None`: all is over.
+    /// Retries with exponential backoff until `is_open` returns true. Returns the total backoff, or
+    /// `None` if the network shuts down.
     fn wait_for_retry(
         &self,
         first: Duration,
@@ -220,7 +223,7 @@ impl SharedPaths {
         }
     }
 
-    /// Lets time pass, unless all is over before.
+    /// Sleeps for `span`, returning early if the network shuts down.
     fn wait(&self, span: Duration) {
         let end = Instant::now() + span;
         while !self.is_over.load(Ordering::Relaxed) && Instant::now() < end {
@@ -238,7 +241,7 @@ impl SharedPaths {
         self.ids.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The node that has sent the first bytes of a connection, if they tell.
+    /// Identifies the sending node from the first bytes of a connection, if possible.
     fn sender(&self, bytes: &[u8], kind: PortKind) -> Option<u32> {
         match kind {
             PortKind::Bus => {
@@ -258,15 +261,15 @@ impl SharedPaths {
     }
 }
 
-/// The argument that follows some words in a command.
+/// Returns the RESP argument that follows the marker `words`.
 fn said_after<'a>(bytes: &'a [u8], words: &[u8]) -> Option<&'a [u8]> {
     let said = bytes.windows(words.len()).position(|part| part == words)?;
-    // Its length stands on a line of its own.
+    // Skip the line with the bulk string's length.
     let mut lines = bytes[said + words.len()..].split(|&byte| byte == b'\n');
     Some(lines.nth(1)?.trim_ascii())
 }
 
-/// Carries what is said over one connection in both directions, until both are over.
+/// Forwards a connection in both directions until both halves are closed.
 fn bridge(
     shared: &SharedPaths,
     incoming: &TcpStream,
@@ -301,14 +304,15 @@ fn bridge(
     });
 }
 
-/// Whether the other end has closed a connection, whatever it has sent before.
+/// Returns true if the peer has closed the connection, even if unread data remains.
 fn is_given_up(stream: &TcpStream) -> bool {
     let mut asked = [PollFd::new(stream, PollFlags::RDHUP)];
     let at_once = Timespec { tv_sec: 0, tv_nsec: 0 };
     poll(&mut asked, Some(&at_once)).is_ok_and(|closed| closed > 0)
 }
 
-/// Copies from one stream to another whatever `pass` lets through. The end is held back, too.
+/// Copies one stream to another, calling `pass` before each write. `pass` can block, and so also
+/// delays EOF.
 fn pump(mut from: &TcpStream, mut to: &TcpStream, mut pass: impl FnMut(&[u8]) -> Option<()>) {
     let mut buffer = vec![0; 1 << 16];
     let mut copy = || -> io::Result<bool> {
@@ -322,7 +326,7 @@ fn pump(mut from: &TcpStream, mut to: &TcpStream, mut pass: impl FnMut(&[u8]) ->
         to.write_all(&buffer[..count]).map(|()| true)
     };
     while copy().unwrap_or(false) {}
-    // Either side may be gone already.
+    // Ignore errors, since either socket may already be closed.
     let _ = to.shutdown(Shutdown::Write);
     let _ = from.shutdown(Shutdown::Read);
 }
@@ -332,7 +336,7 @@ mod tests {
     use super::*;
     use crate::real::ports;
 
-    /// A server that sends back what it gets.
+    /// Starts an echo server.
     fn echo(port: u16) {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, port)).unwrap();
         thread::spawn(move || {
@@ -342,7 +346,8 @@ mod tests {
         });
     }
 
-    /// How much a read brings. Other tests raise signals in this process, which end a read.
+    /// Reads once and returns the byte count. Retries on EINTR, because other tests raise signals
+    /// in this process.
     fn read(stream: &mut TcpStream) -> io::Result<usize> {
         loop {
             match stream.read(&mut [0; 12]) {
@@ -369,9 +374,9 @@ mod tests {
             let kept = (!is_given_up).then_some(stream);
             let (mut accepted, _) = server.accept().unwrap();
             accepted.set_read_timeout(Some(Duration::from_millis(100))).unwrap();
-            assert!(read(&mut accepted).is_err(), "it is held back");
+            assert!(read(&mut accepted).is_err(), "the cut should block the message");
             network.change(Paths::heal);
-            assert!(read(&mut accepted).is_err(), "it is tried again after a second");
+            assert!(read(&mut accepted).is_err(), "the first retry should take a second");
             accepted.set_read_timeout(Some(Duration::from_secs(10))).unwrap();
             let count = read(&mut accepted).unwrap();
             assert_eq!(count, if kept.is_some() { message.len() } else { 0 });
@@ -400,7 +405,7 @@ mod tests {
         network.open(NodeNo(0)).unwrap();
         let mut stream = TcpStream::connect((Ipv4Addr::LOCALHOST, ports[0] + BUS_OFFSET)).unwrap();
         stream.set_read_timeout(Some(Duration::from_secs(10))).unwrap();
-        // As the second node begins a message.
+        // Build the start of a bus message from the second node.
         let mut message = [0; 12];
         message[PORT_IN_MESSAGE..].copy_from_slice(&ports[2].to_be_bytes());
         let mut answer = [0; 12];
@@ -412,7 +417,7 @@ mod tests {
         let [first, second] = [0, 1].map(|node| Site::Node(NodeNo(node)));
         network.change(|paths| paths.change(second, first, |path| path.cut = true));
         stream.write_all(&message).unwrap();
-        assert!(stream.read_exact(&mut answer).is_err(), "it is held back");
+        assert!(stream.read_exact(&mut answer).is_err(), "the cut should block the reply");
         network.change(Paths::heal);
         stream.set_read_timeout(Some(Duration::from_secs(10))).unwrap();
         stream.read_exact(&mut answer).unwrap();

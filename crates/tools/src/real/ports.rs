@@ -1,4 +1,4 @@
-//! Free ports of this machine.
+//! Finds free loopback ports for real servers.
 
 use std::net::{Ipv4Addr, TcpListener};
 use std::ops::Range;
@@ -6,18 +6,21 @@ use std::sync::atomic::{AtomicU16, Ordering};
 
 use crate::real::RealError;
 
-/// Ports for clients. The bus ports lie 10000 above them. Most systems give none of either to clients that connect.
+/// The range for client ports. It keeps the bus ports, which are 10000 higher, below the usual
+/// ephemeral range.
 const PORTS: Range<u16> = 11_000..22_768;
-/// How far a server's bus port lies above its port for clients.
+/// The distance from a server's client port to its cluster bus port.
 pub const BUS_OFFSET: u16 = 10_000;
 
-/// How far this process has got. Processes that run at the same time begin at different places.
+/// The number of ports tried so far. The search starts at an offset derived from the PID, so that
+/// concurrent processes rarely collide.
 static TAKEN: AtomicU16 = AtomicU16::new(0);
 
-/// Free ports whose bus ports are free, too. No two calls of this process return the same one soon.
+/// Returns `count` free ports whose bus ports are also free. A port is not reused until the search
+/// wraps around.
 ///
 /// # Errors
-/// If there are not so many.
+/// Fails if there are not enough free ports.
 pub fn free(count: usize) -> Result<Vec<u16>, RealError> {
     let all = PORTS.len() as u32;
     let start = std::process::id().wrapping_mul(97) % all;
@@ -40,7 +43,7 @@ mod tests {
 
     #[test]
     fn a_port_that_is_taken_is_not_free() {
-        let [port] = free(1).unwrap()[..] else { panic!("one port was asked for") };
+        let [port] = free(1).unwrap()[..] else { panic!("expected exactly one port") };
         let _server = TcpListener::bind((Ipv4Addr::LOCALHOST, port + BUS_OFFSET)).unwrap();
         assert!(!is_free(port));
         assert!(!free(20).unwrap().contains(&port));

@@ -1,4 +1,4 @@
-//! Which server a program is.
+//! Detects the product and version of a server executable.
 
 use std::fmt;
 use std::path::{Path, PathBuf};
@@ -7,26 +7,21 @@ use std::time::{Duration, Instant};
 
 use crate::real::{GLANCE, RealError};
 
-/// A program that does not say its version in this time is no server.
+/// How long to wait for `--version` before concluding that the program is not a server.
 const PATIENCE: Duration = Duration::from_secs(5);
 
-/// A program that serves.
+/// A `redis-server` or `valkey-server` executable.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ServerProgram {
-    /// Where it is.
     pub path: PathBuf,
-    /// Whose it is.
     pub brand: Brand,
-    /// Its version, `8.2.3`.
+    /// The version number, such as `8.2.3`.
     pub version: String,
 }
 
-/// Whose a server is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Brand {
-    /// Redis.
     Redis,
-    /// Valkey.
     Valkey,
 }
 
@@ -41,10 +36,10 @@ impl fmt::Display for ServerProgram {
 }
 
 impl ServerProgram {
-    /// Asks a program which server it is.
+    /// Identifies a server by running it with `--version`.
     ///
     /// # Errors
-    /// If it cannot be run, or is none.
+    /// Fails if the program cannot be run, or is neither Redis nor Valkey.
     pub fn ask(path: &Path) -> Result<ServerProgram, RealError> {
         let says = version_text(path)?;
         let first = says.lines().next().unwrap_or_default().trim();
@@ -62,7 +57,7 @@ impl ServerProgram {
         }
     }
 
-    /// The client that lies beside the server.
+    /// Returns the `redis-cli` or `valkey-cli` in the same directory as the server, if any.
     #[must_use]
     pub fn client(&self) -> Option<PathBuf> {
         let names = ["redis-cli", "valkey-cli"];
@@ -70,7 +65,7 @@ impl ServerProgram {
     }
 }
 
-/// What a program prints when it is asked for its version.
+/// Returns the output of `--version`.
 fn version_text(path: &Path) -> Result<String, RealError> {
     let cannot = |cause| RealError::CannotRun { program: path.to_owned(), cause };
     let mut child = Command::new(path)

@@ -1,4 +1,4 @@
-//! One server: its folder, its port and its process.
+//! Starts, signals and stops a single real server process.
 
 use std::fs::{self, File};
 use std::net::{Ipv4Addr, SocketAddr};
@@ -15,18 +15,19 @@ use crate::real::group::ProcessGroup;
 use crate::real::{GLANCE, RealError, last_lines};
 use sim_store::resp::args;
 
-/// How long a server may take to start, or to end in order.
+/// The timeout for a server to start or to shut down cleanly.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(40);
-/// How long a server that has crashed may write its report. A signal in the middle of an allocation makes it hang for ever.
+/// The time allowed for writing a crash report. The crash handler can deadlock if the signal
+/// arrives during an allocation.
 pub(crate) const CRASH_REPORT: Duration = Duration::from_secs(3);
-/// How many of its last lines tell why it has ended.
+/// The number of log lines to show when a server exits unexpectedly.
 const LAST_LINES: usize = 6;
-/// The name of the log in a server's folder.
+/// The name of the log file in a server's directory.
 pub const LOG: &str = "redis.log";
-/// What a server prints before it opens its log.
+/// The file that captures stdout and stderr, where errors go before the log is open.
 const PRINTED: &str = "printed.txt";
 
-/// A server that was started here.
+/// A real server and its data directory. The process is killed on drop.
 #[derive(Debug)]
 pub struct Server {
     program: PathBuf,
@@ -39,8 +40,8 @@ pub struct Server {
 }
 
 impl Server {
-    /// A server that has not been started. Its folder gets a configuration file with this text; `settings` are given
-    /// to the program, as `--hz 50` is.
+    /// Creates the server's directory and writes `config` to its redis.conf, without starting it.
+    /// `settings` are extra command-line arguments, such as `--hz 50`.
     ///
     /// # Errors
     /// If the file cannot be written.
@@ -52,7 +53,7 @@ impl Server {
         settings: Vec<String>,
     ) -> Result<Server, RealError> {
         let here = folder.display().to_string();
-        let cannot = || RealError::refused(format!("write into {here}"));
+        let cannot = || RealError::refused(format!("write to {here}"));
         fs::create_dir_all(&folder).map_err(cannot())?;
         fs::write(folder.join("redis.conf"), config).map_err(cannot())?;
         let program = program.to_owned();
@@ -67,30 +68,28 @@ impl Server {
         })
     }
 
-    /// The port for clients.
     #[must_use]
     pub fn port(&self) -> u16 {
         self.port
     }
 
-    /// The address for clients.
     #[must_use]
     pub fn address(&self) -> SocketAddr {
         SocketAddr::from((Ipv4Addr::LOCALHOST, self.port))
     }
 
-    /// A file of the server, such as `nodes.conf`.
+    /// Returns the path of a file in the server's directory, such as `nodes.conf`.
     #[must_use]
     pub fn file(&self, name: &str) -> PathBuf {
         self.folder.join(name)
     }
 
-    /// Changes what it is given when it is started the next time.
+    /// Returns the extra command-line arguments. Changes take effect on the next launch.
     pub fn settings_mut(&mut self) -> &mut Vec<String> {
         &mut self.settings
     }
 
-    /// Starts the process and does not wait for it.
+    /// Spawns the process without waiting for it to become ready.
     ///
     /// # Errors
     /// If the program cannot be run.
@@ -115,10 +114,10 @@ impl Server {
         Ok(())
     }
 
-    /// Waits until it answers.
+    /// Waits until the server accepts commands.
     ///
     /// # Errors
-    /// If it ends instead, or takes too long.
+    /// Fails if the process exits or the wait times out.
     pub fn wait_until_ready(&mut self) -> Result<(), RealError> {
         let begin = Instant::now();
         while !self.answers() {
@@ -134,14 +133,14 @@ impl Server {
         Ok(())
     }
 
-    /// Whether it takes commands: it has loaded its data.
+    /// Returns true if the server replies to PING and has finished loading its dataset.
     pub(crate) fn answers(&self) -> bool {
         let client = RespClient::connect_within(self.address(), Duration::from_secs(1));
         let reply = client.and_then(|mut client| client.call(&args(["PING"])));
         reply.is_ok_and(|reply| !reply.error().is_some_and(|error| error.starts_with("LOADING")))
     }
 
-    /// The last lines of its log, or what it has printed if it wrote no log.
+    /// Returns the last lines of the server's stdout and stderr, or of its log if both are empty.
     #[must_use]
     pub fn last_words(&self) -> Vec<String> {
         let printed = last_lines(&self.file(PRINTED), LAST_LINES);
@@ -149,7 +148,7 @@ impl Server {
         if printed.is_empty() { logged } else { printed }
     }
 
-    /// Whether its process exists.
+    /// Returns true if the process has been spawned and has not exited.
     pub fn is_running(&mut self) -> bool {
         let has_ended = |child: &mut Child| !matches!(child.try_wait(), Ok(None));
         if self.process.as_mut().is_some_and(has_ended) {
@@ -158,28 +157,27 @@ impl Server {
         self.process.is_some()
     }
 
-    /// Whether it has never had a process.
+    /// Returns true if the server has never been launched.
     #[must_use]
     pub fn was_never_started(&self) -> bool {
         !self.file(PRINTED).exists()
     }
 
-    /// Whether it stands still.
     #[must_use]
     pub fn is_paused(&self) -> bool {
         self.is_paused.load(Ordering::Relaxed)
     }
 
-    /// Its process id, while it runs.
+    /// Returns the process ID, or `None` if the server is not running.
     #[must_use]
     pub fn pid(&self) -> Option<u32> {
         self.process.as_ref().map(Child::id)
     }
 
-    /// Sends its process a signal. Without a process nothing happens.
+    /// Sends a signal to the process. Does nothing if the server is not running.
     pub fn signal(&self, signal: Signal) {
         let Some(process) = &self.process else { return };
-        // It may just have ended by itself.
+        // Ignore errors, since the process may have just exited.
         let _ = kill_process(Pid::from_child(process), signal);
         match signal {
             Signal::SEGV => self.has_crashed.store(true, Ordering::Relaxed),
@@ -189,7 +187,6 @@ impl Server {
         }
     }
 
-    /// Kills its process.
     pub fn kill(&mut self) {
         if let Some(mut process) = self.process.take() {
             let _ = process.kill();
@@ -197,10 +194,10 @@ impl Server {
         }
     }
 
-    /// Waits until its process has ended.
+    /// Waits for the process to exit, killing it if it hangs in its crash handler.
     ///
     /// # Errors
-    /// If that takes too long.
+    /// Fails if the wait times out.
     pub fn wait_until_ended(&mut self) -> Result<(), RealError> {
         let begin = Instant::now();
         while self.is_running() {
@@ -208,7 +205,7 @@ impl Server {
                 self.kill();
             }
             if begin.elapsed() > PATIENCE {
-                let what = format!("the server on port {} to end", self.port);
+                let what = format!("the server on port {} to exit", self.port);
                 return Err(RealError::InVain { what, waited: PATIENCE });
             }
             thread::sleep(GLANCE);

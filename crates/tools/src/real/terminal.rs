@@ -1,4 +1,4 @@
-//! A program at a terminal of its own, as a person uses it.
+//! Runs an interactive program on a pseudo-terminal.
 
 use std::fs::{File, OpenOptions};
 use std::io::{self, Read, Write as _};
@@ -12,20 +12,20 @@ use rustix::pty::{OpenptFlags, grantpt, openpt, ptsname, unlockpt};
 
 use crate::real::group::ProcessGroup;
 
-/// Ctrl-D: there is no more input.
+/// Ctrl-D, which the terminal turns into end of file.
 const END_OF_INPUT: &[u8] = &[4];
 
-/// A program that runs at a terminal.
+/// A child process attached to a pseudo-terminal. It is killed on drop.
 #[derive(Debug)]
 pub struct TerminalProgram {
     child: Child,
     keyboard: File,
     screen: Collected,
-    /// What it prints into a pipe, if its output goes through other programs.
+    /// The program's stdout, if it is redirected to a pipe.
     piped: Option<Collected>,
 }
 
-/// Text that a thread collects while it comes in.
+/// Output collected by a background thread.
 #[derive(Debug)]
 struct Collected {
     bytes: Arc<Mutex<Vec<u8>>>,
@@ -33,11 +33,11 @@ struct Collected {
 }
 
 impl TerminalProgram {
-    /// Starts a program. With `is_piped` its output goes into a pipe, and only errors and what is typed are seen on the
-    /// terminal.
+    /// Spawns a program on a new pseudo-terminal. With `is_piped`, stdout goes to a pipe, and the
+    /// terminal shows only stderr and echoed input.
     ///
     /// # Errors
-    /// If there is no terminal, or the program cannot be run.
+    /// Fails if the terminal cannot be opened or the program cannot be run.
     pub fn start(
         group: &ProcessGroup,
         command: &mut Command,
@@ -53,7 +53,7 @@ impl TerminalProgram {
             .write(true)
             .custom_flags(no_control)
             .open(name.to_string_lossy().as_ref())?;
-        // In such a terminal it prints plain text, and no colours.
+        // Disable colours and line editing.
         command.env("TERM", "dumb");
         command.stdin(terminal.try_clone()?).stderr(terminal.try_clone()?);
         if is_piped {
@@ -62,7 +62,7 @@ impl TerminalProgram {
             command.stdout(terminal);
         }
         let mut child = group.spawn(command)?;
-        // Our copies of the terminal have to go, or its end is never seen.
+        // Close our copies of the terminal, or the reader would never see EOF.
         command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
         let keyboard = File::from(keyboard);
         let screen = collect(keyboard.try_clone()?);
@@ -70,41 +70,41 @@ impl TerminalProgram {
         Ok(TerminalProgram { child, keyboard, screen, piped })
     }
 
-    /// What has appeared on the terminal so far, with what was typed.
+    /// Returns the terminal output so far, including echoed input.
     #[must_use]
     pub fn shown(&self) -> String {
         self.screen.text().replace("\r\n", "\n")
     }
 
-    /// Types a line.
+    /// Writes a line to the terminal.
     ///
     /// # Errors
-    /// If the program has gone.
+    /// Fails if the program has exited.
     pub fn type_line(&mut self, line: &str) -> io::Result<()> {
         self.keyboard.write_all(format!("{line}\n").as_bytes())
     }
 
-    /// Ends the input.
+    /// Sends Ctrl-D.
     ///
     /// # Errors
-    /// If the program has gone.
+    /// Fails if the program has exited.
     pub fn end_input(&mut self) -> io::Result<()> {
         self.keyboard.write_all(END_OF_INPUT)
     }
 
-    /// The exit code, once it has ended.
+    /// Returns the exit code, or `None` if the program is still running. Death by a signal is
+    /// reported as -1.
     pub fn exit_code(&mut self) -> Option<i32> {
         let ended = self.child.try_wait().ok().flatten();
         ended.map(|status| status.code().unwrap_or(-1))
     }
 
-    /// Kills the program.
     pub fn kill(&mut self) {
         let _ = self.child.kill();
         let _ = self.child.wait();
     }
 
-    /// All that it has printed, once it has ended: on the terminal, and into a pipe.
+    /// Waits for the program to exit, and returns its terminal output and its piped output.
     #[must_use]
     pub fn into_output(mut self) -> (String, String) {
         let _ = self.child.wait();
@@ -126,7 +126,7 @@ impl Drop for TerminalProgram {
 fn collect(mut stream: impl Read + Send + 'static) -> Collected {
     let bytes = Arc::new(Mutex::new(Vec::new()));
     let shared = Arc::clone(&bytes);
-    // The end of a terminal is an error.
+    // Reading from a closed pseudo-terminal fails with EIO, so treat any error as EOF.
     let thread = thread::spawn(move || {
         let mut buffer = [0; 4096];
         while let Ok(count @ 1..) = stream.read(&mut buffer) {
@@ -143,7 +143,7 @@ impl Collected {
         String::from_utf8_lossy(&bytes).into_owned()
     }
 
-    /// Waits for the rest.
+    /// Blocks until the stream has been read to the end.
     fn finish(&mut self) {
         if let Some(thread) = self.thread.take() {
             let _ = thread.join();

@@ -1,4 +1,4 @@
-//! The results of the analysis tools as text, JSON and CSV.
+//! Formats the results of the analysis tools as text, JSON and CSV.
 
 pub mod diagnosis;
 pub mod fuzz;

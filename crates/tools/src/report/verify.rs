@@ -1,4 +1,4 @@
-//! What a comparison with real servers has come to: a table for people, an object for programs.
+//! The output of `sim verify`, as a table or as JSON.
 
 use std::fmt::{self, Display, Formatter};
 use std::io;
@@ -12,19 +12,18 @@ use sim_runner::sweep::Distribution;
 use sim_scenario::visible::Visible;
 use sim_store::time::Span;
 
-/// How many differing lines of a topic are shown.
+/// The maximum number of differing lines to show per topic.
 const LINES_MAX: usize = 12;
 
-/// A comparison and what it was made of.
+/// Formats a comparison between real and simulated runs.
 #[derive(Debug, Clone, Copy)]
 pub struct VerifyReport<'a> {
-    /// What the scenario shows.
+    /// The scenario's title, which may be empty.
     pub title: &'a str,
-    /// The server: `Valkey 9.1.2`.
+    /// The real server's product and version, such as `Valkey 9.1.2`.
     pub server: &'a str,
-    /// The one that was simulated: `Redis 6.2.3`.
+    /// The simulated product and version, such as `Redis 6.2.3`.
     pub rules: &'a str,
-    /// What has come out.
     pub comparison: &'a Comparison,
 }
 
@@ -38,7 +37,7 @@ impl Display for VerifyReport<'_> {
         let rules = self.rules;
         writeln!(
             f,
-            "{}: {several} of {} s, beside {seeds} simulated ones (rules of {rules})\n",
+            "{}: {several} of up to {} s, against {seeds} simulated runs of {rules}\n",
             self.server,
             took.as_secs().max(1)
         )?;
@@ -51,7 +50,7 @@ impl Display for VerifyReport<'_> {
         );
         let done = |done: usize, of: usize| format!("{done} of {of}");
         let (real, simulated) = (done(ended.real, *runs), done(ended.simulated, *seeds));
-        rows.push(["done".to_owned(), real, simulated, word(ended.likeness).to_owned()]);
+        rows.push(["completed".to_owned(), real, simulated, word(ended.likeness).to_owned()]);
         let width = rows.iter().map(|row| row[0].len()).max().unwrap_or(0);
         for [name, real, simulated, verdict] in &rows {
             let line = format!("{name:<width$}  {real:<22}  {simulated:<22}  {verdict}");
@@ -81,21 +80,21 @@ impl Display for VerifyReport<'_> {
     }
 }
 
-/// Whether a topic is of a kind.
+/// A predicate that selects the topics of one kind.
 type IsKind = fn(&Topic) -> bool;
 
-/// What is compared as text.
+/// The kinds of text that are compared, with their row labels.
 const KINDS: [(&str, IsKind); 3] = [
-    ("what commands print", |topic| matches!(topic, Topic::Output(..))),
-    ("what nodes say in the end", |topic| matches!(topic, Topic::Nodes(_))),
-    ("what nodes log", |topic| matches!(topic, Topic::Log(_))),
+    ("command output", |topic| matches!(topic, Topic::Output(..))),
+    ("final cluster state", |topic| matches!(topic, Topic::Nodes(_))),
+    ("node logs", |topic| matches!(topic, Topic::Log(_))),
 ];
 
 impl VerifyReport<'_> {
     fn differences(&self, f: &mut Formatter<'_>, row: &TextRow) -> fmt::Result {
         let topic = match &row.topic {
             Topic::Output(_, command) => format!("$ {command}"),
-            Topic::Nodes(node) => format!("{node}, in the end"),
+            Topic::Nodes(node) => format!("final state of {node}"),
             Topic::Log(node) => format!("log of {node}"),
         };
         writeln!(f, "\n{}", Visible(&topic))?;
@@ -117,10 +116,10 @@ impl VerifyReport<'_> {
         }
     }
 
-    /// Writes it as one JSON object.
+    /// Writes the report as one line of JSON.
     ///
     /// # Errors
-    /// If it cannot be written.
+    /// Fails if writing to `out` fails.
     pub fn json(&self, out: &mut dyn io::Write) -> io::Result<()> {
         let Comparison { runs, seeds, ended, times, texts, .. } = self.comparison;
         let micros =
@@ -162,7 +161,7 @@ impl VerifyReport<'_> {
     }
 }
 
-/// The least, the middle and the greatest, in seconds.
+/// Formats the minimum, median and maximum in seconds.
 fn shown(times: &Distribution) -> String {
     let seconds = |span: Option<Span>| {
         let tenths = span.map(|span| (span.as_millis() + 5) / 10);
@@ -246,14 +245,14 @@ mod tests {
         let (server, rules) = ("Valkey 9.1.2", "Redis 6.2.3");
         let report = VerifyReport { title: "", server, rules, comparison: &comparison };
         let expected = "\
-Valkey 9.1.2: 3 runs of 5 s, beside 200 simulated ones (rules of Redis 6.2.3)
+Valkey 9.1.2: 3 runs of up to 5 s, against 200 simulated runs of Redis 6.2.3
 
            real                    simulated
 promotion  3.00   3.10   3.40 s    2.80   3.80   4.80 s    DIFFERS: real servers are 0.7 s earlier
-done       3 of 3                  200 of 200              same
-what nodes say in the end                                  DIFFERS in 1 of 1
+completed  3 of 3                  200 of 200              same
+final cluster state                                        DIFFERS in 1 of 1
 
-7000, in the end
+final state of 7000
   real      | 7001 master
 ";
         assert_eq!(report.to_string(), expected);

@@ -1,6 +1,6 @@
-//! Parts of sentences that all reports are made of.
+//! Text helpers shared by the reports.
 
-/// `a`, `a and b`, `a, b and c`; beyond that the rest is counted.
+/// Joins names as `a, b and c`. Lists of more than four are shortened to `a, b and 3 more`.
 pub(super) fn listed(names: &[String]) -> String {
     match names {
         [] => String::new(),
@@ -10,7 +10,7 @@ pub(super) fn listed(names: &[String]) -> String {
     }
 }
 
-/// `Slots 0-5460`
+/// Converts the first character to uppercase.
 pub(super) fn capital(text: &str) -> String {
     let mut chars = text.chars();
     chars.next().map_or_else(String::new, |first| first.to_uppercase().chain(chars).collect())

@@ -1,4 +1,4 @@
-//! The addresses of a scenario, and those that its nodes have on this machine.
+//! Translates between the addresses in a scenario and the loopback addresses of the real servers.
 
 use std::net::{IpAddr, SocketAddr};
 
@@ -8,10 +8,10 @@ use sim_scenario::roster::{HOME, Roster};
 use sim_scenario::step::{RedisCli, Renaming};
 use sim_store::resp::Reply;
 
-/// Where redis-cli goes if it is told no port.
+/// The port that redis-cli uses without `-p`.
 const USUAL_PORT: u16 = 6379;
 
-/// Where the nodes of a scenario are on this machine.
+/// Maps each node's scenario address to its real address.
 #[derive(Debug, Clone)]
 pub(super) struct AddressBook {
     pub(super) scenario: Roster,
@@ -19,11 +19,11 @@ pub(super) struct AddressBook {
 }
 
 impl AddressBook {
-    /// Gives each node a port of its own on loopback.
+    /// Assigns each node one of `ports` on the loopback interface.
     pub(super) fn new(scenario: &Roster, ports: &[u16]) -> AddressBook {
         let mut real = Roster::default();
         for &port in ports {
-            // All ports differ.
+            // This cannot fail, because the ports are distinct.
             let _ = real.add(SocketAddr::new(HOME, port));
         }
         AddressBook { scenario: scenario.clone(), real }
@@ -42,7 +42,7 @@ impl AddressBook {
         Renaming { before: &self.scenario, now: &self.real, moved }
     }
 
-    /// The same run of redis-cli, to the nodes as they are here.
+    /// Rewrites a redis-cli invocation to use the real addresses.
     pub(super) fn redis_cli(&self, cli: &RedisCli) -> RedisCli {
         let mut cli = cli.clone();
         let names_port = cli.words.iter().any(|word| word == "-p") || cli.is_cluster_manager();
@@ -62,15 +62,15 @@ impl AddressBook {
         here
     }
 
-    /// A command that is sent without redis-cli.
+    /// Rewrites the addresses in a command that is sent directly, without redis-cli.
     pub(super) fn command(&self, words: &[String]) -> Vec<String> {
         let mut words = self.renaming(&Some).words(words);
         self.translate_rest(&mut words);
         words
     }
 
-    /// Translates the addresses that [`Renaming`] leaves alone: those of `connect` and `FAILOVER TO`, and the bus
-    /// port of `CLUSTER MEET`.
+    /// Translates the addresses that [`Renaming`] does not handle: the targets of `connect` and
+    /// `FAILOVER TO`, and the bus port of `CLUSTER MEET`.
     fn translate_rest(&self, words: &mut [String]) {
         let is = |word: &String, name: &str| word.eq_ignore_ascii_case(name);
         let host = match words {
@@ -98,7 +98,7 @@ impl AddressBook {
         }
     }
 
-    /// A nodes.conf of the scenario, with the addresses that the nodes have here.
+    /// Rewrites a nodes.conf from the scenario to use the real addresses.
     pub(super) fn nodes_conf(&self, text: &str) -> String {
         let mut here = text.to_owned();
         for node in self.scenario.all() {
@@ -109,7 +109,7 @@ impl AddressBook {
         here
     }
 
-    /// A text that servers or redis-cli have printed here, with the addresses of the scenario.
+    /// Replaces the real addresses in server or redis-cli output with the scenario's addresses.
     pub(super) fn text(&self, text: &str) -> String {
         let mut said = String::with_capacity(text.len());
         let mut rest = text;
@@ -134,7 +134,7 @@ impl AddressBook {
         said + rest
     }
 
-    /// Replaces the addresses in a reply with those of the scenario.
+    /// Replaces the real addresses in a reply with the scenario's addresses.
     pub(super) fn reply(&self, reply: Reply) -> Reply {
         match reply {
             Reply::Error(error) => Reply::Error(self.text(&error)),
@@ -152,7 +152,7 @@ impl AddressBook {
         }
     }
 
-    /// The address in the scenario of a port for clients, or of a bus port.
+    /// Returns the scenario address for a real client port or bus port.
     pub(super) fn scenario_address(&self, port: u16) -> Option<(IpAddr, u16)> {
         let node = |port| self.real.at(SocketAddr::new(HOME, port));
         let bus = || node(port.checked_sub(BUS_OFFSET)?).map(|node| (node, BUS_OFFSET));

@@ -1,4 +1,4 @@
-//! Real servers in wall-clock time as a [`Backend`] of the interpreter.
+//! The interpreter [`Backend`] that runs scenarios on real servers in wall-clock time.
 
 use std::process::Command;
 use std::time::Instant;
@@ -30,7 +30,8 @@ use sim_store::time::{Span, Time};
 
 /// The interval at which `wait until` queries the nodes.
 const PERIOD: Span = Span::millis(10);
-/// How long `expect` waits for a reply. The simulator can afford to wait until the limit of the run.
+/// How long `expect` waits for a reply. The simulator instead waits until the scenario's time
+/// limit.
 const QUERY_TIMEOUT: Span = Span::secs(60);
 
 /// A run of a scenario on real servers.
@@ -47,7 +48,7 @@ pub(super) struct RealRun<'a, 's> {
     launches: Vec<NodeNo>,
     terminals: Vec<(Job, RealTerminal)>,
     workloads: Vec<RealWorkload>,
-    /// A problem of the machine or a refusal of the allow-list. It cancels the run.
+    /// The system error or allow-list refusal that cancelled the run.
     error: Option<RealError>,
 }
 
@@ -75,7 +76,7 @@ impl<'a, 's> RealRun<'a, 's> {
         }
     }
 
-    /// Executes the script. Returns its ending and its failure.
+    /// Executes the script, and returns how it ended along with the failure, if any.
     pub(super) fn run(&mut self) -> Result<(Ending, Option<Diagnostic>), RealError> {
         let runs = |node: &NodeNo| self.status(*node) == ProcessStatus::Running;
         let running: Vec<NodeNo> = self.plan.roster.all().filter(runs).collect();
@@ -107,7 +108,7 @@ impl<'a, 's> RealRun<'a, 's> {
         Halt::Unheard
     }
 
-    /// Halts if an operation that cannot return an error has met one.
+    /// Halts the run if an earlier operation recorded an error that it could not return.
     fn check(&mut self) -> RunResult {
         match self.sockets.refusal.take() {
             Some(refusal) => Err(self.cancel(refusal, self.script.span.clone())),
@@ -116,7 +117,8 @@ impl<'a, 's> RealRun<'a, 's> {
         }
     }
 
-    /// Notices what processes have done, and applies the faults of patterns.
+    /// Updates the process states, applies any pattern faults that are due, and services the
+    /// terminals.
     fn poll(&mut self) -> RunResult {
         self.cluster.poll().map_err(|error| self.cancel(error, 0..0))?;
         for node in std::mem::take(&mut self.launches) {
@@ -127,7 +129,7 @@ impl<'a, 's> RealRun<'a, 's> {
         while let Some((_, fault)) =
             self.patterns.iter_mut().filter(is_due).min_by_key(|it| it.due()).and_then(Turns::next)
         {
-            // Faults of the network are always possible.
+            // Network faults cannot fail.
             let _ = self.apply(&fault);
         }
         let refused = self.terminals.iter_mut().find_map(|(_, terminal)| {
@@ -169,7 +171,7 @@ impl<'a, 's> RealRun<'a, 's> {
         self.workloads.iter_mut().find(|workload| workload.name == name)
     }
 
-    /// Lets time pass until `is_done` returns true.
+    /// Runs the event loop until `is_done` returns true.
     fn pass_until(&mut self, is_done: impl Fn(&mut Self) -> bool) -> RunResult {
         while !is_done(self) {
             if !self.tick(self.script.horizon)? {
@@ -194,7 +196,7 @@ impl<'a> Backend<'a> for RealRun<'a, '_> {
     }
 
     fn emit(&mut self, what: What) -> RunResult {
-        // The sink collects evidence, and never cancels a run.
+        // The collector never cancels a run, so the result can be ignored.
         let _ = self.sink.record(&Record { at: self.sockets.now(), wall: wall(), what });
         self.check()
     }
@@ -212,7 +214,8 @@ impl<'a> Backend<'a> for RealRun<'a, '_> {
     }
 
     fn tick(&mut self, end: Time) -> RunResult<bool> {
-        // Before a timer can change the current step.
+        // Check for errors first, so that they are attributed to the current step and not to a
+        // timer.
         self.check()?;
         let has_time = self.now() < end;
         let next = self.patterns.iter().filter_map(Turns::due).fold(end, Time::min);
@@ -343,7 +346,7 @@ impl<'a> Backend<'a> for RealRun<'a, '_> {
         let now = self.now();
         let Some(audit) = self.workload(name).map(|it| it.audit(now)) else { return Ok(None) };
         self.pass_until(|_| audit.is_finished())?;
-        // A panic is our own bug, and is shown by the thread.
+        // If the audit thread panicked, it has already printed the message.
         Ok(audit.join().ok())
     }
 

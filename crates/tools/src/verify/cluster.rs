@@ -1,4 +1,4 @@
-//! The nodes of a scenario as real servers.
+//! Sets up a real server for each node of a scenario.
 
 mod faults;
 
@@ -33,14 +33,14 @@ use sim_store::id::NodeId;
 use sim_store::resp::{Reply, args};
 use sim_store::time::Wall;
 
-/// How long a node may take to answer a question.
+/// The timeout for a query to a node.
 const ANSWER: Duration = Duration::from_secs(1);
-/// How long a cluster may take to be well before the script begins.
+/// The timeout for the cluster to become healthy before the script starts.
 const PATIENCE: Duration = Duration::from_secs(60);
-/// How long a settled cluster has been well when the script begins.
+/// The minimum time that a settled cluster stays idle before the script starts.
 const CALM: Duration = Duration::from_secs(2);
 
-/// Real servers that stand for the nodes of a scenario.
+/// The real servers of one run, with their proxies and files.
 #[derive(Debug)]
 pub(super) struct RealCluster<'a> {
     pub(super) plan: &'a Plan,
@@ -51,16 +51,17 @@ pub(super) struct RealCluster<'a> {
     network: Option<ProxyNetwork>,
     texts: Vec<InitialTexts>,
     servers: Vec<Server>,
-    /// The state of each process at the last [`poll`](RealCluster::poll), and since when it has been so.
+    /// The state of each process at the last [`poll`](RealCluster::poll), and when it entered that
+    /// state.
     phases: Vec<(ProcessStatus, Instant)>,
-    /// A paused node cannot answer, and its state does not change. This is its state just before the pause.
+    /// Snapshots taken just before each pause, since a paused node cannot be queried.
     paused: BTreeMap<NodeNo, NodeSnapshot>,
-    // Behind the servers, which write into its folder.
+    // Declared after `servers`, so that they are killed before their directory is removed.
     pub(super) group: ProcessGroup,
 }
 
 impl<'a> RealCluster<'a> {
-    /// Prepares the servers. None is started. Their files are kept in `keep`, if that is given.
+    /// Writes the servers' files without starting them. The files go into `keep` if it is given.
     pub(super) fn new(job: &Verification<'a>, keep: Option<&Path>) -> Result<Self, RealError> {
         let Verification { plan, program, client, .. } = *job;
         let has_proxies = needs_proxies(plan);
@@ -110,7 +111,7 @@ impl<'a> RealCluster<'a> {
         })
     }
 
-    /// Starts what runs before the script begins, and waits until it is well.
+    /// Starts the initial nodes and waits for the cluster to converge.
     pub(super) fn settle(&mut self) -> Result<(), RealError> {
         let Some(formation) = self.plan.formation else { return Ok(()) };
         let begun = Instant::now();
@@ -121,16 +122,17 @@ impl<'a> RealCluster<'a> {
         self.poll()?;
         let absent = self.plan.absent();
         if absent.is_empty() {
-            self.wait("a cluster that serves", |cluster| cluster.is_healthy(&running))?;
+            self.wait("the cluster to become healthy", |cluster| cluster.is_healthy(&running))?;
         } else {
-            // It finds out which nodes are missing, and replaces the masters that it can.
-            self.wait("the failure of missing nodes", |cluster| {
+            // Wait until every running node has marked the absent nodes as FAIL.
+            self.wait("the absent nodes to be marked as FAIL", |cluster| {
                 cluster.all_miss(&running, &absent)
             })?;
         }
         if formation.start == Start::Settled {
-            self.wait("replicas with their data", |cluster| cluster.is_copied(&running))?;
-            // Masters ping their replicas every ten seconds. The script begins at any moment between two pings.
+            self.wait("the replicas to finish syncing", |cluster| cluster.is_copied(&running))?;
+            // Masters ping their replicas every ten seconds. Start the script at a random point in
+            // that cycle.
             let has_replicas = self.plan.masters.iter().any(|master| !master.replicas.is_empty());
             let lot = Duration::from_nanos(u64::from(begun.elapsed().subsec_nanos()) * 10);
             thread::sleep(CALM + if has_replicas { lot } else { Duration::ZERO });
@@ -184,7 +186,7 @@ impl<'a> RealCluster<'a> {
         })
     }
 
-    /// The port on which the server itself listens.
+    /// Returns the port that the server itself listens on, as opposed to its proxy.
     pub(super) fn direct_port(&self, node: NodeNo) -> u16 {
         self.servers[node.index()].port()
     }
@@ -196,7 +198,7 @@ impl<'a> RealCluster<'a> {
         CheckedClient::connect(&self.allowlist, address, ANSWER).ok()
     }
 
-    /// Returns the cluster state of a node that runs or is paused.
+    /// Returns the cluster state of a running or paused node.
     pub(super) fn snapshot(&self, node: NodeNo) -> Option<NodeSnapshot> {
         match self.status(node) {
             ProcessStatus::Paused => self.paused.get(&node).cloned(),
@@ -219,26 +221,26 @@ impl<'a> RealCluster<'a> {
         self.servers[node.index()].last_words().pop().unwrap_or_default()
     }
 
-    /// The lines of a node's log, with the addresses of the scenario.
+    /// Returns the lines of a node's log, translated to the scenario's addresses.
     pub(super) fn log(&self, node: NodeNo) -> Vec<String> {
         let text = self.file(node, DocumentFile::Log).unwrap_or_default();
         text.lines().map(str::to_owned).collect()
     }
 
-    /// Starts the real redis-cli at a terminal of its own.
+    /// Starts the real redis-cli on a pseudo-terminal.
     pub(super) fn start_client(&self, cli: &RedisCli) -> Result<CheckedCli, RealError> {
         let is_piped = !cli.filters.is_empty();
         CheckedCli::start(&self.allowlist, &self.group, self.client, &cli.words, is_piped)
     }
 
-    /// A file of a node, with the addresses of the scenario.
+    /// Reads one of a node's files, translated to the scenario's addresses.
     pub(super) fn file(&self, node: NodeNo, file: DocumentFile) -> Option<String> {
         let text = String::from_utf8_lossy(&fs::read(self.path(node, file)).ok()?).into_owned();
         let InitialTexts { shown, written, has_id_only } = &self.texts[node.index()];
         match file {
-            // As long as no CONFIG REWRITE has changed it.
+            // Show the scenario's version of the file unless CONFIG REWRITE has changed it.
             DocumentFile::Config if text == *written => Some(shown.clone()),
-            // The file that only gives the node its id is no part of the scenario.
+            // Hide the stub nodes.conf that only exists to set the node's ID.
             DocumentFile::Nodes
                 if *has_id_only && self.servers[node.index()].was_never_started() =>
             {
@@ -257,31 +259,32 @@ impl<'a> RealCluster<'a> {
     }
 }
 
-/// The texts of a node's files before it was started.
+/// The initial contents of a node's configuration files.
 #[derive(Debug)]
 struct InitialTexts {
-    /// redis.conf as the scenario has it.
+    /// The redis.conf as written in the scenario.
     shown: String,
-    /// The same without what belongs to another machine.
+    /// The redis.conf written to disk, without the directives that the run sets itself.
     written: String,
-    /// Its nodes.conf says only which id it has.
+    /// Whether nodes.conf is at most a stub that sets the node's ID.
     has_id_only: bool,
 }
 
-/// What every server is told besides what the scenario says.
+/// Returns the command-line arguments that every server gets in addition to the scenario's
+/// configuration.
 fn usual_settings(plan: &Plan, node: NodeNo, program: &ServerProgram) -> Vec<String> {
     let mode = plan.nodes[node.index()].config.mode;
     let enabled = if mode == Mode::Cluster { "yes" } else { "no" };
     let mut settings = vec!["--cluster-enabled", enabled, "--protected-mode", "no"];
     let is_old = program.brand == Brand::Redis && program.version.starts_with("6.");
     if !is_old {
-        // Scenarios may use DEBUG, which later versions allow only if they are told to.
+        // Scenarios may use DEBUG, which is disabled by default since Redis 7.
         settings.extend(["--enable-debug-command", "yes"]);
     }
     settings.into_iter().map(str::to_owned).collect()
 }
 
-/// A node is reached through its proxies.
+/// Returns the arguments that make a server announce its proxy's ports.
 fn announcing(port: u16) -> Vec<String> {
     let bus = port + ports::BUS_OFFSET;
     [
@@ -295,7 +298,7 @@ fn announcing(port: u16) -> Vec<String> {
     .collect()
 }
 
-/// Everything takes longer, in each direction.
+/// Applies `delay` to every path, in both directions.
 fn slow_down(paths: &mut Paths, plan: &Plan, delay: Delay) {
     let sites = || plan.roster.all().map(Site::Node).chain([Site::Clients]);
     for (from, to) in sites().flat_map(|from| sites().map(move |to| (from, to))) {
@@ -303,7 +306,7 @@ fn slow_down(paths: &mut Paths, plan: &Plan, delay: Delay) {
     }
 }
 
-/// The files with which the virtual nodes begin, which real ones understand as well.
+/// Uses a simulated cluster to generate the initial configuration files for the real servers.
 struct InitialFiles(World);
 
 impl InitialFiles {
@@ -326,7 +329,7 @@ impl InitialFiles {
         }
     }
 
-    /// redis.conf, without what belongs to another machine.
+    /// Returns the node's redis.conf without the directives that the run sets itself.
     fn config(&self, node: NodeNo) -> String {
         let lines = self.0.config_lines(node).iter().filter(|line| !is_set_by_the_run(line));
         lines.map(|line| format!("{line}\n")).collect()
@@ -346,7 +349,7 @@ impl InitialFiles {
     }
 }
 
-/// The present time.
+/// Returns the current wall-clock time.
 pub(super) fn wall() -> Wall {
     let now = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH);
     Wall(now.map_or(0, |now| u64::try_from(now.as_micros()).unwrap_or(u64::MAX)))

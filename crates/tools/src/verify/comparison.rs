@@ -1,4 +1,4 @@
-//! Where real servers and the simulator differ.
+//! Compares real runs with simulated runs.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -9,73 +9,65 @@ use sim_runner::runner::record::Ending;
 use sim_runner::sweep::{Distribution, Measure};
 use sim_store::time::Span;
 
-/// What a comparison has come to.
+/// The result of comparing real and simulated runs of a scenario.
 #[derive(Debug, Clone)]
 pub struct Comparison {
-    /// How many real runs there were, and how long the longest took.
+    /// The number of real runs.
     pub runs: usize,
-    /// How long the longest of them took.
+    /// The duration of the longest real run.
     pub took: Duration,
-    /// How many seeds were simulated.
+    /// The number of simulated runs.
     pub seeds: usize,
-    /// How the runs ended: one that fails in one place only is a difference.
     pub ended: EndedRow,
-    /// The times.
     pub times: Vec<TimeRow>,
-    /// What was said.
     pub texts: Vec<TextRow>,
 }
 
-/// How runs ended.
+/// Compares how many real and simulated runs completed the script.
 #[derive(Debug, Clone)]
 pub struct EndedRow {
-    /// How many real runs have done all steps.
+    /// The number of real runs that completed every step.
     pub real: usize,
-    /// How many simulated ones have.
+    /// The number of simulated runs that completed every step.
     pub simulated: usize,
-    /// What the first real run that failed came to.
+    /// The error message of the first real run that failed.
     pub real_failure: Option<String>,
-    /// The same of the first simulated run.
+    /// The error message of the first simulated run that failed.
     pub simulated_failure: Option<String>,
-    /// Whether that is the same.
     pub likeness: Likeness,
 }
 
-/// A time, as both have measured it.
+/// The real and simulated distributions of one timing.
 #[derive(Debug, Clone)]
 pub struct TimeRow {
-    /// The measure.
+    /// The name of the measure.
     pub name: String,
-    /// The real times.
     pub real: Distribution,
-    /// The simulated ones.
     pub simulated: Distribution,
-    /// Whether they are the same.
     pub likeness: Likeness,
 }
 
-/// What was said on a topic.
+/// The differences in one command's output, one node's final state or one log.
 #[derive(Debug, Clone)]
 pub struct TextRow {
-    /// The topic.
     pub topic: Topic,
-    /// What differs; nothing, if it is the same.
+    /// Empty if there is no significant difference.
     pub differences: Vec<SaidDifference>,
 }
 
-/// A line that one side says and the other does not.
+/// A line that occurs significantly more often in real runs than in simulated runs, or vice versa.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SaidDifference {
-    /// The line, masked.
+    /// The line, with IDs and counters masked.
     pub line: String,
-    /// In how many real runs it was said.
+    /// The number of real runs that contain the line.
     pub real: usize,
-    /// In how many simulated ones.
+    /// The number of simulated runs that contain the line.
     pub simulated: usize,
 }
 
 impl Comparison {
-    /// Compares the evidence of real runs with that of simulated ones.
+    /// Compares the observations from real and simulated runs.
     pub(super) fn of(
         measures: &[Measure],
         real: &[Evidence],
@@ -83,7 +75,7 @@ impl Comparison {
         took: Duration,
     ) -> Comparison {
         let ended = ended(real, simulated);
-        // What comes after a failure is missing.
+        // Failed runs have incomplete output, so only use them if no run completed.
         let is_whole = |run: &&Evidence| run.ending == Ending::Done;
         let [real_whole, simulated_whole] = [real, simulated].map(|runs| {
             let whole: Vec<&Evidence> = runs.iter().filter(is_whole).collect();
@@ -120,7 +112,7 @@ impl Comparison {
         Comparison { runs: real.len(), took, seeds: simulated.len(), ended, times, texts }
     }
 
-    /// Whether nothing differs.
+    /// Returns true if no significant difference was found.
     #[must_use]
     pub fn is_same(&self) -> bool {
         self.ended.likeness != Likeness::Differs

@@ -1,5 +1,5 @@
-//! What a run leaves behind that can be compared: what was printed, what nodes say in the end, what they have logged, and
-//! how long things took. Ids, times and counters, which differ from run to run, are masked.
+//! Collects the comparable results of a run: command output, final cluster state, logs and timings.
+//! IDs, timestamps and counters differ between runs, so they are masked.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
@@ -16,38 +16,37 @@ use sim_store::slot::SlotSet;
 use sim_store::text::log::Role;
 use sim_store::time::Wall;
 
-/// Something that is said in a run.
+/// A source of text that is compared between runs.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Topic {
-    /// What a command has printed: how many commands were typed before it, and its line.
+    /// The output of a command, identified by its index in the script and its command line.
     Output(usize, String),
-    /// What a node says of the cluster in the end.
+    /// The named node's view of the cluster at the end of the run.
     Nodes(String),
-    /// What a node has logged since the script began.
+    /// The named node's log since the start of the script.
     Log(String),
 }
 
-/// The evidence of one run.
+/// The observations from one real or simulated run.
 #[derive(Debug, Clone)]
 pub struct Evidence {
-    /// How it ended.
     pub ending: Ending,
-    /// What was wrong, if anything was.
+    /// The error message, if the run failed.
     pub failure: Option<String>,
-    /// The lines of each topic, masked, each once.
+    /// The distinct masked lines of each topic.
     pub said: BTreeMap<Topic, BTreeSet<String>>,
-    /// What each measure came to, in microseconds, if it occurred.
+    /// The value of each measure in microseconds, or `None` if its event did not occur.
     pub times: Vec<Option<u64>>,
     /// The longest outage of each workload, in microseconds.
     pub outages: Vec<(String, u64)>,
 }
 
-/// The nodes at the end of a run.
+/// The state of every node at the end of a run.
 pub(super) struct FinalState {
-    /// The names of nodes by their IDs, and by their numbers.
+    /// Maps node IDs to node names.
     ids: BTreeMap<String, String>,
     names: Vec<String>,
-    /// The table of each running node.
+    /// The name and the node table of each running node.
     tables: Vec<(String, Vec<NodeLine>)>,
 }
 
@@ -74,13 +73,13 @@ impl FinalState {
     }
 }
 
-/// Collects what is printed and logged.
+/// A sink that collects command output and logs.
 #[derive(Debug, Default)]
 pub(super) struct Collector {
     outputs: Vec<(String, String)>,
     /// The longest outage of each workload, in microseconds.
     pub(super) outages: Vec<(String, u64)>,
-    /// What each node has logged, and when.
+    /// Timestamped log messages by node index.
     logs: BTreeMap<usize, Vec<(Wall, String)>>,
 }
 
@@ -91,7 +90,7 @@ impl Sink for Collector {
             What::Output(Job::Foreground, _, text) => self.add(text),
             What::Typed(text) => self.add(&format!("{text}\n")),
             What::Exited(Job::Foreground, code @ 1..) => self.add(&format!("\n[exit {code}]\n")),
-            // Reports of crashes and the like have no date.
+            // Skip raw lines, such as crash reports, which have no timestamp.
             What::Log { line, .. } if line.role != Role::Nobody => {
                 let logged = (line.wall, line.text.clone());
                 self.logs.entry(line.node.index()).or_default().push(logged);
@@ -113,18 +112,18 @@ impl Collector {
         }
     }
 
-    /// The whole log of a node since the script began, in the place of what the script has shown of it.
+    /// Replaces the lines collected for a node with its complete log since the start of the script.
     pub(super) fn put_log(&mut self, node: usize, lines: Vec<String>) {
         let lines = lines.into_iter().map(|line| (Wall(0), line));
         self.logs.insert(node, lines.collect());
     }
 
-    /// Forgets what was logged before the script began.
+    /// Discards the log lines up to `at`, the start of the script.
     pub(super) fn began(&mut self, at: Wall) {
         self.logs.values_mut().for_each(|lines| lines.retain(|(logged, _)| *logged > at));
     }
 
-    /// Masks everything.
+    /// Returns the masked lines of every topic.
     pub(super) fn said(self, end: &FinalState) -> BTreeMap<Topic, BTreeSet<String>> {
         let FinalState { ids, names, tables } = end;
         let mask = Mask { ids };
@@ -147,23 +146,24 @@ impl Collector {
     }
 }
 
-/// What a server logs about the machine, its files and its build, not about the cluster.
+/// Returns true for log messages that depend on the host, its files or the build, which are not
+/// compared.
 fn is_of_the_machine(line: &str) -> bool {
     const BEGINNINGS: [&str; 30] = [
-        // Stacks of crashes.
+        // Crash reports.
         "(0000",
         "Accessing address",
         "Bio thread for job type",
         "Crashed running the instruction",
         "Killed by PID",
         "dump of function",
-        // How a connection fails depends on proxies.
+        // Connection errors differ when a proxy is involved.
         "Error condition on socket for SYNC",
         "Error reply to PING from master",
         "IP address for this node updated to",
         "Missing implement of connection type",
         "Static Module",
-        // Where a scenario names an id, a real server finds it in a nodes.conf.
+        // A real server gets its ID from a stub nodes.conf, so these startup messages differ.
         "No cluster configuration found",
         "Node configuration loaded",
         "Ready to accept connections",
@@ -189,8 +189,8 @@ fn is_of_the_machine(line: &str) -> bool {
         || BEGINNINGS.iter().any(|begin| line.starts_with(begin))
 }
 
-/// The message of `6653:M 27 May 2021 04:44:38.997 * Ready to accept connections`. Reports of crashes and the like have
-/// lines without a date.
+/// Strips the header from a log line such as `6653:M 27 May 2021 04:44:38.997 * Ready`. Returns
+/// `None` for lines without a header, as in crash reports.
 pub(super) fn log_text(line: &str) -> Option<&str> {
     let is_header = line.split(' ').next().is_some_and(|word| {
         word.split_once(':').is_some_and(|(pid, role)| {
@@ -200,15 +200,16 @@ pub(super) fn log_text(line: &str) -> Option<&str> {
     line.splitn(7, ' ').nth(6).filter(|_| is_header)
 }
 
-/// Puts masks over what differs from run to run.
+/// Masks the parts of a line that vary between runs.
 struct Mask<'a> {
     ids: &'a BTreeMap<String, String>,
 }
 
 impl Mask<'_> {
-    /// A line that a command has printed. Lines of dots say how long something took.
+    /// Masks a line of command output. Returns `None` for lines that are not compared, such as
+    /// progress dots.
     fn output(&self, line: &str) -> Option<String> {
-        // The version is known.
+        // Skip the output of `--version`.
         let is_version = line.contains(" server v=");
         if is_version || line.trim_matches(['.', ' ']).is_empty() {
             return None;
@@ -225,7 +226,7 @@ impl Mask<'_> {
         Some(numbers(&line, if is_counter { 0 } else { 1_000_000_000 }))
     }
 
-    /// What is said of a node: `7000 slave of 7003 connected 0-5460`.
+    /// Summarises a CLUSTER NODES line, for example `7000 master 0-5460`.
     fn node(&self, line: &NodeLine) -> String {
         let name = |id: NodeId| self.ids.get(&id.to_string()).map_or("<id>", String::as_str);
         let mut said = format!("{} ", name(line.id));
@@ -234,7 +235,7 @@ impl Mask<'_> {
         if let Some(master) = line.master {
             said += &format!(" of {}", name(master));
         }
-        // Nodes try again and again to reach one that is dead.
+        // Ignore the link state of a failed node, which flaps as its peers try to reconnect.
         if !line.is_connected && !line.flags.any(Flags::FAIL) {
             said += " disconnected";
         }
@@ -245,14 +246,15 @@ impl Mask<'_> {
     }
 
     fn log(&self, line: &str) -> String {
-        // A connection that was reset has no address any more. It depends on how busy the machine is.
+        // The message has no address if the connection was already reset, which depends on timing.
         if line.starts_with("Connection with replica ") {
             return "Connection with replica … lost.".to_owned();
         }
         numbers(&self.with_names(line), 0)
     }
 
-    /// Puts names in the place of ids, also of those that redis-cli has cut to eight digits.
+    /// Replaces node IDs with node names, including IDs that redis-cli has abbreviated to eight
+    /// digits.
     fn with_names(&self, line: &str) -> String {
         let is_digit = |c: char| c.is_ascii_digit() || ('a'..='f').contains(&c);
         let mut masked = String::new();
@@ -270,7 +272,7 @@ impl Mask<'_> {
                 _ => None,
             };
             match known {
-                // The quotes keep it apart from numbers.
+                // The angle brackets stop the name from being masked as a number.
                 Some(name) => masked.push_str(&format!("<{name}>")),
                 None if word.len() == 40 => masked.push_str("<id>"),
                 None => masked.push_str(word),
@@ -281,7 +283,7 @@ impl Mask<'_> {
     }
 }
 
-/// Masks numbers from this one on, but for the names and the addresses of nodes.
+/// Replaces every number of at least `least` with `N`, except in node names and addresses.
 fn numbers(line: &str, least: u64) -> String {
     let masked = line.split(' ').map(|word| match is_address(word) {
         true => word.to_owned(),
@@ -290,7 +292,7 @@ fn numbers(line: &str, least: u64) -> String {
     masked.collect::<Vec<_>>().join(" ")
 }
 
-/// `127.0.0.1:7000`, `127.0.0.1:7000@17000,` or `127.0.0.1`
+/// Returns true for words such as `127.0.0.1`, `127.0.0.1:7000` or `127.0.0.1:7000@17000,`.
 fn is_address(word: &str) -> bool {
     let word = word.trim_matches(|c: char| !c.is_ascii_alphanumeric());
     let address = word.split('@').next().unwrap_or_default();

@@ -9,26 +9,27 @@ use sim_scenario::step::{Command, Manner, ProcessAction, Step};
 use sim_store::rules::Defects;
 use sim_store::time::Span;
 
-/// More servers than this would keep a machine busy with starting them.
+/// The largest cluster to run on real servers. Starting more would overload a typical machine.
 const NODES_MAX: usize = 100;
 
-/// Returns everything in a scenario that cannot or must not be done to real servers, in file order.
+/// Returns an error for each part of a scenario that is unsupported or not allowed on real servers,
+/// in file order.
 #[must_use]
 pub fn impossible(plan: &Plan) -> Vec<Diagnostic> {
     let mut found: Vec<Diagnostic> = plan.steps.iter().filter_map(of_step).collect();
     let whole_file = 0..0;
     if plan.nodes.len() > NODES_MAX {
-        let message = format!("{} real servers are too many", plan.nodes.len());
+        let message = format!("too many nodes for real servers: {}", plan.nodes.len());
         let label = format!("expected at most {NODES_MAX} nodes");
         found.push(Diagnostic::new(message, whole_file.clone(), label));
     }
     let has = |wants: &dyn Fn(&sim_scenario::plan::NodePlan) -> bool| plan.nodes.iter().any(wants);
     if has(&|node| node.config.defects != Defects::default()) {
-        let label = "real servers have no `defects` that can be chosen";
+        let label = "defects can only be injected into simulated nodes";
         found.push(refused("defects", whole_file.clone(), label));
     }
     if has(&|node| node.clock_offset != 0) {
-        let label = "all servers share the clock of this machine";
+        let label = "all real servers share this machine's clock";
         found.push(refused("clock-offset", whole_file, label));
     }
     found.extend(not_allowed(plan));
@@ -39,21 +40,21 @@ pub fn impossible(plan: &Plan) -> Vec<Diagnostic> {
 }
 
 fn refused(what: &str, span: std::ops::Range<usize>, label: &str) -> Diagnostic {
-    Diagnostic::new(format!("`{what}` cannot be done on real servers"), span, label)
+    Diagnostic::new(format!("`{what}` is not supported on real servers"), span, label)
 }
 
 fn of_step(planned: &PlannedStep) -> Option<Diagnostic> {
     let label = match &planned.step {
         Step::Command(Command::RedisCli(cli)) => match cli.manner {
-            Manner::Aborted(_) => "requests of the real redis-cli cannot be counted",
-            Manner::Beside(_) => "redis-cli runs on this machine, and no partition cuts it off",
+            Manner::Aborted(_) => "the real redis-cli cannot be interrupted after a given number of requests",
+            Manner::Beside(_) => "the real redis-cli runs locally and cannot be placed behind a partition",
             Manner::Whole | Manner::Background | Manner::Direct(_) => return None,
         },
         Step::Process(ProcessAction::PowerOff | ProcessAction::Reboot, _) => {
-            "only the process of a server can be ended, not its machine"
+            "only the server process can be stopped, not its host"
         }
-        Step::Upgrade(..) => "all servers are the program that was named",
-        Step::RestartAt(..) => "the servers stay at the ports that they have got",
+        Step::Upgrade(..) => "all real servers run the same executable",
+        Step::RestartAt(..) => "real servers cannot change their address during a run",
         Step::Disturb(faults) => faults.iter().find_map(of_fault)?,
         _ => return None,
     };
@@ -76,33 +77,33 @@ fn of_fault(fault: &Fault) -> Option<&'static str> {
         | Fault::Delay(..)
         | Fault::LoseConfig(_)
         | Fault::LoseDisk(_) => return None,
-        Fault::PowerOff(_) => "only the process of a server can be ended, not its machine",
+        Fault::PowerOff(_) => "only the server process can be stopped, not its host",
         Fault::Arm(..) | Fault::Disarm(_) => {
-            "a real server cannot be stopped at a point of its code"
+            "crash points only exist in simulated nodes"
         }
         Fault::Clock(..) | Fault::ClockJump(..) | Fault::Drift(..) => {
-            "all servers share the clock of this machine"
+            "all real servers share this machine's clock"
         }
-        Fault::Loss(..) => "real kernels send lost segments again before anything is seen of it",
+        Fault::Loss(..) => "packet loss cannot be injected through a TCP proxy",
         Fault::Trap(..) | Fault::Release(..) => {
-            "messages of one kind cannot be held back or dropped"
+            "the proxies cannot delay or drop messages by type"
         }
         Fault::SlowDisk(..) | Fault::TearConfig(_) | Fault::Snapshot(_) | Fault::Restore(_) => {
-            "the servers share the disk of this machine"
+            "disk faults can only be injected into simulated nodes"
         }
-        Fault::Move(..) => "the servers stay at the ports that they have got",
+        Fault::Move(..) => "real servers cannot change their address during a run",
     })
 }
 
-/// Loopback is as fast as less than this.
+/// Latencies below this threshold are treated as equivalent to loopback.
 const SLOW: Span = Span::millis(2);
 
-/// Whether messages take so long in the scenario that real ones have to be delayed.
+/// Returns true if the scenario's latency is high enough that real traffic must be delayed.
 pub(super) fn is_slow(plan: &Plan) -> bool {
     plan.header.network.latency_high >= SLOW
 }
 
-/// Whether the network of the scenario is another one than loopback: it is slow, or the script breaks it.
+/// Returns true if the scenario has network faults or added latency, both of which require proxies.
 pub(super) fn needs_proxies(plan: &Plan) -> bool {
     let is_about_paths = |fault: &Fault| {
         matches!(

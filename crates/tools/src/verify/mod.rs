@@ -1,9 +1,8 @@
-//! The same scenario on real servers and in the simulator, and where they differ.
+//! Runs a scenario on real servers and in the simulator, and compares the results.
 //!
-//! [`Verification`] carries out a [`Plan`] on real processes as often as it is asked to, runs it in the simulator with many
-//! seeds, and compares what both leave behind: what commands have printed, what nodes say in the end and have logged,
-//! and how long things took.
-#![allow(clippy::disallowed_methods, clippy::disallowed_types)] // Real servers live in real time.
+//! [`Verification`] executes a [`Plan`] a few times on real processes and with many seeds in the
+//! simulator. It compares command output, the final cluster state, logs and timings.
+#![allow(clippy::disallowed_methods, clippy::disallowed_types)] // Real servers use wall-clock time.
 #![allow(clippy::result_large_err)] // A `Halt` is returned once per run.
 
 mod addresses;
@@ -55,22 +54,20 @@ use sim_scenario::plan::Plan;
 use sim_store::rng::{Purpose, Seed};
 use sim_store::time::{Span, Time, Wall};
 
-/// A scenario that is to be carried out on real servers and in the simulator.
+/// The parameters for comparing a scenario on real servers and in the simulator.
 #[derive(Debug)]
 pub struct Verification<'a> {
-    /// The scenario.
     pub plan: &'a Plan,
-    /// The server.
     pub program: &'a ServerProgram,
-    /// The real redis-cli.
+    /// The path of the real redis-cli.
     pub client: &'a Path,
-    /// How often it is done on real servers.
+    /// The number of runs on real servers.
     pub runs: usize,
-    /// How many of these runs go on at once.
+    /// The maximum number of concurrent real runs.
     pub at_once: usize,
-    /// How many seeds are simulated.
+    /// The number of simulated runs.
     pub seeds: u64,
-    /// Where the files of the servers are kept, a folder for each run, if they are.
+    /// A directory in which to keep the servers' files, with one subdirectory per run.
     pub keep: Option<&'a Path>,
 }
 
@@ -80,14 +77,11 @@ pub fn run_directory(keep: &Path, index: usize) -> PathBuf {
     keep.join(format!("run-{}", index + 1))
 }
 
-/// What a real run has left behind, and how long it took.
+/// The observations and the duration of a real run.
 type RealOutcome = Result<(Evidence, Duration), RealError>;
 
 impl Verification<'_> {
-    /// Does it. `done` is called after each real run.
-    ///
-    /// # Errors
-    /// If the real servers cannot be used.
+    /// Executes all runs and compares them. `done` is called after each real run.
     pub fn compare(&self, done: &(dyn Fn() + Sync)) -> Result<Comparison, RealError> {
         self.compare_from(Seed(1), done)
     }
@@ -101,7 +95,7 @@ impl Verification<'_> {
         first: Seed,
         done: &(dyn Fn() + Sync),
     ) -> Result<Comparison, RealError> {
-        // Real servers do not tell when they read a command.
+        // The time at which a real server processes CLUSTER MEET cannot be observed.
         let is_seen = |measure: &Measure| match measure.quantity {
             Quantity::Time(course) => course.from != Event::Deed(sweep::event::Deed::Meet),
             Quantity::Count(_) => false,
@@ -113,10 +107,8 @@ impl Verification<'_> {
         Ok(Comparison::of(&measures, &real, &simulated, took))
     }
 
-    /// How often real servers break an invariant.
-    ///
-    /// # Errors
-    /// If the real servers cannot be used.
+    /// Estimates how many real runs violate an invariant, by comparing them with simulated runs
+    /// that do.
     pub fn sightings(&self, of: Invariant) -> Result<Sightings, RealError> {
         let (broken, held) = self.simulated_runs(Seed(1), &[], Some(of));
         if broken.len() < SEEDS_MIN {
@@ -131,7 +123,7 @@ impl Verification<'_> {
         })
     }
 
-    /// The simulated runs: those that break an invariant, and all others.
+    /// Returns the simulated runs that violate `invariant`, and those that do not.
     fn simulated_runs(
         &self,
         first: Seed,
@@ -152,7 +144,7 @@ impl Verification<'_> {
     ) -> Result<(Vec<Evidence>, Duration), RealError> {
         let pool = ThreadPoolBuilder::new().num_threads(self.at_once.min(self.runs).max(1)).build();
         let pool = pool.map_err(io::Error::other).map_err(RealError::refused("start threads"))?;
-        // The first error ends all runs: the others would not get further.
+        // Stop at the first error, since the remaining runs would most likely fail too.
         let numbers = (0..self.runs).into_par_iter().with_max_len(1);
         let runs = numbers.map(|number| self.real_run(measures, number)).inspect(|_| done());
         let runs: Result<Vec<_>, RealError> = pool.install(|| runs.collect());
@@ -166,7 +158,7 @@ impl Verification<'_> {
         let mut cluster = RealCluster::new(self, keep.as_deref())?;
         cluster.settle()?;
         let nodes: Vec<NodeNo> = plan.roster.all().collect();
-        // How they started is not what the script is about.
+        // Exclude the startup messages from the comparison.
         let logged: Vec<usize> = nodes.iter().map(|&node| cluster.log(node).len()).collect();
         let mut collector = Collector::default();
         let seed = Seed(plan.header.seed.0.wrapping_add(number as u64));
@@ -176,7 +168,7 @@ impl Verification<'_> {
         let failure = failure.map(|mistake| told(plan, &mistake));
         let took = run.begun.elapsed();
         let RealRun { cluster, watch, .. } = run;
-        // First of all, because the servers keep running.
+        // Capture the final state first, because the servers are still running.
         let end = FinalState::of(plan, &RealView::new(&cluster));
         let ended = cluster::wall();
         for &node in &nodes {
@@ -201,14 +193,15 @@ impl Verification<'_> {
     }
 }
 
-/// Runs a scenario in the simulator with one seed. Says whether it breaks the invariant, if one is given.
+/// Simulates a scenario with one seed. Also returns whether the run violates the given invariant.
 fn simulated(
     plan: &Plan,
     measures: &[Measure],
     seed: Seed,
     breaks: Option<Invariant>,
 ) -> (Evidence, bool) {
-    // Gossip carries whole seconds of the clock. Real scripts begin at any moment between two of them.
+    // Gossip timestamps have a resolution of one second, and a real run starts at an arbitrary
+    // point within a second, so randomise the start time.
     let mut plan = plan.clone();
     let lot = seed.stream(Purpose::Script, u64::MAX, 0).span(Span::ZERO, Span::secs(1));
     plan.header.start = plan.header.start + lot;
@@ -238,14 +231,14 @@ fn simulated(
     (evidence, is_broken)
 }
 
-/// What went wrong, with the line of the file.
+/// Formats a failure, prefixed with the step that caused it.
 fn told(plan: &Plan, mistake: &Diagnostic) -> String {
     let step = plan.steps.iter().find(|step| step.span == mistake.span);
     let step = step.map_or(String::new(), |step| format!("`{}`: ", step.text));
     format!("{step}{}: {}", mistake.message, mistake.label)
 }
 
-/// When a line was logged.
+/// Parses the timestamp of a log line.
 fn logged_at(line: &str) -> Option<Wall> {
     let date: Vec<&str> = line.split(' ').skip(1).take(4).collect();
     let date = jiff::civil::DateTime::strptime("%d %b %Y %H:%M:%S%.f", date.join(" ")).ok()?;
@@ -253,7 +246,7 @@ fn logged_at(line: &str) -> Option<Wall> {
     u64::try_from(micros).ok().map(Wall)
 }
 
-/// The epoch of the election that a line of a log is about.
+/// Returns the epoch if the log line announces the start of a failover election.
 fn election(line: &str) -> Option<u64> {
     let rest = line.split("Starting a failover election for epoch ").nth(1)?;
     rest.split(|c: char| !c.is_ascii_digit()).next()?.parse().ok()

@@ -18,7 +18,8 @@ use sim_scenario::step::{Command, Manner, RedisCli, Step};
 use sim_scenario::template::Named;
 use sim_store::id::Endpoint;
 
-/// The first placeholder port. A scenario that names one by accident is still refused at run time.
+/// The first placeholder port. A scenario that happens to use a placeholder port passes this check,
+/// but is still refused at run time.
 const FIRST_PORT: u16 = 43_211;
 
 /// Returns the parts of a scenario that must not reach real processes.
@@ -37,8 +38,8 @@ pub(super) fn not_allowed(plan: &Plan) -> Vec<Diagnostic> {
     run.found
 }
 
-/// Returns the addresses in a scenario that virtual nodes would gossip to a real server, and that are not those of
-/// its nodes.
+/// Returns an error for each address outside the scenario's cluster that simulated nodes would
+/// gossip to a real server.
 #[must_use]
 pub fn foreign_addresses(plan: &Plan) -> Vec<Diagnostic> {
     let allowlist = Allowlist::new(plan.nodes.iter().map(|node| node.address));
@@ -63,7 +64,7 @@ pub fn foreign_addresses(plan: &Plan) -> Vec<Diagnostic> {
     announced.into_iter().chain(confs).collect()
 }
 
-/// Describes a refusal at its place in the scenario.
+/// Converts a refusal into a diagnostic at `span`.
 #[must_use]
 pub fn refusal_at(refusal: NotAllowed, span: Bytes) -> Diagnostic {
     Diagnostic::new(refusal.to_string(), span, refusal.reason)
@@ -119,20 +120,22 @@ impl DryRun<'_> {
         self.names.extend(defined_name(&planned.step));
     }
 
-    /// Replaces `{name}` with an example, in typed lines too. The actual value is checked when it is sent.
+    /// Replaces each `{name}` in a step and its input lines with an example value. The real value
+    /// is checked when it is sent.
     fn with_examples(&self, planned: &PlannedStep) -> Option<PlannedStep> {
         let example = |node| ("0".repeat(40).parse().ok(), self.plan.roster.address(node).port());
         resolve(self.plan, planned, &self.names, &example).ok()
     }
 
     fn redis_cli(&mut self, cli: &RedisCli, span: &Bytes) {
-        // A Redis command that is written as a step gets its node when it runs. Any node will do for the check.
+        // A bare Redis command is routed to a node at run time, so check it against an arbitrary
+        // node.
         let is_direct = matches!(cli.manner, Manner::Direct(_));
         let connected = is_direct.then(|| cli.connected_to(self.plan.roster.address(NodeNo(0))));
         let cli = self.addresses.redis_cli(connected.as_ref().unwrap_or(cli));
         let input = self.allowlist.cli_arguments(&cli.words).unwrap_or_else(|refusal| {
             self.report(Err(refusal), span);
-            // The typed lines are reported in the same round.
+            // Go on to check the input lines, so that all errors are reported at once.
             if cli.is_session() { CliInput::Commands } else { CliInput::Data }
         });
         for typed in &cli.typed {
@@ -145,7 +148,7 @@ impl DryRun<'_> {
         let (first, second) = (command(0), command(1));
         let is_unrestricted = first.first() == second.first()
             && first.first().is_some_and(|name| Allowlist::is_unrestricted(name.as_bytes()));
-        // `{n}` can count through ports.
+        // Check every repetition, because `{n}` could expand to a port number.
         let times = if is_unrestricted || first == second { 1 } else { inquiry.times };
         (0..times).try_for_each(|n| self.allowlist.command(&command(n)))
     }

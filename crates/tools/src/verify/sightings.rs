@@ -1,5 +1,6 @@
-//! Watching real nodes: what each says of the others, looked at every few milliseconds, and told as the
-//! [records](sim_engine::world::observe) that virtual nodes give. So the measures of `sim sweep` hold for both.
+//! Polls real nodes and converts their state changes into the same
+//! [records](sim_engine::world::observe) that simulated nodes emit, so that the measures of
+//! `sim sweep` work for both.
 
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -21,26 +22,26 @@ use sim_scenario::listing::NodeLine;
 use sim_store::id::{Ids, NodeId};
 use sim_store::time::{EventId, Millis, Time, Wall};
 
-/// How often each node of a small cluster is looked at.
+/// The polling interval for a cluster of up to 12 nodes.
 const PAUSE: Duration = Duration::from_millis(20);
-/// A node that does not answer in this time is asked again.
+/// The timeout for a single poll.
 const PATIENCE: Duration = Duration::from_millis(500);
 
-/// What a node says at one moment, as far as measures ask for it.
+/// The parts of a node's state that the measures depend on.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 struct Seen {
     myself: Option<NodeId>,
     state_ok: bool,
     is_master: bool,
-    /// The others that it knows, and whether each is suspected, has failed, or is only being greeted.
+    /// The PFAIL, FAIL and HANDSHAKE flags of each known peer.
     others: BTreeMap<NodeId, (bool, bool, bool)>,
 }
 
-/// Something that was done to the cluster.
+/// An event that is recorded directly instead of being detected by polling.
 #[derive(Debug, Clone)]
 pub(super) enum Deed {
     Fault(Fault),
-    /// A replica has asked for votes, as its log says.
+    /// A replica started an election in this epoch, according to its log.
     Election(NodeNo, u64),
 }
 
@@ -52,7 +53,7 @@ enum Happening {
 
 type Happenings = Arc<Mutex<Vec<(Time, NodeNo, Happening)>>>;
 
-/// Threads that look at nodes, and what they have seen.
+/// Polls each node on its own thread and records the state changes.
 #[derive(Debug)]
 pub(super) struct Watch {
     begun: Instant,
@@ -62,11 +63,11 @@ pub(super) struct Watch {
 }
 
 impl Watch {
-    /// Begins to look at the servers on these ports. Times count from `begun`.
+    /// Starts polling the servers on `ports`. Timestamps are relative to `begun`.
     pub(super) fn begin(begun: Instant, ports: impl Iterator<Item = u16>) -> Watch {
         let ports: Vec<u16> = ports.collect();
         let (happened, is_over) = (Happenings::default(), Arc::new(AtomicBool::new(false)));
-        // In a large cluster each answer is long.
+        // Poll large clusters less often, since their replies are longer.
         let pause = PAUSE * u32::try_from(ports.len().div_ceil(12)).unwrap_or(1);
         let look = |(node, port): (u32, u16)| {
             let (happened, is_over) = (Arc::clone(&happened), Arc::clone(&is_over));
@@ -76,7 +77,7 @@ impl Watch {
                 while !is_over.load(Ordering::Relaxed) {
                     let seen = look(&mut client, port);
                     if seen.is_none() {
-                        // What it says first when it is back is news.
+                        // Always record the first state after a node becomes reachable again.
                         last = None;
                     }
                     if seen.is_some() && seen != last {
@@ -93,7 +94,7 @@ impl Watch {
         Watch { begun, happened, is_over, threads }
     }
 
-    /// Waits until so many nodes have been looked at for the first time.
+    /// Waits until `nodes` nodes have been polled once, or until the poll timeout.
     pub(super) fn wait_for_first_looks(&self, nodes: usize) {
         let end = Instant::now() + PATIENCE;
         while lock(&self.happened).len() < nodes && Instant::now() < end {
@@ -101,7 +102,7 @@ impl Watch {
         }
     }
 
-    /// Something is done to a node, or to the network.
+    /// Records an event at the current time.
     pub(super) fn add(&self, deed: Deed) {
         self.add_at(Time(self.begun.elapsed().as_micros() as u64), deed);
     }
@@ -110,7 +111,7 @@ impl Watch {
         lock(&self.happened).push((at, NodeNo(0), Happening::Deed(deed)));
     }
 
-    /// Ends it, and tells an observer what has happened.
+    /// Stops polling and replays the recorded events to `observer` in time order.
     pub(super) fn tell(mut self, observer: &mut dyn Observer) {
         self.is_over.store(true, Ordering::Relaxed);
         for thread in self.threads.drain(..) {
@@ -132,7 +133,7 @@ pub(super) fn lock<T>(mutex: &Mutex<T>) -> std::sync::MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Asks a node what it sees. A connection is kept for the next time.
+/// Queries a node's state, reusing the connection in `client` if there is one.
 fn look(client: &mut Option<CheckedClient>, port: u16) -> Option<Seen> {
     if client.is_none() {
         let address = SocketAddr::from((Ipv4Addr::LOCALHOST, port));
@@ -156,7 +157,7 @@ fn look(client: &mut Option<CheckedClient>, port: u16) -> Option<Seen> {
     Some(seen)
 }
 
-/// Turns what was seen into records.
+/// Converts polled states and recorded events into observer records.
 struct Teller<'o> {
     ids: Ids,
     before: BTreeMap<NodeNo, Seen>,

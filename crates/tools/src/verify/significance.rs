@@ -1,33 +1,35 @@
-//! Whether what a few real runs show can be the same as what many simulated ones show.
+//! Statistical tests for comparing a few real runs with many simulated runs.
 
 use sim_runner::sweep::Distribution;
 use sim_store::time::Span;
 
-/// How real runs compare with simulated ones.
+/// The result of a significance test.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Likeness {
-    /// They can be the same.
+    /// No significant difference was found.
     Same,
-    /// They are not.
+    /// The difference is statistically significant.
     Differs,
-    /// So few runs show nothing.
+    /// The sample is too small to decide.
     TooFewRuns,
 }
 
-/// With fewer simulated runs, a single real one tells nothing.
+/// The minimum number of simulated runs for a single real run to be significant.
 pub const SEEDS_MIN: usize = 50;
-/// Fewer real values than this tell nothing of their distribution.
+/// The minimum sample size for comparing distributions.
 const RUNS_MIN: usize = 8;
-/// The chance to call equal distributions different: that of a line, of which there are many, and that of a time.
+/// The significance level for a line's frequency. It is strict because each comparison tests many
+/// lines.
 const LINE_CHANCE: f64 = 0.000_1;
-/// The same where all simulated runs agree.
+/// The significance level for a line that appears in all simulated runs or in none.
 const CERTAIN_LINE_CHANCE: f64 = 0.01;
-/// Kolmogorov's limit for a chance of 1 in 1,000.
+/// The Kolmogorov-Smirnov critical value for a significance level of 0.001.
 const TIME_LIMIT: f64 = 1.95;
-/// Times that differ by less are the same to any user: schedulers and the pauses between two looks decide them.
+/// Timing differences below this are attributed to scheduling and the polling interval.
 const JITTER: Span = Span::millis(40);
 
-/// Compares a share of runs: something was so in `real` of `runs` real runs, and in `simulated` of `all` others.
+/// Compares `real` occurrences in `runs` real runs with `simulated` occurrences in `all` simulated
+/// runs, using a binomial test.
 #[must_use]
 pub fn share(real: usize, runs: usize, simulated: usize, all: usize) -> Likeness {
     let chance = (simulated as f64 + 0.5) / (all as f64 + 1.0);
@@ -37,7 +39,8 @@ pub fn share(real: usize, runs: usize, simulated: usize, all: usize) -> Likeness
     if tail < limit { Likeness::Differs } else { Likeness::Same }
 }
 
-/// The chance that something with this chance happens at least so often.
+/// Returns the probability of at least `times` successes in `of` trials, each with probability
+/// `chance`.
 fn at_least(times: usize, of: usize, chance: f64) -> f64 {
     let mut term = (1.0 - chance).powi(i32::try_from(of).unwrap_or(i32::MAX));
     let mut below = 0.0;
@@ -48,13 +51,14 @@ fn at_least(times: usize, of: usize, chance: f64) -> f64 {
     (1.0 - below).clamp(0.0, 1.0)
 }
 
-/// Compares times: those of real runs with the distribution of simulated ones (Kolmogorov and Smirnov).
+/// Compares real and simulated timings with a two-sample Kolmogorov-Smirnov test. Outliers count as
+/// a difference even in a small sample.
 #[must_use]
 pub fn times(real: &Distribution, simulated: &Distribution) -> Likeness {
     let (Some(least), Some(most)) = (simulated.min(), simulated.max()) else {
         return if real.count() == 0 { Likeness::Same } else { Likeness::Differs };
     };
-    // Rarer ones than were simulated lie a little outside.
+    // Allow a margin, since the simulated sample may not include the extremes.
     let margin = Span((most.0 - least.0) / 4).max(JITTER.times(4));
     let is_outside = |value: &&Span| value.0 + margin.0 < least.0 || value.0 > most.0 + margin.0;
     let outside = real.values().iter().filter(is_outside).count();
@@ -66,7 +70,7 @@ pub fn times(real: &Distribution, simulated: &Distribution) -> Likeness {
     }
     let count = (real.count() as f64, simulated.count() as f64);
     let limit = TIME_LIMIT * (1.0 / count.0 + 1.0 / count.1).sqrt();
-    // What lies apart by less than the jitter is no distance.
+    // Shift the second distribution by the jitter, so that small offsets are ignored.
     let is_apart = |earlier: &Distribution, later: &Distribution| {
         earlier.values().iter().any(|&value| {
             let share = |of: &Distribution, until: u64| {

@@ -1,47 +1,52 @@
-//! By what a run tells from outside that it breaks an invariant.
+//! Infers invariant violations on real servers from their logs and final state.
 //!
-//! Real servers are not judged: only what they print and log is known. Simulated runs of the same scenario, of which some break
-//! the invariant and others do not, show which lines are signs of it.
+//! The invariant checker cannot inspect real servers. Instead, simulated runs with and without the
+//! violation are compared to find the lines that indicate it, and the real runs are searched for
+//! those lines.
 
 use std::collections::BTreeMap;
 
 use crate::verify::evidence::{Evidence, Topic};
 use sim_store::rules::majority;
 
-/// How often real servers have broken an invariant, as far as that can be told.
+/// An estimate of how often real servers violate an invariant.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Sightings {
-    /// So many simulated runs break it: too few to know its signs.
+    /// Only this many simulated runs violate the invariant, which is too few to identify its
+    /// symptoms.
     TooRare(usize),
-    /// Runs that break it look like those that do not.
+    /// Runs with and without the violation are indistinguishable from the outside.
     NoSign,
-    /// In so many of all runs.
+    /// The number of real runs that show the symptoms, and the total number of real runs.
     Seen(usize, usize),
-    /// All simulated runs break it, so that nothing tells them from others. So many of all real ones have come to the same end.
+    /// Nearly all simulated runs violate the invariant, so there is no baseline. Holds the number
+    /// of real runs with the same final state, and the total.
     EndedAlike(usize, usize),
 }
 
-/// A line is a sign if the shares of runs that have it differ by so much.
+/// The minimum difference in frequency between violating and passing runs for a line to count as a
+/// symptom.
 const APART: f64 = 0.8;
-/// With fewer runs that hold the invariant, the others are only compared with each other.
+/// The minimum number of passing runs needed for a baseline.
 const HELD_MIN: usize = 10;
 
-/// The lines by which a run is recognised.
+/// The lines whose presence or absence indicates a violation.
 #[derive(Debug)]
 pub(super) struct Signs<'a> {
-    /// Each with whether runs that break the invariant have it.
+    /// Each entry holds a topic, a line, and whether the line is present in violating runs.
     lines: Vec<(&'a Topic, &'a str, bool)>,
-    /// Whether runs that hold the invariant lack them. Else they are just what nodes say in the end, and all have to be there.
+    /// True if the lines distinguish violating runs from passing runs. Otherwise they only describe
+    /// the final state of the violating runs.
     pub(super) are_special: bool,
 }
 
 impl<'a> Signs<'a> {
-    /// The signs of runs that break an invariant, beside those that hold it. None, if both look the same.
+    /// Derives the symptoms from violating and passing runs. Returns `None` if there are none.
     pub(super) fn of(broken: &'a [Evidence], held: &'a [Evidence]) -> Option<Signs<'a>> {
         let (breaks, holds) = (shares(broken), shares(held));
         let are_special = held.len() >= HELD_MIN;
         let lines: Vec<_> = if !are_special {
-            // What nodes say in the end if it is broken. Logs tell too much that does not matter.
+            // Without a baseline, use only the final state. Logs contain too many irrelevant lines.
             let is_of_the_end = |topic: &Topic| matches!(topic, Topic::Nodes(_));
             let always = breaks
                 .iter()
@@ -59,7 +64,8 @@ impl<'a> Signs<'a> {
         (!lines.is_empty()).then_some(Signs { lines, are_special })
     }
 
-    /// Whether a run has most of them, or all if they are not special.
+    /// Returns true if `run` matches a majority of the lines, or all of them if there was no
+    /// baseline.
     pub(super) fn are_in(&self, run: &Evidence) -> bool {
         let has =
             |topic: &Topic, line: &str| run.said.get(topic).is_some_and(|said| said.contains(line));
@@ -72,7 +78,7 @@ impl<'a> Signs<'a> {
     }
 }
 
-/// In which share of the runs nodes say or log each line.
+/// Returns the fraction of runs that contain each log line and each final-state line.
 fn shares(runs: &[Evidence]) -> BTreeMap<(&Topic, &str), f64> {
     let mut counts: BTreeMap<(&Topic, &str), f64> = BTreeMap::new();
     let of_nodes = runs.iter().flat_map(|run| &run.said);
@@ -89,7 +95,7 @@ mod tests {
     use super::*;
     use sim_runner::runner::record::Ending;
 
-    /// A run in which 7000 says some lines in the end, and logs others.
+    /// Builds a run with the given final state and log for node 7000.
     fn run(said: &[&str], logged: &[&str]) -> Evidence {
         let lines = |of: &[&str]| of.iter().map(|&line| line.to_owned()).collect();
         let name = || "7000".to_owned();
@@ -111,7 +117,7 @@ mod tests {
         let with_other_words = run(&["7001 master", "7002 master"], &["took over", "a new line"]);
         assert!(signs.are_in(&with_other_words));
         assert!(!signs.are_in(&run(&["7001 slave", "7002 master"], &["a new line"])));
-        assert!(Signs::of(&broken, &broken).is_none(), "nothing tells them apart");
+        assert!(Signs::of(&broken, &broken).is_none(), "identical runs should have no symptoms");
     }
 
     #[test]

@@ -21,12 +21,12 @@ pub(super) struct Sockets {
     begun: Instant,
     addresses: AddressBook,
     allowlist: Allowlist,
-    /// Whether clients use the addresses of the scenario, also in commands and replies. Workloads do not, because a
-    /// counter can look like a port.
+    /// Whether addresses are translated in connections, commands and replies. Workloads turn this
+    /// off, because a counter value can look like a port.
     translates: bool,
     sockets: BTreeMap<ClientNo, Socket>,
     opened: u32,
-    /// The last input that the allow-list has stopped.
+    /// The most recent input that the allow-list rejected.
     pub(super) refusal: Option<NotAllowed>,
 }
 
@@ -48,7 +48,8 @@ impl Sockets {
         Sockets { begun, addresses, allowlist, translates, sockets, opened: 0, refusal: None }
     }
 
-    /// Sleeps until a socket is ready or until `time`, but not longer than a [`GLANCE`]. Then reads and writes.
+    /// Waits until a socket is ready or until `time`, for at most [`GLANCE`], then performs any
+    /// pending I/O.
     pub(super) fn poll(&mut self, time: Time) {
         let timeout = Duration::from_micros(time.0.saturating_sub(self.now().0)).min(GLANCE);
         let open = self.sockets.values().filter_map(|socket| socket.connection.as_ref());
@@ -67,7 +68,7 @@ impl Sockets {
         }
     }
 
-    /// Takes the events of the connections of a workload.
+    /// Drains the events of all connections that belong to a workload.
     pub(super) fn take_news(&mut self) -> Vec<(WorkloadClient, News)> {
         let mut all = Vec::new();
         for (&client, socket) in &mut self.sockets {

@@ -1,4 +1,4 @@
-//! The real redis-cli at a terminal of its own.
+//! Drives the real redis-cli through a pseudo-terminal.
 
 use std::collections::VecDeque;
 
@@ -17,21 +17,21 @@ use sim_scenario::source::Bytes;
 use sim_scenario::step::{RedisCli, TypedLine};
 use sim_store::time::{Span, Time};
 
-/// A run of redis-cli. It must be polled, because it gets each line of input only when it prompts for one.
+/// A running redis-cli. It must be polled, because each line of input is only sent after a prompt.
 pub(super) struct RealTerminal {
     cli: RedisCli,
-    /// The position of its step.
+    /// The location of the step in the scenario file.
     pub(super) span: Bytes,
     program: CheckedCli,
     untyped: VecDeque<TypedLine>,
-    /// How long a line takes to type, and when the next one is complete.
+    /// The simulated time it takes to type one line.
     typing: Span,
     typed_at: Option<Time>,
     /// The length of the output up to the last prompt that was answered.
     answered: usize,
-    /// Whether it reads until the end of its input, which has not come yet.
+    /// Whether redis-cli reads until EOF and EOF has not been sent yet.
     awaits_end: bool,
-    /// The question for which the script has no answer.
+    /// A prompt for which the script has no input left.
     unanswered: Option<String>,
     pub(super) is_running: bool,
 }
@@ -84,7 +84,8 @@ impl RealTerminal {
         Ok(())
     }
 
-    /// Returns the output, with the addresses of the scenario, and the exit code of the pipe.
+    /// Returns the output, translated to the scenario's addresses, and the exit code of the
+    /// pipeline.
     pub(super) fn finish(mut self, addresses: &AddressBook) -> Result<(String, u8), Halt> {
         let impossible = |message, span, label| {
             Err(Halt::Failed(Ending::Impossible, Diagnostic::new(message, span, label)))

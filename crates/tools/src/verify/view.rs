@@ -1,4 +1,4 @@
-//! The state of real nodes, from CLUSTER INFO and CLUSTER NODES.
+//! Reads the state of real nodes through CLUSTER INFO and CLUSTER NODES.
 
 use std::cell::OnceCell;
 use std::net::SocketAddr;
@@ -38,7 +38,7 @@ impl NodeSnapshot {
     }
 }
 
-/// Queries each node at most once, when it is first needed.
+/// A view of the real cluster that queries each node lazily and caches the result.
 pub(super) struct RealView<'c> {
     cluster: &'c RealCluster<'c>,
     paths: Paths,
@@ -80,7 +80,7 @@ impl ClusterView for RealView<'_> {
 
     fn key(&self, node: NodeNo, key: &str) -> Option<KeyValue> {
         let mut client = self.cluster.connect(node)?;
-        // A replica redirects clients that are not read-only.
+        // Without READONLY, a replica would redirect the GET to its master.
         client.call(&args(["READONLY"])).ok()?;
         Some(match client.call(&args(["GET", key])).ok()? {
             Reply::Bulk(value) => KeyValue::String(value),

@@ -1,7 +1,7 @@
 //! Runs the clients of a workload against real servers.
 //!
-//! The clients are those of the simulator. Each workload has a thread, so a slow step of the script does not look like
-//! an outage.
+//! The client logic is shared with the simulator. Each workload runs on its own thread, so that a
+//! slow script step does not look like an outage.
 
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -21,20 +21,20 @@ use sim_store::resp::{Reply, args};
 use sim_store::rng::Seed;
 use sim_store::time::Time;
 
-/// How long the audit waits for a key.
+/// The timeout for reading a key during the audit.
 const PATIENCE: Duration = Duration::from_secs(2);
 
 /// A workload, and the thread that drives it.
 pub(super) struct RealWorkload {
     pub(super) name: String,
-    /// The ports of the members of the cluster.
+    /// The client ports of the cluster's members.
     ports: Vec<u16>,
     workload: Arc<Mutex<Workload>>,
     thread: Option<JoinHandle<()>>,
 }
 
 impl RealWorkload {
-    /// Returns the workloads of the scenario, none of which has started.
+    /// Creates the scenario's workloads without starting them.
     pub(super) fn all_of(cluster: &RealCluster<'_>, seed: Seed) -> Vec<RealWorkload> {
         let addresses: Vec<SocketAddr> = cluster.addresses.real.addresses().collect();
         let members: Vec<NodeNo> = cluster.plan.roster.members().collect();
@@ -65,7 +65,8 @@ impl RealWorkload {
         }));
     }
 
-    /// The clients send no new commands. The workload runs until the pending ones are over.
+    /// Stops sending new commands. The workload keeps running until the pending commands have
+    /// finished.
     pub(super) fn stop(&self) {
         lock(&self.workload).stop();
     }
@@ -74,7 +75,7 @@ impl RealWorkload {
         self.thread.as_ref().is_some_and(|thread| !thread.is_finished())
     }
 
-    /// Reads the keys back in a thread, so that timers keep firing.
+    /// Reads the keys back on a separate thread, so that the script's timers keep firing.
     pub(super) fn audit(&self, now: Time) -> JoinHandle<Summary> {
         let workload = lock(&self.workload);
         let ((mut summary, acks), command) = (workload.unaudited(now), workload.settings().command);
@@ -87,7 +88,7 @@ impl RealWorkload {
     }
 }
 
-/// Lets the clients act. Returns the time of their next action, or `None` when they have stopped.
+/// Advances the clients. Returns the time of their next action, or `None` once they have stopped.
 fn drive(workload: &mut Workload, sockets: &mut Sockets) -> Option<Time> {
     for (client, news) in sockets.take_news() {
         workload.hear(sockets, client, news);
@@ -100,7 +101,7 @@ fn drive(workload: &mut Workload, sockets: &mut Sockets) -> Option<Time> {
     Some(workload.alarm().unwrap_or(NEVER))
 }
 
-/// Whether a number can be counted without looking into the servers.
+/// Returns true if a statistic can be computed without access to the servers' internal state.
 pub(super) fn can_be_counted(figure: Figure) -> bool {
     !matches!(
         figure,
@@ -112,21 +113,21 @@ pub(super) fn can_be_counted(figure: Figure) -> bool {
     )
 }
 
-/// Reads keys from wherever they are.
+/// Reads keys for the audit, following MOVED redirects.
 struct Reader {
-    /// The nodes that answer, as far as is known.
+    /// The ports of the nodes that have not failed a request so far.
     ports: Vec<u16>,
     connections: BTreeMap<u16, CheckedClient>,
 }
 
 impl Reader {
-    /// How far a key was counted. None, if no node tells.
+    /// Returns a key's counter value or list length, or `None` if no node can provide it.
     fn count(&mut self, key: &str, command: Write) -> Option<i64> {
-        // A node that has left the cluster, or came back as a new one, does not know where the key is.
+        // Try every node, since one that was removed or reset cannot redirect to the owner.
         self.ports.clone().into_iter().find_map(|port| self.count_from(port, key, command))
     }
 
-    /// The same, as one node and those to which it sends the client tell.
+    /// Reads a key starting at `port`, making at most eight requests to follow redirects.
     fn count_from(&mut self, mut port: u16, key: &str, command: Write) -> Option<i64> {
         for _ in 0..8 {
             if !self.ports.contains(&port) {
@@ -166,7 +167,7 @@ mod tests {
     use std::io::{Read, Write as _};
     use std::net::TcpListener;
 
-    /// A server that answers its only client with this.
+    /// Starts a mock server that sends `reply` to its first client, and returns its port.
     fn answers(reply: &'static str) -> u16 {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
         let port = listener.local_addr().unwrap().port();

@@ -1,4 +1,5 @@
-//! What to do about a fault. Nothing is advised that was not carried out before, with success in every run.
+//! Finds mitigations for a fault. A mitigation is only suggested if it succeeded in every simulated
+//! run.
 
 mod before;
 mod later;
@@ -19,84 +20,78 @@ use sim_scenario::plan::Plan;
 use sim_scenario::step::{ProcessAction, RedisCli, Step};
 use sim_store::time::Span;
 
-/// How often each is tried.
+/// The maximum number of runs per mitigation.
 const RUNS: u32 = 10;
 
-/// Something to do, or not to do, and what came of it.
+/// A recommendation or warning, with its simulated outcome.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Advice {
-    /// CLUSTER FAILOVER TAKEOVER on these replicas; the others follow.
+    /// Run CLUSTER FAILOVER TAKEOVER on enough replicas to restore the quorum.
     TakeOver {
-        /// The replicas to type it to.
         replicas: Vec<NodeNo>,
-        /// After what time all slots are served.
+        /// The time from the takeover until all slots are available.
         served_after: Spread<Span>,
-        /// How many acknowledged writes are lost.
         lost: Spread<u64>,
     },
-    /// CLUSTER FAILOVER FORCE on these replicas: they are configured not to take over by themselves.
+    /// Run CLUSTER FAILOVER FORCE on replicas that have automatic failover disabled.
     Force {
-        /// The replicas to type it to.
         replicas: Vec<NodeNo>,
-        /// After what time all slots are served.
+        /// The time from the command until all slots are available.
         served_after: Spread<Span>,
-        /// How many acknowledged writes are lost.
         lost: Spread<u64>,
     },
-    /// Not to start the dead masters first: they come back with old data.
+    /// Do not restart the failed masters first, because they would come back with stale data.
     DoNotStart {
-        /// How many acknowledged writes are lost if they are.
+        /// The number of acknowledged writes lost if the masters are restarted first.
         lost: Spread<u64>,
-        /// Whether none are if they write an append-only file.
+        /// Whether enabling AOF prevents the loss.
         is_fine_with_aof: bool,
     },
-    /// To start the nodes that are down.
+    /// Restart the failed nodes.
     Start {
-        /// After what time all slots are served.
+        /// The time from the restart until all slots are available.
         served_after: Spread<Span>,
-        /// How many acknowledged writes are lost.
         lost: Spread<u64>,
-        /// Whether none are if they write an append-only file.
+        /// Whether the restart loses no writes when AOF is enabled.
         is_fine_with_aof: bool,
     },
-    /// `cluster-require-full-coverage no`, so that the other slots are served.
+    /// Set `cluster-require-full-coverage no`, so that the unaffected slots stay available.
     ServeTheRest {
-        /// After what time they are.
+        /// The time from the change until the unaffected slots are available.
         served_after: Spread<Span>,
     },
-    /// To start the nodes that are down soon, as these masters have no replica until then.
+    /// Restart the failed nodes soon, because these masters have no replica in the meantime.
     StartSoon(Vec<NodeNo>),
-    /// Before a planned stop: CLUSTER FAILOVER on these replicas, so that no master is stopped.
+    /// Before planned maintenance, run CLUSTER FAILOVER on these replicas so that no master is
+    /// stopped.
     FailOverFirst {
-        /// The replicas.
         replicas: Vec<NodeNo>,
-        /// For how long clients then miss some slots.
+        /// The outage that remains with this mitigation.
         outage: Spread<Span>,
-        /// How many acknowledged writes are lost then.
         lost: Spread<u64>,
     },
-    /// Before it happens: to give slots to the masters that have none, and no vote. `redis-cli --cluster rebalance`
-    /// asks this node.
+    /// Rebalance slots onto the empty masters so that they can vote. Holds the node to pass to
+    /// `redis-cli --cluster rebalance`.
     SpreadSlots(NodeNo),
-    /// Before it happens: CLUSTER FAILOVER on these replicas, which moves masters to other hosts.
+    /// Run CLUSTER FAILOVER on these replicas in advance, to spread the masters over more hosts.
     MoveMasters(Vec<NodeNo>),
-    /// Before it happens: to move a replica to another host.
+    /// Move this replica to the given host in advance.
     MoveReplica(NodeNo, IpAddr),
-    /// Before it happens: to give a master a replica on another host.
+    /// Add a replica for this master on the given host in advance.
     AddReplica(NodeNo, IpAddr),
-    /// Before it happens: `appendonly yes`, so that a master that starts again has its last writes.
+    /// Set `appendonly yes`, so that a restarted master keeps its recent writes.
     AppendOnly {
-        /// How many acknowledged writes are lost then.
+        /// The number of acknowledged writes still lost with AOF enabled.
         lost: Spread<u64>,
     },
-    /// Before it happens: `min-replicas-to-write 1` and `min-replicas-max-lag 2`.
+    /// Set `min-replicas-to-write 1` and `min-replicas-max-lag 2`.
     MinReplicas {
-        /// How many acknowledged writes are lost then.
+        /// The number of acknowledged writes still lost with these settings.
         lost: Spread<u64>,
     },
 }
 
-/// What is left to try things on.
+/// Simulates candidate mitigations for one fault.
 struct Advisor<'a> {
     question: &'a WhatifQuestion<'a>,
     bench: &'a Bench<'a>,
@@ -116,7 +111,8 @@ pub(super) fn of(
         FaultOutcome::Stuck(Reason::NoMajority { left, of }) => {
             let take_over = advisor.take_over(*left, *of);
             let start = if take_over.is_some() { advisor.do_not_start() } else { advisor.start() };
-            // Where a single master has all slots, any other in its place would be missed as much.
+            // If some masters are empty, rebalancing is the fix: a failover would only move the
+            // weak point.
             match advisor.spread_slots() {
                 Some(spread) => vec![take_over, start, Some(spread)],
                 None => vec![take_over, start, first(), advisor.move_masters(*of)],
@@ -149,7 +145,7 @@ impl Advisor<'_> {
         &self.answer.plan
     }
 
-    /// Every master with slots, by its place in the plan.
+    /// Returns the indices of all masters that own slots.
     fn shards(&self) -> Vec<usize> {
         self.answer.hit.iter().chain(&self.answer.others).copied().collect()
     }
@@ -162,13 +158,14 @@ impl Advisor<'_> {
         !self.is_down(node) && !self.plan().nodes[node.index()].config.replica_no_failover
     }
 
-    /// The replica of a master that an operator would promote: one that may take over by itself, if there is any.
+    /// Returns the best running replica to promote, preferring one with automatic failover enabled.
     fn heir_of(&self, master: &FormedMaster) -> Option<NodeNo> {
         let mut left = master.replicas.iter().copied().filter(|&replica| !self.is_down(replica));
         left.clone().find(|&replica| self.may_take_over(replica)).or_else(|| left.next())
     }
 
-    /// Runs the fault with a mitigation. Returns `None` if a run fails, or the scenario is invalid, which is recorded.
+    /// Simulates the fault with a mitigation. Returns `None` if a run fails or the scenario is
+    /// invalid; the latter is recorded in `untested`.
     fn attempt(&self, change: &ExtraSteps) -> Option<Trial> {
         self.attempt_on(self.question, change)
     }
@@ -180,18 +177,19 @@ impl Advisor<'_> {
         trial.failure().is_none().then_some(trial)
     }
 
-    /// Runs the fault, and these steps once the cluster has had time to recover.
+    /// Simulates the fault, then runs `after` once the cluster has had time to recover on its own.
     fn attempt_after(&self, after: Vec<Step>) -> Option<Trial> {
         self.attempt(&ExtraSteps { after, ..ExtraSteps::default() })
     }
 
-    /// `CLUSTER FAILOVER [OPTION]` on a replica.
+    /// Returns a step that sends `CLUSTER FAILOVER [OPTION]` to a replica.
     fn failover(&self, replica: NodeNo, option: Option<&str>) -> Step {
         let command = ["cluster", "failover"].into_iter().chain(option).map(str::to_owned);
         RedisCli::to(self.plan().roster.address(replica), command.collect()).into()
     }
 
-    /// Restarts the nodes that the fault has taken down.
+    /// Returns the steps that restart the nodes taken down by the fault, or `None` if there are no
+    /// such nodes.
     fn start_all(&self) -> Option<Vec<Step>> {
         let (mut dead, absent) = (self.answer.down.clone(), self.plan().absent());
         dead.retain(|node| !absent.contains(node));

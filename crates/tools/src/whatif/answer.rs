@@ -1,4 +1,4 @@
-//! The answer: a verdict, numbers, and what to do.
+//! Runs a what-if analysis and collects the verdict, measurements and advice.
 
 use crate::whatif::faults::{self, Extent};
 use crate::whatif::question::Times;
@@ -9,49 +9,47 @@ use sim_scenario::plan::Plan;
 use sim_store::rules::majority;
 use sim_store::time::Span;
 
-/// How much longer a master's slots are out than those of all others, if it is more than chance: clients that were
-/// refused try again after up to a second.
+/// The smallest difference between two outages that is not noise. Clients wait up to a second
+/// before retrying.
 const MUCH_LONGER: Span = Span::secs(1);
 
-/// What is known of a question after it was tried.
+/// The result of a what-if analysis.
 #[derive(Debug)]
 pub struct Answer {
-    /// The scenario that was run.
     pub plan: Plan,
-    /// What came of it.
     pub trial: Trial,
-    /// In one word.
     pub verdict: FaultOutcome,
-    /// The masters with slots that were hit themselves, by their place in the plan: they are down at the end, were
-    /// replaced, or clients have missed their slots for longer than those of the others.
+    /// The indices of the masters that were hit directly: they are down at the end, were replaced,
+    /// or had a longer outage than the others.
     pub hit: Vec<usize>,
-    /// The others with slots.
+    /// The indices of the remaining masters that own slots.
     pub others: Vec<usize>,
-    /// What to do, each tried out.
+    /// The mitigations that were tested, in display order.
     pub advice: Vec<Advice>,
     /// The errors of the mitigations that could not be tested, because their scenario is invalid.
     pub untested: Vec<Rejected>,
-    /// The nodes that do not run any more.
+    /// The nodes that are not running at the end.
     pub down: Vec<NodeNo>,
-    /// The nodes that were taken away, if only for a while, or were down before.
+    /// The nodes that the fault stops or pauses, even temporarily, and those that were already
+    /// down.
     pub away: Vec<NodeNo>,
-    /// After what time the fault ends by itself, if it says so.
+    /// The time from the first fault until the last one ends, or `None` if that is zero.
     pub lasts: Option<Span>,
-    /// Whether processes die, and nothing else happens.
+    /// Whether the faults do nothing but terminate processes.
     pub only_kills: bool,
-    /// For how long the network was cut, if the question does not say how long.
+    /// The assumed duration of a partition for which the user gave none.
     pub cut: Option<Span>,
 }
 
 impl Answer {
-    /// Whether the fault is about nodes that are down already, so that it changes nothing.
+    /// Returns true if the fault only targets nodes that are already down.
     #[must_use]
     pub fn is_of_the_dead(&self) -> bool {
         faults::hit_the_dead(&self.plan)
     }
 
-    /// The masters that were hit, those together that clients missed for about as long. A long list says less than
-    /// one line.
+    /// Groups the affected masters by similar outage duration. Returns a single group if there
+    /// would be more than three.
     #[must_use]
     pub fn alike(&self) -> Vec<Vec<usize>> {
         const GROUPS_MAX: usize = 3;
@@ -70,25 +68,25 @@ impl Answer {
 }
 
 impl WhatifQuestion<'_> {
-    /// Tries it out.
+    /// Simulates the faults and the possible mitigations.
     ///
     /// # Errors
-    /// If the faults or the settings mean nothing.
+    /// Fails if a fault or a setting is invalid.
     pub fn answer(&self, bench: &Bench<'_>) -> Result<Answer, Box<Rejected>> {
         let mut answer = self.answer_in_short(bench)?;
         self.advise(bench, &mut answer);
         Ok(answer)
     }
 
-    /// Tries out what to do, and adds what helps to an answer.
+    /// Simulates the possible mitigations and adds the effective ones to `answer`.
     pub fn advise(&self, bench: &Bench<'_>, answer: &mut Answer) {
         (answer.advice, answer.untested) = advice::of(self, bench, answer);
     }
 
-    /// The same without saying what to do.
+    /// Like [`answer`](Self::answer), but skips the mitigations.
     ///
     /// # Errors
-    /// If the faults or the settings mean nothing.
+    /// Fails if a fault or a setting is invalid.
     pub fn answer_in_short(&self, bench: &Bench<'_>) -> Result<Answer, Box<Rejected>> {
         let plan = self.plan()?;
         let trial = bench.run_until_clear(&plan, self.runs);
@@ -112,15 +110,16 @@ impl WhatifQuestion<'_> {
     }
 }
 
-/// The masters with slots that were hit themselves, and the others. Where a cluster refuses everything, clients miss
-/// the slots of all masters for as long. What one is missed for beyond that is its own outage.
+/// Splits the masters with slots into those hit directly and the rest. CLUSTERDOWN affects all
+/// shards equally, so a surviving master only counts as hit if its outage is longer than the shared
+/// one.
 fn hit(plan: &Plan, trial: &Trial) -> (Vec<usize>, Vec<usize>) {
     let shards = || (0..plan.masters.len()).filter(|&shard| !plan.masters[shard].slots.is_empty());
     let is_gone = |shard: usize| {
         let replaced = trial.fates(shard).filter(|fate| fate.heir.is_some()).count();
         trial.down().contains(&plan.masters[shard].node) || replaced >= majority(trial.runs())
     };
-    // What happens in a few runs only is no part of the picture.
+    // Use the 75th percentile to ignore outages that only occur in a few runs.
     let missed = |shard: usize| trial.outage(&[shard]).percentile(75);
     let shared = shards().filter(|&shard| !is_gone(shard)).map(missed).min().unwrap_or_default();
     let least = if shared == Span::ZERO { Span::ZERO } else { shared + MUCH_LONGER };

@@ -1,4 +1,4 @@
-//! One run: what clients have seen of a fault.
+//! Executes a single what-if run and extracts the outages that clients observed.
 
 use std::ops::ControlFlow;
 
@@ -13,40 +13,41 @@ use sim_scenario::plan::Plan;
 use sim_store::rng::Seed;
 use sim_store::time::{Span, Time};
 
-/// Longer than any write is under way.
+/// An upper bound on the time that a write is in flight.
 const UNDER_WAY: Span = Span::secs(1);
 
-/// What clients have seen.
+/// The client-visible outcome of one run.
 #[derive(Debug, Clone)]
 pub(super) struct ClientsView {
-    /// How the slots of each master fared, in the order of the plan.
+    /// The outcome for each master's slots, in the order of `Plan::masters`.
     pub(super) shards: Vec<Fate>,
-    /// How many acknowledged writes are lost.
+    /// The number of acknowledged writes that were lost.
     pub(super) lost: u64,
-    /// The nodes that do not run at the end.
+    /// The nodes that are not running at the end.
     pub(super) down: Vec<NodeNo>,
-    /// Whether all slots were served before anything happened.
+    /// Whether all slots were available before the fault.
     pub(super) began_well: bool,
-    /// What went wrong with the run itself.
+    /// The error that ended the run early, if any.
     pub(super) failure: Option<Diagnostic>,
 }
 
-/// How the slots of a master fared from the fault on.
+/// The availability of one master's slots after the fault.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct Fate {
-    /// The longest time in which no write succeeded, and when it began; none if writes always did.
+    /// The duration of the longest outage and its start relative to the fault, or `None` if there
+    /// was no outage.
     pub(super) outage: Option<(Span, Span)>,
-    /// How long after the fault the last such time was over.
+    /// The time from the fault to the end of the last outage.
     pub(super) over: Span,
-    /// Whether writes succeeded at the end.
+    /// Whether writes succeeded at the end of the run.
     pub(super) served: bool,
-    /// Which replica has taken over.
+    /// The replica that was promoted, if any.
     pub(super) heir: Option<NodeNo>,
-    /// How long after the cure writes succeeded, if there was one, and they did.
+    /// The time from the mitigation to recovery. `None` if there was no mitigation or no recovery.
     pub(super) cured_after: Option<Span>,
 }
 
-/// Remembers when what was done, and what the clients say.
+/// A sink that records the times of the fault and the mitigation, and the workload summary.
 #[derive(Debug, Default)]
 struct RunNotes {
     fault: Time,
@@ -69,7 +70,7 @@ impl Sink for RunNotes {
     }
 }
 
-/// Carries out a plan.
+/// Runs a plan with one seed.
 pub(super) fn run(plan: &Plan, seed: Seed) -> ClientsView {
     let options = Options {
         seed: Some(seed),
@@ -82,7 +83,7 @@ pub(super) fn run(plan: &Plan, seed: Seed) -> ClientsView {
     let all = plan.roster.all();
     let runs = |&node: &NodeNo| finished.world.status(node) == ProcessStatus::Running;
     let down: Vec<NodeNo> = all.filter(|node| !runs(node)).collect();
-    // Clients that find no node at all may have nothing to say of single slots.
+    // If every node is down, the clients may not have recorded an outage for each slot.
     let nobody_serves = !plan.roster.members().any(|node| runs(&node));
     let failure = match finished.summary.ending {
         Ending::Done => None,
@@ -110,7 +111,8 @@ pub(super) fn run(plan: &Plan, seed: Seed) -> ClientsView {
         lost: summary.as_ref().map_or(0, |summary| summary.losses.len() as u64),
         down,
         began_well: !outages.iter().any(|outage| {
-            // What was under way when it happened was sent before.
+            // An outage can appear to start just before the fault, because of writes that were in
+            // flight.
             outage.from + UNDER_WAY < fault && outage.to >= fault
         }),
         failure,
@@ -131,7 +133,7 @@ fn fate(outages: &[&Outage], fault: Time) -> Fate {
     fate
 }
 
-/// The replica that has taken over for a master, and kept its slots.
+/// Returns the replica that most recently replaced `master`.
 fn heir(summary: &Summary, master: NodeNo) -> Option<NodeNo> {
     summary.events.iter().rev().find_map(|event| match event.cause {
         Cause::Failover { heir, master: Some(of), .. } if of == master => Some(heir),
@@ -139,7 +141,7 @@ fn heir(summary: &Summary, master: NodeNo) -> Option<NodeNo> {
     })
 }
 
-/// How long after the cure the last outage was over.
+/// Returns the time from the mitigation to the end of the last outage.
 fn cured(outages: &[&Outage], cure: Time) -> Span {
     let ends = outages.iter().map(|outage| outage.to).max();
     ends.filter(|end| *end > cure).map_or(Span::ZERO, |end| end.since(cure))

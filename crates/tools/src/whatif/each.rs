@@ -1,4 +1,4 @@
-//! `each host`, `each zone`, `each master`: one fault that is tried on all of them.
+//! Expands `each host`, `each zone` and `each master` into one case per target.
 
 use crate::whatif::question::ExtraSteps;
 use crate::whatif::{Bench, WhatifQuestion};
@@ -6,32 +6,30 @@ use sim_scenario::listing::ListedNode;
 use sim_scenario::step::{ProcessAction, Step};
 use sim_store::time::Span;
 
-/// What a fault is tried on.
+/// The kind of target that `each` iterates over.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Each {
-    /// Every master with slots.
+    /// Every running master that owns slots.
     Master,
-    /// Every machine.
     Host,
-    /// Every zone.
     Zone,
 }
 
-/// One of them.
+/// The faults for one target of `each`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Case {
-    /// What it is called.
+    /// The name of the host, zone or master.
     pub name: String,
-    /// What happens to it.
+    /// The faults, with `each ...` replaced by the target.
     pub faults: Vec<String>,
 }
 
 impl Each {
-    /// All that there are, and the words for them.
+    /// Every kind with its keyword.
     pub const ALL: [(&'static str, Each); 3] =
         [("master", Each::Master), ("host", Each::Host), ("zone", Each::Zone)];
 
-    /// What one of them is called.
+    /// Returns the keyword that follows `each`.
     #[must_use]
     pub fn word(self) -> &'static str {
         Each::ALL.iter().find(|(_, each)| *each == self).map_or("", |(word, _)| word)
@@ -39,7 +37,7 @@ impl Each {
 }
 
 impl WhatifQuestion<'_> {
-    /// What the faults are to be tried on, if they say `each`.
+    /// Returns the kind of target if any fault uses `each`.
     #[must_use]
     pub fn each(&self) -> Option<Each> {
         let says = |word: &str| {
@@ -49,8 +47,8 @@ impl WhatifQuestion<'_> {
         Each::ALL.iter().find(|(word, _)| says(word)).map(|(_, each)| *each)
     }
 
-    /// In how many of how many runs a master is replaced that only hangs for four seconds: the price of a
-    /// short node timeout.
+    /// Measures the cost of a short node timeout by pausing a master for four seconds. Returns the
+    /// number of runs with a failover and the total number of runs.
     #[must_use]
     pub fn hasty(&self, bench: &Bench<'_>) -> Option<(usize, usize)> {
         const RUNS: u32 = 40;
@@ -64,7 +62,7 @@ impl WhatifQuestion<'_> {
         Some((trial.replaced(), trial.runs()))
     }
 
-    /// All of them.
+    /// Returns one case for each target of the given kind.
     #[must_use]
     pub fn cases(&self, each: Each) -> Vec<Case> {
         let phrase = format!("each {}", each.word());

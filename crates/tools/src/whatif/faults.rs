@@ -1,4 +1,4 @@
-//! What the faults of a question do: to which nodes, and until when.
+//! Inspects the fault steps of a what-if scenario to find their targets and duration.
 
 use sim_engine::network::NodeNo;
 use sim_engine::world::Fault;
@@ -6,15 +6,15 @@ use sim_scenario::plan::{Plan, PlannedStep};
 use sim_scenario::step::{self, Pattern, ProcessAction, Step};
 use sim_store::time::Span;
 
-/// What messages call a fault's line.
+/// The source name that error messages show for a fault.
 pub(super) const FAULT: &str = "the fault";
 
-/// When the faults begin and end, counted from the first one.
+/// The timing of the faults, relative to the first one.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) struct Extent {
-    /// When the last of them begins.
+    /// The time at which the last fault starts.
     pub(super) begun: Span,
-    /// When the last of them has ended by itself.
+    /// The time at which the last fault ends.
     pub(super) over: Span,
 }
 
@@ -30,7 +30,8 @@ impl Extent {
     }
 }
 
-/// How long a pattern goes on beside the script. Without a time of its own the script waits for it.
+/// Returns how long a pattern runs in the background. This is zero for a pattern without `after`,
+/// which blocks the script instead.
 fn length(step: &PlannedStep) -> Span {
     match &step.step {
         Step::Pattern(Pattern::Flap { lasts, .. }) if step.after.is_some() => *lasts,
@@ -41,12 +42,12 @@ fn length(step: &PlannedStep) -> Span {
     }
 }
 
-/// The steps that are the faults.
+/// Returns the steps that come from the user's faults.
 fn steps(plan: &Plan) -> impl Iterator<Item = &PlannedStep> {
     plan.steps.iter().filter(|step| plan.source.piece(step.span.start).name == FAULT)
 }
 
-/// Whether the faults leave the network cut.
+/// Returns true if the faults create a partition and never heal it.
 pub(super) fn stays_cut(plan: &Plan) -> bool {
     let mut is_cut = false;
     for step in steps(plan).filter(|step| step.lasts.is_none()) {
@@ -63,13 +64,13 @@ pub(super) fn stays_cut(plan: &Plan) -> bool {
     is_cut
 }
 
-/// Whether the faults end processes and do nothing else.
+/// Returns true if the faults do nothing but terminate processes.
 pub(super) fn only_kills(plan: &Plan) -> bool {
     use ProcessAction::{Kill, Segfault, Stop};
     steps(plan).all(|step| matches!(step.step, Step::Process(Kill | Segfault | Stop, _)))
 }
 
-/// The nodes that the faults take away for a while or for good.
+/// Returns the nodes that the faults stop or pause, whether temporarily or permanently.
 pub(super) fn taken_away(plan: &Plan) -> Vec<NodeNo> {
     let nodes = steps(plan).filter_map(|step| match &step.step {
         Step::Process(ProcessAction::Start | ProcessAction::Resume, _) => None,
@@ -79,12 +80,12 @@ pub(super) fn taken_away(plan: &Plan) -> Vec<NodeNo> {
     nodes.flatten().collect()
 }
 
-/// Whether all that the faults would end is down already.
+/// Returns true if every node that the faults target is already down.
 pub(super) fn hit_the_dead(plan: &Plan) -> bool {
     steps(plan).all(|step| matches!(&step.step, Step::Process(_, nodes) if nodes.is_empty()))
 }
 
-/// Whether an operator could have planned all that happens: servers are ended, started again, or lose their power.
+/// Returns true if every fault could be planned maintenance, such as a stop, restart or power-off.
 pub(super) fn could_be_planned(plan: &Plan) -> bool {
     steps(plan).all(|step| match step.step {
         Step::Process(action, _) => !matches!(
@@ -95,8 +96,8 @@ pub(super) fn could_be_planned(plan: &Plan) -> bool {
     })
 }
 
-/// The faults that words of a command line name. `kill host 10.0.0.5` is often typed without quotes: words of which
-/// only the first begins a step are one fault.
+/// Groups command-line arguments into faults. An unquoted `kill host 10.0.0.5` is joined into a
+/// single fault, provided that no later argument starts a step.
 #[must_use]
 pub fn as_typed(words: &[String]) -> Vec<String> {
     let begins_a_step = |word: &String| {
@@ -106,7 +107,7 @@ pub fn as_typed(words: &[String]) -> Vec<String> {
     let is_one_word = |word: &String| word.split_whitespace().count() == 1;
     let behind = match words {
         [first, ..] if !is_one_word(first) => return words.to_vec(),
-        // The step begins behind the time at which it is due.
+        // Skip the `after 10s` prefix and the verb that follows it.
         [time, _, _, behind @ ..] if time == "after" || time == "at" => behind,
         [_, behind @ ..] => behind,
         [] => return Vec::new(),

@@ -1,4 +1,4 @@
-//! Mistakes in a fault, with hints for a reader that knows a cluster and not the language of scenarios.
+//! Adds hints to errors in a fault, for users who do not know the scenario syntax.
 
 use crate::whatif::WhatifQuestion;
 use crate::whatif::faults::FAULT;
@@ -8,7 +8,7 @@ use sim_scenario::source::Source;
 use sim_scenario::step;
 use sim_scenario::suggest;
 
-/// What happens to clusters. Other steps can be asked about, too, and are not what a beginner looks for.
+/// The verbs suggested in hints. Other steps are also accepted as faults, but are rarely useful.
 const FAULTS: [&str; 10] = [
     "kill",
     "stop",
@@ -22,10 +22,10 @@ const FAULTS: [&str; 10] = [
     "drop",
 ];
 
-/// What `each` can be followed by.
+/// The words that can follow `each`.
 const GROUPS: [&str; 3] = ["host", "zone", "master"];
 
-/// Gives mistakes in a fault the hints that fit a question.
+/// Replaces the generic hints on errors in a fault with hints specific to `sim whatif`.
 pub(super) fn explained(
     question: &WhatifQuestion<'_>,
     mut rejected: Box<Rejected>,
@@ -58,26 +58,26 @@ fn hint(
         return Some(match suggest::nearest(verb, faults.iter().copied()) {
             Some(near) if !verb.is_empty() => format!("did you mean `{near}`?"),
             _ => {
-                format!("a fault is one of: {}; for example `kill host {host}`", faults.join(", "))
+                format!("expected one of: {}; for example `kill host {host}`", faults.join(", "))
             }
         });
     }
     if mistake.topic == Topic::UnknownNode && fault.contains(&format!("zone {word}")) {
-        return Some(format!("say which hosts it has: `--zone {word}={host}`"));
+        return Some(format!("define the zone's hosts first, for example `--zone {word}={host}`"));
     }
     if mistake.topic == Topic::UnknownNode && fault.contains(&format!("host {word}")) {
         let is_node = question.cluster.nodes.iter().any(|node| node.called() == word);
         return Some(match is_node {
             true => format!("did you mean `{}`?", fault.replace("host ", "")),
-            false => format!("the hosts are {}", question.host_names().join(", ")),
+            false => format!("known hosts: {}", question.host_names().join(", ")),
         });
     }
     if mistake.topic == Topic::UnknownNode {
         return instead(question, fault, word).map(|fault| format!("did you mean `{fault}`?"));
     }
-    // Nothing is underlined where the line ends too early.
+    // The error span is empty if the fault ended too early.
     if word.is_empty() && verb == "partition" {
-        return Some(format!("for example \"partition host {host} | rest\", in quotes"));
+        return Some(format!("quote the whole fault, for example \"partition host {host} | rest\""));
     }
     let is_short = word.is_empty() && fault.split_whitespace().count() <= 2;
     let takes_nodes =
@@ -88,7 +88,7 @@ fn hint(
     })
 }
 
-/// The fault as it was most likely meant, where a word names no node.
+/// Suggests a corrected fault when `word` does not name a node.
 fn instead(question: &WhatifQuestion<'_>, fault: &str, word: &str) -> Option<String> {
     let is_host = |name: &str| {
         let is_named =

@@ -1,11 +1,12 @@
-//! "What happens to my cluster if …": the answer in numbers, and what to do.
+//! Predicts the impact of a fault on an existing cluster, and suggests mitigations.
 //!
-//! A [`WhatifQuestion`] is a cluster that there is, faults in the words of a scenario's steps, and settings. It becomes a
-//! scenario with virtual clients, which runs under many seeds ([`Trial`]). What these clients have seen decides the
-//! [`FaultOutcome`]. Whatever is advised was carried out before, in the same way, and comes with its own result.
+//! A [`WhatifQuestion`] consists of a cluster listing, faults written as scenario steps, and
+//! settings. It is turned into a scenario with a client workload and run with many seeds
+//! ([`Trial`]). The outages that the clients observe determine the [`FaultOutcome`]. Every
+//! mitigation is simulated in the same way before it is suggested.
 //!
-//! *Architecture invariant:* the answer depends on the question only, never on threads or clocks. Nothing here knows
-//! how it looks.
+//! *Architecture invariant:* the result depends only on the question, never on threads or clocks.
+//! Formatting is left to the `report` module.
 
 pub mod advice;
 pub mod answer;

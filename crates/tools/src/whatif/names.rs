@@ -1,5 +1,5 @@
-//! What an operator calls nodes and hosts. Where a listing has names instead of addresses, the addresses of the
-//! simulated nodes are made up: no command can be sent to them.
+//! Display names for nodes and hosts. If a listing uses hostnames, the simulator assigns
+//! placeholder IP addresses, which must not appear in reports or suggested commands.
 
 use std::net::IpAddr;
 
@@ -8,7 +8,7 @@ use sim_scenario::listing::is_made_up;
 use sim_scenario::plan::Plan;
 use sim_scenario::roster::GroupKind;
 
-/// A host by its address, or by its name where the address is made up.
+/// Returns a host's IP address, or its hostname if the address is a placeholder.
 #[must_use]
 pub fn host(plan: &Plan, ip: IpAddr) -> String {
     let address = ip.to_string();
@@ -22,7 +22,7 @@ pub fn host(plan: &Plan, ip: IpAddr) -> String {
     name.unwrap_or(address)
 }
 
-/// A node by its host and port.
+/// Returns a node's name as `host:port`.
 #[must_use]
 pub fn node(plan: &Plan, node: NodeNo) -> String {
     let address = plan.roster.address(node);
@@ -32,7 +32,7 @@ pub fn node(plan: &Plan, node: NodeNo) -> String {
     }
 }
 
-/// What is typed to send a node a command.
+/// Returns the redis-cli command line that sends `command` to a node.
 #[must_use]
 pub fn command_to(plan: &Plan, node: NodeNo, command: &str) -> String {
     let address = plan.roster.address(node);

@@ -1,4 +1,4 @@
-//! A question, and the scenarios that it becomes.
+//! Builds the scenarios for a what-if analysis.
 
 use std::net::IpAddr;
 
@@ -14,56 +14,57 @@ use sim_scenario::{FileSource, Files};
 use sim_store::time::Span;
 
 const SETTINGS: &str = "the settings";
-/// How long the cluster runs before anything happens: its nodes' crons are then at any point of their round.
+/// The warm-up time before the fault. It is randomised so that the fault hits at any point in the
+/// nodes' cron cycles.
 const BEFORE: SpanRange = SpanRange { low: Span::secs(5), high: Span::secs(7) };
-/// A fault may last for days.
+/// The virtual time limit, which is generous because a fault may last for days.
 const LIMIT: &str = "720h";
-/// How many clients share the rate.
+/// The number of clients that share the write rate.
 const CLIENTS: u32 = 10;
 
 /// Notes in the script that mark the times of the fault and of the mitigation.
 pub(super) const FAULT_MARK: &str = "the fault";
 pub(super) const CURE_MARK: &str = "the cure";
 
-/// What an operator wants to know.
+/// The input to a what-if analysis.
 #[derive(Clone)]
 pub struct WhatifQuestion<'a> {
-    /// His cluster.
     pub cluster: ListedCluster,
-    /// What happens to it, as a scenario's steps say it.
+    /// The faults to inject, in the syntax of scenario steps.
     pub faults: Vec<String>,
-    /// His redis.conf, if he has given one: the name of a file that `files` reads.
+    /// The name of the cluster's redis.conf, which is read through `files`.
     pub redis_conf: Option<String>,
-    /// His zones, each with its hosts.
+    /// Each zone's name and hosts.
     pub zones: Vec<(String, Vec<String>)>,
-    /// Keys of the scenario that are set, as `key=value`.
+    /// Scenario overrides in the form `key=value`.
     pub set: Vec<String>,
-    /// How many writes there are per second.
+    /// The total number of writes per second.
     pub rate: u32,
-    /// How many runs there are at most.
+    /// The maximum number of runs.
     pub runs: u32,
-    /// Reads the files that are named.
+    /// Reads the files that the scenario refers to.
     pub files: Files<'a>,
 }
 
-/// What is done about a fault.
+/// The steps and settings that a mitigation adds to the scenario.
 #[derive(Debug, Clone, Default)]
 pub(super) struct ExtraSteps {
-    /// Steps before anything happens, which clients do not count.
+    /// Steps to run in advance. Outages during these steps are not counted.
     pub(super) before: Vec<Step>,
-    /// Steps just before the fault. What clients notice of them counts.
+    /// Steps to run just before the fault. Outages during these steps are counted.
     pub(super) first: Vec<TimedStep>,
-    /// Steps when it has shown that the cluster does not recover, or long after it has.
+    /// Steps to run after the cluster has had time to recover on its own.
     pub(super) after: Vec<Step>,
-    /// Keys of the scenario.
+    /// Additional scenario overrides in the form `key=value`.
     pub(super) set: Vec<String>,
 }
 
 impl WhatifQuestion<'_> {
-    /// The scenario: the faults, and then nothing until it is certain what comes of them.
+    /// Builds the scenario, which injects the faults and then waits long enough for the outcome to
+    /// be clear.
     ///
     /// # Errors
-    /// If the faults or the settings mean nothing.
+    /// Fails if a fault or a setting is invalid.
     pub fn plan(&self) -> Result<Plan, Box<Rejected>> {
         self.changed(&ExtraSteps::default())
     }
@@ -101,14 +102,14 @@ impl WhatifQuestion<'_> {
             script.push(Step::Note(CURE_MARK.to_owned()));
             change.after.iter().for_each(|step| script.push(step.clone()));
         }
-        // A fault that ends by itself is judged after that.
+        // Wait for temporary faults to end before evaluating the outcome.
         script.push(Step::wait(whole(extent.over + times.horizon)));
         script.clone().finish().or_else(|rejected| {
             without_the_dead(script).ok_or_else(|| mistakes::explained(self, rejected))
         })
     }
 
-    /// Everything above the script.
+    /// Returns the scenario's TOML with an empty script.
     fn head(&self) -> String {
         let quoted = |text: &str| toml::Value::String(text.to_owned()).to_string();
         let conf = self.redis_conf.as_deref();
@@ -119,7 +120,7 @@ impl WhatifQuestion<'_> {
             zones.push_str(&format!("{} = [{}]\n", quoted(zone), hosts.join(", ")));
         }
         let zones = if zones.is_empty() { zones } else { format!("[cluster.zone-hosts]\n{zones}") };
-        // A client that tries again adds nothing to one that tries next, and takes time.
+        // Retries are disabled below: they take time and show nothing that the next write does not.
         let clients = CLIENTS.min(self.rate);
         let rate = (self.rate + clients / 2) / clients;
         format!(
@@ -128,7 +129,7 @@ impl WhatifQuestion<'_> {
         )
     }
 
-    /// The machines that nodes run on.
+    /// Returns the sorted IP addresses of all hosts.
     pub(super) fn hosts(&self) -> Vec<IpAddr> {
         let mut hosts: Vec<IpAddr> =
             self.cluster.nodes.iter().map(|node| node.address.ip()).collect();
@@ -137,7 +138,7 @@ impl WhatifQuestion<'_> {
         hosts
     }
 
-    /// What an operator calls them, in the same order.
+    /// Returns the display names of the hosts, in the same order as `hosts`.
     pub(super) fn host_names(&self) -> Vec<String> {
         let nodes = || self.cluster.nodes.iter();
         let name = |ip: IpAddr| nodes().find(|node| node.address.ip() == ip).map(ListedNode::host);
@@ -145,8 +146,8 @@ impl WhatifQuestion<'_> {
     }
 }
 
-/// Removes the nodes that are already down from the faults, which may name a whole host. Returns `None` if there are
-/// none, or the script has other errors.
+/// Removes nodes that are already down from the faults, since a fault may target a whole host.
+/// Returns `None` if nothing was removed or the script has other errors.
 fn without_the_dead(mut script: ScriptBuilder) -> Option<Plan> {
     script.plan.strict = false;
     let mut plan = script.finish().ok()?;
@@ -165,14 +166,14 @@ fn without_the_dead(mut script: ScriptBuilder) -> Option<Plan> {
     is_changed.then_some(plan)
 }
 
-/// How long what takes.
+/// The waiting times of a what-if scenario, derived from the node timeout.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Times {
-    /// How long the network is cut, if the question does not say when that ends: until replicas have taken over.
+    /// The default duration of a partition, which is long enough for a failover.
     pub(super) cut: Span,
-    /// After what time it is certain that no replica takes over at once.
+    /// The time to wait for an automatic failover before applying a mitigation.
     stuck: Span,
-    /// After what time no replica takes over any more: two elections may have failed by then.
+    /// The time after which no further failover is expected. It allows for two failed elections.
     horizon: Span,
 }
 
@@ -188,7 +189,7 @@ impl Times {
     }
 }
 
-/// Rounded up to a second.
+/// Rounds up to a whole number of seconds.
 fn whole(span: Span) -> Span {
     Span::secs(span.as_micros().div_ceil(1_000_000))
 }

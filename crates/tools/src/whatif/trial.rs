@@ -1,4 +1,4 @@
-//! The same scenario under many seeds, on all cores.
+//! Runs a scenario with many seeds in parallel, and aggregates the results.
 
 use rayon::prelude::*;
 
@@ -9,35 +9,34 @@ use sim_scenario::plan::Plan;
 use sim_store::rng::Seed;
 use sim_store::time::Span;
 
-/// After so many runs of which none has recovered, more of them would say the same.
+/// Stop after this many runs if none of them has recovered.
 const ENOUGH_IF_STUCK: u32 = 20;
 
-/// Where scenarios are run.
+/// The thread pool and progress callback for executing runs.
 pub struct Bench<'a> {
-    /// Its threads.
     pub pool: &'a rayon::ThreadPool,
-    /// Is called after each run.
+    /// Called after each run.
     pub done: &'a (dyn Fn() + Sync),
 }
 
-/// What many runs of a scenario came to.
+/// The results of running one scenario with many seeds.
 #[derive(Debug, Clone)]
 pub struct Trial {
     pub(super) courses: Vec<ClientsView>,
 }
 
-/// A value of each run, in their order.
+/// A sorted sample with one value per run.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Spread<T>(Vec<T>);
 
 impl Bench<'_> {
-    /// Runs a plan with the seeds from 0 on.
+    /// Runs a plan with the seeds `0..runs`.
     #[must_use]
     pub fn run(&self, plan: &Plan, runs: u32) -> Trial {
         self.on(plan, 0..runs)
     }
 
-    /// The same, but no longer than it takes to see that the cluster never recovers.
+    /// Like [`run`](Self::run), but stops early if none of the first runs recovers.
     pub(super) fn run_until_clear(&self, plan: &Plan, runs: u32) -> Trial {
         let mut trial = self.on(plan, 0..runs.min(ENOUGH_IF_STUCK));
         if trial.recovered() > 0 {
@@ -66,20 +65,20 @@ impl<T: Ord + Copy> FromIterator<T> for Spread<T> {
 }
 
 impl<T: Ord + Copy + Default> Spread<T> {
-    /// The value at this per cent of the way from the least to the greatest, one that has occurred.
+    /// Returns the given percentile without interpolation, or the default value if the sample is
+    /// empty.
     #[must_use]
     pub fn percentile(&self, per_cent: usize) -> T {
         let last = self.0.len().saturating_sub(1);
         self.0.get(last * per_cent / 100).copied().unwrap_or_default()
     }
 
-    /// The one in the middle.
     #[must_use]
     pub fn median(&self) -> T {
         self.percentile(50)
     }
 
-    /// The greatest.
+    /// Returns the maximum.
     #[must_use]
     pub fn worst(&self) -> T {
         self.percentile(100)
@@ -87,32 +86,33 @@ impl<T: Ord + Copy + Default> Spread<T> {
 }
 
 impl Trial {
-    /// How many runs there were.
+    /// Returns the number of runs.
     #[must_use]
     pub fn runs(&self) -> usize {
         self.courses.len()
     }
 
-    /// In how many of them all slots were served at the end.
+    /// Returns the number of runs that ended with all slots available.
     #[must_use]
     pub fn recovered(&self) -> usize {
         let is_well = |course: &&ClientsView| course.shards.iter().all(|fate| fate.served);
         self.courses.iter().filter(is_well).count()
     }
 
-    /// Whether all slots were served at the end of every run.
+    /// Returns true if every run ended with all slots available.
     #[must_use]
     pub fn always_recovered(&self) -> bool {
         self.recovered() == self.runs()
     }
 
-    /// How many acknowledged writes were lost.
+    /// Returns the number of acknowledged writes lost in each run.
     #[must_use]
     pub fn lost(&self) -> Spread<u64> {
         self.courses.iter().map(|course| course.lost).collect()
     }
 
-    /// How long after the cure all slots of these masters were served, in the runs in which they were.
+    /// Returns the time from the mitigation until all of `shards` were available, for the runs in
+    /// which they recovered.
     #[must_use]
     pub fn cured_after(&self, shards: &[usize]) -> Spread<Span> {
         let each = self.courses.iter().filter_map(|course| {
@@ -123,26 +123,26 @@ impl Trial {
         each.collect()
     }
 
-    /// Whether the slots of these masters were served at the end of every run.
+    /// Returns true if all of `shards` were available at the end of every run.
     #[must_use]
     pub fn always_serves(&self, shards: &[usize]) -> bool {
         shards.iter().all(|&shard| self.fates(shard).all(|fate| fate.served))
     }
 
-    /// For how long the slots of these masters were not served, the longest of them; where they never were
-    /// again, until the end.
+    /// Returns the longest outage among `shards` in each run. An outage without recovery lasts
+    /// until the end of the run.
     #[must_use]
     pub fn outage(&self, shards: &[usize]) -> Spread<Span> {
         self.longest(shards, |(lasted, _)| lasted)
     }
 
-    /// When that began.
+    /// Returns the time from the fault to the start of the longest outage among `shards`.
     #[must_use]
     pub fn begins_after(&self, shards: &[usize]) -> Spread<Span> {
         self.longest(shards, |(_, after)| after)
     }
 
-    /// How long after the fault the slots of these masters were served for good.
+    /// Returns the time from the fault to the end of the last outage among `shards`.
     #[must_use]
     pub fn over_after(&self, shards: &[usize]) -> Spread<Span> {
         let each = self.courses.iter().map(|course| {
@@ -159,12 +159,13 @@ impl Trial {
         each.collect()
     }
 
-    /// What became of a master's slots in each run.
+    /// Returns a shard's outcome in each run.
     pub(super) fn fates(&self, shard: usize) -> impl Iterator<Item = Fate> {
         self.courses.iter().map(move |course| course.shards[shard])
     }
 
-    /// The replica that took over a master's slots, if it was the same one in all runs in which any did.
+    /// Returns the replica that was promoted for a shard. Returns `None` if there was no failover,
+    /// or if different runs promoted different replicas.
     #[must_use]
     pub fn heir(&self, shard: usize) -> Option<NodeNo> {
         let mut heirs = self.fates(shard).filter_map(|fate| fate.heir);
@@ -172,31 +173,31 @@ impl Trial {
         heirs.all(|heir| heir == first).then_some(first)
     }
 
-    /// In how many runs a replica has taken over for any master.
-    pub(super) fn replaced(&self) -> usize {
+    /// Returns the number of runs with at least one failover.
+    pub(crate) fn replaced(&self) -> usize {
         let is_replaced =
             |course: &&ClientsView| course.shards.iter().any(|fate| fate.heir.is_some());
         self.courses.iter().filter(is_replaced).count()
     }
 
-    /// What was wrong with a run itself, if anything was.
+    /// Returns the error of the first run that could not be completed.
     #[must_use]
     pub fn failure(&self) -> Option<&Diagnostic> {
         self.courses.iter().find_map(|course| course.failure.as_ref())
     }
 
-    /// Whether all slots were served in every run before anything happened.
+    /// Returns true if all slots were available before the fault in every run.
     pub(super) fn began_well(&self) -> bool {
         self.courses.iter().all(|course| course.began_well)
     }
 
-    /// Whether clients have noticed anything in any run.
+    /// Returns true if any run had an outage or lost a write.
     pub(super) fn was_noticed(&self) -> bool {
         let outage = |course: &ClientsView| course.shards.iter().any(|fate| fate.outage.is_some());
         self.courses.iter().any(|course| outage(course) || course.lost > 0)
     }
 
-    /// The nodes that do not run at the end, as the first run has it.
+    /// Returns the nodes that are down at the end of the first run.
     pub(super) fn down(&self) -> &[NodeNo] {
         self.courses.first().map_or(&[], |course| &course.down)
     }

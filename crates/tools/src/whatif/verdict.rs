@@ -1,43 +1,43 @@
-//! What an operator asks first: does it recover by itself?
+//! Classifies whether a cluster recovers from a fault on its own.
 
 use crate::whatif::Trial;
 use sim_engine::network::NodeNo;
 use sim_scenario::plan::Plan;
 use sim_store::rules::majority;
 
-/// What comes of a fault.
+/// The overall outcome of a fault across all runs.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum FaultOutcome {
-    /// Not all slots were served before anything happened.
+    /// Some slots were unavailable before the fault.
     DownAlready,
-    /// Clients notice nothing.
+    /// Clients see no outage and lose no writes.
     Unnoticed,
-    /// After some time all slots are served again.
+    /// All slots become available again in every run.
     Recovers,
-    /// That hangs on chance: in so many runs they are.
+    /// The cluster recovers in only this many runs.
     Sometimes(usize),
-    /// Some slots are not served until the operator acts.
+    /// Some slots stay unavailable until an operator intervenes.
     Stuck(Reason),
 }
 
-/// Why no replica takes over.
+/// The reason why no failover happens.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Reason {
-    /// So many masters are left of so many, and cannot elect a replica.
+    /// Too few masters are left to form a quorum.
     NoMajority {
-        /// Those that run.
+        /// The number of slot-owning masters that are still running.
         left: usize,
-        /// All that had slots.
+        /// The total number of slot-owning masters.
         of: usize,
     },
-    /// These masters are down, and so are all replicas that could take over for them.
+    /// These masters are down and have no replica that is eligible for failover.
     NoHeir(Vec<NodeNo>),
-    /// Neither.
+    /// The cause could not be determined.
     Unclear,
 }
 
 impl FaultOutcome {
-    /// What many runs of a plan say.
+    /// Classifies the results of a trial.
     #[must_use]
     pub fn of(plan: &Plan, trial: &Trial) -> FaultOutcome {
         match trial.recovered() {
@@ -51,7 +51,7 @@ impl FaultOutcome {
 }
 
 impl Reason {
-    /// Why no replica takes over while these nodes are down.
+    /// Determines what prevents a failover while the nodes in `down` are down.
     #[must_use]
     pub fn of(plan: &Plan, down: &[NodeNo]) -> Reason {
         let masters = || plan.masters.iter().filter(|master| !master.slots.is_empty());
@@ -67,7 +67,7 @@ impl Reason {
     }
 }
 
-/// The masters with slots that are down together with all replicas that could take over for them.
+/// Returns the slot-owning masters that are down and have no replica eligible for failover.
 #[must_use]
 pub fn without_heir(plan: &Plan, down: &[NodeNo]) -> Vec<NodeNo> {
     let may_take_over = |replica: &NodeNo| {

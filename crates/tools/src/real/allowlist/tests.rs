@@ -1,3 +1,5 @@
+//! Tests of the allow-list for commands, configuration files and redis-cli.
+
 use super::*;
 use sim_node::clients::command;
 use sim_node::config;
@@ -145,7 +147,7 @@ fn typed_lines_are_checked() {
     assert_eq!(allowlist().cli_input(CliInput::Data, "yes"), Ok(()));
 }
 
-/// A command or directive that is added to the model needs a decision here.
+/// Fails when a command or directive is added to the model but not to the allow-list.
 #[test]
 fn the_model_and_the_lists_differ_only_on_purpose() {
     let is_refused = |name: &&str| allowlist().command(&[name]).is_err();

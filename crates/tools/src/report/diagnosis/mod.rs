@@ -1,4 +1,4 @@
-//! What is wrong with a cluster, in sentences with commands, or as JSON.
+//! The output of `sim diagnose`: a numbered list of problems and their fixes, as text or JSON.
 
 mod words;
 
@@ -12,24 +12,22 @@ use sim_runner::report::write_json_line;
 use sim_scenario::units::several;
 use sim_store::id::NodeId;
 
-/// A diagnosis, to be shown.
+/// Formats a diagnosis and its findings.
 #[derive(Debug)]
 pub struct DiagnosisReport<'a> {
-    /// The cluster.
     pub diagnosis: &'a Diagnosis,
-    /// What is wrong with it.
     pub findings: &'a [Finding],
 }
 
-/// What is said where only CLUSTER SLOTS was read.
-const BLIND: &str = "CLUSTER SLOTS does not show which nodes are down: dead masters are listed like others, and dead \
-                     replicas are left out. CLUSTER NODES shows it.";
+/// The warning shown when the only input is CLUSTER SLOTS output.
+const BLIND: &str = "CLUSTER SLOTS does not show which nodes are down: failed masters look healthy, and failed \
+    replicas are omitted. Use CLUSTER NODES to check for failures.";
 
 /// The object that `--format json` prints.
 #[derive(Serialize)]
 struct DiagnosisRecord {
     healthy: bool,
-    /// What the listings cannot tell.
+    /// A warning about information that is missing from the listings.
     #[serde(skip_serializing_if = "Option::is_none")]
     unknown: Option<&'static str>,
     listings: usize,
@@ -50,10 +48,10 @@ struct FindingRecord {
 }
 
 impl DiagnosisReport<'_> {
-    /// Writes it for people.
+    /// Writes the report as text.
     ///
     /// # Errors
-    /// If it cannot be written.
+    /// Fails if writing to `out` fails.
     pub fn text(&self, out: &mut dyn Write) -> io::Result<()> {
         if self.diagnosis.is_blind_to_failures() {
             wrapped(out, "", BLIND)?;
@@ -67,7 +65,7 @@ impl DiagnosisReport<'_> {
             wrapped(out, &mark, &self.trouble(&finding.trouble))?;
             let indent = " ".repeat(mark.len());
             if let Some(first) = self.mended_by(finding) {
-                writeln!(out, "{indent}What helps against {first} helps here, too.\n")?;
+                writeln!(out, "{indent}Use the same commands as for problem {first}.\n")?;
                 continue;
             }
             wrapped(out, &indent, &self.advice(finding))?;
@@ -79,10 +77,10 @@ impl DiagnosisReport<'_> {
         wrapped(out, "", &self.checked())
     }
 
-    /// Writes it as JSON.
+    /// Writes the report as one line of JSON.
     ///
     /// # Errors
-    /// If it cannot be written.
+    /// Fails if writing to `out` fails.
     pub fn json(&self, out: &mut dyn Write) -> io::Result<()> {
         let findings = self.findings.iter().map(|finding| {
             let (nodes, slots) = self.concerned(&finding.trouble);
@@ -111,7 +109,7 @@ impl DiagnosisReport<'_> {
         write_json_line(out, &record)
     }
 
-    /// The number of an earlier finding with the same commands.
+    /// Returns the 1-based number of an earlier finding that is fixed by the same commands.
     fn mended_by(&self, finding: &Finding) -> Option<usize> {
         let commands =
             |finding: &Finding| finding.remedy.as_ref().map(|remedy| remedy.commands.clone());
@@ -129,7 +127,7 @@ impl DiagnosisReport<'_> {
         let masters = self.masters();
         match self.diagnosis.asked() {
             _ if self.diagnosis.is_blind_to_failures() => format!(
-                "Nothing else is wrong: {masters} masters have all slots, each a replica on another host."
+                "No other problems: {masters} masters own all slots, each with a replica on another host."
             ),
             1 => format!(
                 "Healthy: {masters} masters serve all slots, each with a replica on another host."
@@ -146,16 +144,16 @@ impl DiagnosisReport<'_> {
         let is_question = |remedy: &Remedy| remedy.way == Way::Ask;
         let asks = self.findings.iter().filter_map(|it| it.remedy.as_ref()).any(is_question);
         let tried = if asks { "All other advice" } else { "All advice" };
-        format!("Read: {nodes} on {hosts}. {tried} was tried out on simulated nodes.")
+        format!("Checked {nodes} on {hosts}. {tried} was tested in simulation.")
     }
 }
 
-/// A paragraph behind a mark, broken so that it fits.
+/// Writes a wrapped paragraph with `mark` as its hanging prefix.
 fn wrapped(out: &mut dyn Write, mark: &str, text: &str) -> io::Result<()> {
     if text.is_empty() { Ok(()) } else { write!(out, "{}", Width::default().hanging(mark, text)) }
 }
 
-/// A command, which a shell still reads as one where it is broken.
+/// Writes a shell command, wrapping long lines with backslash continuations.
 fn typed(out: &mut dyn Write, indent: &str, command: &str) -> io::Result<()> {
     let mut line = indent.to_owned();
     let mut is_new = true;

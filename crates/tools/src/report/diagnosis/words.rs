@@ -1,4 +1,4 @@
-//! Troubles and remedies in sentences.
+//! The messages that describe each problem and its fix.
 
 use crate::diagnosis::{Finding, Trouble, Way};
 use crate::report::diagnosis::DiagnosisReport;
@@ -7,10 +7,10 @@ use sim_store::id::NodeId;
 use sim_store::rules::majority;
 use sim_store::slot::SlotSet;
 
-/// So many ranges of slots are named.
+/// The maximum number of slot ranges to list before falling back to a count.
 const RANGES_MAX: usize = 4;
 
-/// What programs call a trouble.
+/// Returns the stable identifier of a problem, as used in JSON output.
 pub(super) fn kind(trouble: &Trouble) -> &'static str {
     match trouble {
         Trouble::NoMajority { .. } => "no-majority",
@@ -36,7 +36,7 @@ pub(super) fn kind(trouble: &Trouble) -> &'static str {
     }
 }
 
-/// `slot 5`, `slots 0-5460 and 7000`
+/// Formats a slot set, for example `slot 5` or `slots 0-5460 and 7000`.
 fn slots(slots: &SlotSet) -> String {
     let runs = slots.runs().map(|(first, last)| match first == last {
         true => first.number().to_string(),
@@ -62,7 +62,7 @@ impl DiagnosisReport<'_> {
         all
     }
 
-    /// The nodes and slots that a trouble is about.
+    /// Returns the nodes and slots affected by a problem.
     pub(super) fn concerned(&self, trouble: &Trouble) -> (Vec<NodeId>, SlotSet) {
         let with_slots = |ids: &[NodeId]| (ids.to_vec(), self.slots_of(ids));
         match trouble {
@@ -104,32 +104,33 @@ impl DiagnosisReport<'_> {
         let are_slots = if all.len() == 1 { "is" } else { "are" };
         match trouble {
             Trouble::NoMajority { down, of } => format!(
-                "{} {are_slots} not served: {names} {is} down. No majority of the {of} masters with slots is \
-                 left ({}), so no replica is elected.",
+                "{} {are_slots} unavailable: {names} {is} down. With {} of {of} slot-owning \
+                    masters left, there is no quorum for a failover.",
                 capital(&slots),
                 of - down.len()
             ),
             Trouble::NoHeir(masters) => {
-                // A check by redis-cli does not tell which of them is the master.
+                // The output of `redis-cli --cluster check` does not show which unreachable node is
+                // the master.
                 let why = match (masters.len(), ids.len() - masters.len()) {
-                    (_, 0) => ", and no replica can take over".to_owned(),
-                    (1, 1) => ", the master and its replica".to_owned(),
-                    (1, _) => ", the master and its replicas".to_owned(),
-                    (masters, _) => format!(", {masters} masters and their replicas"),
+                    (_, 0) => ", and no replica can be promoted".to_owned(),
+                    (1, 1) => " (a master and its replica)".to_owned(),
+                    (1, _) => " (a master and its replicas)".to_owned(),
+                    (masters, _) => format!(" ({masters} masters and their replicas)"),
                 };
-                format!("{} {are_slots} not served: {names} {is} down{why}.", capital(&slots))
+                format!("{} {are_slots} unavailable: {names} {is} down{why}.", capital(&slots))
             }
             Trouble::NotReplacedYet(_) => format!(
-                "{} {are_slots} not served: {names} {is} down, and no replica has taken over yet.",
+                "{} {are_slots} unavailable: {names} {is} down, and no replica has been promoted yet.",
                 capital(&slots)
             ),
             Trouble::HeldBack(masters) => format!(
-                "{} {are_slots} not served: {names} {is} down, and {}.",
+                "{} {are_slots} unavailable: {names} {is} down, and {}.",
                 capital(&slots),
                 self.never_by_itself(masters)
             ),
             Trouble::NoFailover(masters) => format!(
-                "{}: if {}{names} dies, its slots are not served until an operator acts.",
+                "{}: if {}{names} fails, its slots stay unavailable until you intervene.",
                 self.never_by_itself(masters),
                 if is_one { "" } else { "one of " }
             ),
@@ -137,19 +138,20 @@ impl DiagnosisReport<'_> {
                 let served = if all.is_empty() {
                     String::new()
                 } else {
-                    format!(": {slots} {are_slots} not served there")
+                    format!(", so it cannot route requests for {slots}")
                 };
-                format!("The node that was asked has lost the address of {names}{served}.")
+                format!("The queried node has lost the address of {names}{served}.")
             }
             Trouble::Unowned(_) => format!(
-                "{} {are_slots} not served: no node has {}. Unless cluster-require-full-coverage is no, the \
-                 whole cluster refuses commands.",
+                "{} {are_slots} unavailable: no node owns {}. Unless \
+                    cluster-require-full-coverage is set to no, the whole cluster returns \
+                    CLUSTERDOWN.",
                 capital(&slots),
                 if all.len() == 1 { "it" } else { "them" }
             ),
             Trouble::TwoOwners { claims, .. } => {
                 let claim = |(owner, believers): &(NodeId, Vec<String>)| {
-                    let says = if believers.len() == 1 { "says" } else { "say" };
+                    let says = if believers.len() == 1 { "reports" } else { "report" };
                     format!("{} {says} {}", listed(believers), self.diagnosis.name(*owner))
                 };
                 let claims: Vec<String> = claims.iter().map(claim).collect();
@@ -158,20 +160,21 @@ impl DiagnosisReport<'_> {
             Trouble::Suspected { asked, suspects } => {
                 let them = if is_one { "it" } else { "them" };
                 let then = match self.are_half_of_the_masters(suspects) {
-                    true => "Either it is cut off itself, or no majority of the masters is left."
+                    true => "Either the queried node is isolated, or the masters have lost quorum."
                         .to_owned(),
                     false => {
-                        format!("Other nodes may reach {them}, and then all slots are served.")
+                        format!("If other nodes can still reach {them}, this is not an outage.")
                     }
                 };
-                format!("{} does not reach {names} (`fail?`). {then}", self.asked(*asked))
+                format!("{} cannot reach {names} (flagged `fail?`). {then}", self.asked(*asked))
             }
             Trouble::CutLink { asked, .. } => format!(
-                "{} does not reach {names} (`fail?`), but other nodes do: only the link between them is broken.",
+                "{} cannot reach {names} (flagged `fail?`), but other nodes can, which points \
+                    to a broken link.",
                 self.asked(*asked)
             ),
             Trouble::Stranger { asked, .. } => {
-                format!("{} does not know {names}, which other nodes know.", self.asked(*asked))
+                format!("{} is missing {names} from its node table, unlike other nodes.", self.asked(*asked))
             }
             Trouble::OpenSlots(moves) => {
                 let one = moves.first().map(|it| (it.from, it.to));
@@ -182,67 +185,64 @@ impl DiagnosisReport<'_> {
                     Some((None, Some(to))) => format!(" to {}", name(to)),
                     _ => String::new(),
                 };
-                format!("The move of {slots}{way} was not finished: clients are sent to and fro.")
+                format!("The migration of {slots}{way} is unfinished, so clients may get extra redirects.")
             }
             Trouble::OneHost(host) => {
-                format!("All nodes are on host {host}: without it nothing is served.")
+                format!("All nodes are on host {host}: if it fails, the whole cluster goes down.")
             }
             Trouble::FewMasters(_) if is_one => {
                 format!(
-                    "Only {names} has slots: if it dies, no majority is left to elect a replica."
+                    "Only {names} owns slots: if it fails, no master is left to vote for a failover."
                 )
             }
             Trouble::FewMasters(_) => {
                 format!(
-                    "Only {names} have slots: if one dies, the other is no majority and elects no replica."
+                    "Only {names} own slots: if one fails, the other cannot form a quorum for a failover."
                 )
             }
             Trouble::MastersOnOneHost { masters, of, .. } => {
                 let on = masters.first().and_then(|id| self.diagnosis.node(*id));
                 let host = on.map_or_else(String::new, |node| node.host());
                 format!(
-                    "{} of {of} masters with slots are on host {host}: if it dies, the others are no majority, \
-                     and no replica is elected.",
+                    "{} of {of} slot-owning masters are on host {host}: if it fails, the \
+                        cluster loses quorum and cannot fail over.",
                     masters.len()
                 )
             }
             Trouble::NoReplica(_) => {
                 let (replica, dies) =
-                    if is_one { ("replica", "it dies") } else { ("replicas", "one of them dies") };
-                let running = match (self.diagnosis.may_hide_replicas(), is_one) {
-                    (false, _) => "",
-                    (true, true) => " that runs",
-                    (true, false) => " that run",
-                };
-                format!("{names} {has} no {replica}{running}: if {dies}, nothing serves its slots.")
+                    if is_one { ("replica", "it fails") } else { ("replicas", "one of them fails") };
+                let running = if self.diagnosis.may_hide_replicas() { "running " } else { "" };
+                format!("{names} {has} no {running}{replica}: if {dies}, its slots become unavailable.")
             }
             Trouble::ReplicasOnItsHost(_) => {
                 format!(
-                    "{names} and all of its replicas are on one host: if that dies, nothing serves {slots}."
+                    "{names} and all of its replicas share a host: if that host fails, {slots} \
+                        will be unavailable."
                 )
             }
             Trouble::Down(ids) => self.down(ids),
             Trouble::Empty(_) => format!(
-                "{names} {has} no slots: masters without slots store nothing and do not vote."
+                "{names} {has} no slots. Masters without slots hold no data and do not vote in failovers."
             ),
             Trouble::Leftovers(_) => {
                 format!(
-                    "{names} {is} still listed, though {} not a part of the cluster (handshake, noaddr, or replaced).",
+                    "{names} {is} still listed, although {} not part of the cluster (in \
+                        handshake, without an address, or replaced).",
                     if is_one { "it is" } else { "they are" }
                 )
             }
         }
     }
 
-    /// `10.0.0.1:6380 never takes over by itself (nofailover)`
+    /// Describes the replicas of `masters` that have automatic failover disabled.
     fn never_by_itself(&self, masters: &[NodeId]) -> String {
         let replicas = self.diagnosis.held_back(masters);
-        let (take, itself) =
-            if replicas.len() == 1 { ("takes", "itself") } else { ("take", "themselves") };
-        format!("{} never {take} over by {itself} (`nofailover`)", self.names(&replicas))
+        let has = if replicas.len() == 1 { "has" } else { "have" };
+        format!("{} {has} automatic failover disabled (`nofailover`)", self.names(&replicas))
     }
 
-    /// What messages call the node that has printed a listing.
+    /// Returns the display name of the node that produced a listing.
     fn asked(&self, id: Option<NodeId>) -> String {
         id.map_or("One of the nodes".to_owned(), |id| self.diagnosis.name(id))
     }
@@ -252,7 +252,7 @@ impl DiagnosisReport<'_> {
         self.masters().saturating_sub(ids.iter().filter(votes).count()) < majority(self.masters())
     }
 
-    /// Nodes that are down and have no slots: masters can be left without a replica by that.
+    /// Describes failed nodes that own no slots, and names any masters left without a replica.
     fn down(&self, ids: &[NodeId]) -> String {
         let nodes = &self.diagnosis.cluster().nodes;
         let is_bare = |master: &NodeId| {
@@ -264,75 +264,78 @@ impl DiagnosisReport<'_> {
         let is = if ids.len() == 1 { "is" } else { "are" };
         let names = self.names(ids);
         match bare.len() {
-            0 => format!("{names} {is} down, without slots: clients do not notice."),
-            1 => format!("{names} {is} down: meanwhile {} has no replica.", self.names(&bare)),
-            _ => format!("{names} {is} down: meanwhile {} have no replica.", self.names(&bare)),
+            0 => format!("{names} {is} down. No slots are affected."),
+            1 => format!("{names} {is} down, which leaves {} without a replica.", self.names(&bare)),
+            _ => format!("{names} {is} down, which leaves {} without replicas.", self.names(&bare)),
         }
     }
 
-    /// What introduces the commands, or says all.
+    /// Returns the advice for a finding. The remedy's commands, if any, are printed after it.
     pub(in crate::report) fn advice(&self, finding: &Finding) -> String {
         let (ids, _) = self.concerned(&finding.trouble);
         let is_one = ids.len() == 1;
         let (it, is) = if is_one { ("it", "is") } else { ("them", "are") };
         if let Some(error) = &finding.error {
-            return format!("No remedy could be tested on simulated nodes ({error}).");
+            return format!("No fix could be tested in simulation ({error}).");
         }
         let Some(remedy) = &finding.remedy else {
             return match finding.trouble {
                 Trouble::OneHost(_) => String::new(),
                 Trouble::CutLink { .. } => {
-                    "See whether they reach each other's bus ports (port + 10000).".to_owned()
+                    "Check that the nodes can reach each other's bus ports (port + 10000).".to_owned()
                 }
-                _ => "No command that was tried mends this.".to_owned(),
+                _ => "None of the fixes tried in simulation resolved this.".to_owned(),
             };
         };
         let text = match (remedy.way, &finding.trouble) {
             (Way::Wait, Trouble::NotReplacedYet(_)) if remedy.commands.is_empty() => {
-                "Look again in a minute: replicas take over by themselves."
+                "Check again in a minute: failover should happen automatically."
             }
             (Way::Wait, Trouble::NotReplacedYet(_)) => {
-                "Look again in a minute: replicas take over by themselves. If they do not:"
+                "Check again in a minute: failover should happen automatically. If it does not, run:"
             }
             (Way::Wait, _) if remedy.commands.is_empty() => {
-                "Look again in a minute: nodes that reach each other agree by themselves. If they do not, see whether their bus ports (port + 10000) are open to each other."
+                "Check again in a minute: connected nodes converge on their own. If they still \
+                    disagree, check that they can reach each other's bus ports (port + 10000)."
             }
             (Way::Wait, _) => {
-                "Look again in a minute: nodes that reach each other agree by themselves. If they do not, see whether their bus ports (port + 10000) are open to each other, and then let the owner claim its slots anew:"
+                "Check again in a minute: connected nodes converge on their own. If they still \
+                    disagree, check that they can reach each other's bus ports (port + 10000), \
+                    then bump the owner's config epoch:"
             }
             (Way::Ask, Trouble::NoReplica(_)) => {
-                "This output leaves out replicas that are down. CLUSTER NODES shows them:"
+                "This listing omits replicas that are down. Run CLUSTER NODES to see them:"
             }
             (Way::Ask, _) => {
-                "Ask another node before you change anything. `sim diagnose` compares both listings:"
+                "Before changing anything, get a listing from another node and pass both to `sim diagnose`:"
             }
-            (Way::Claim, _) => "Let the owner claim its slots anew:",
+            (Way::Claim, _) => "Bump the owner's config epoch so that its claim wins:",
             (Way::Start, Trouble::NoReplica(_)) => {
-                "Start the masters again that are down: they come back as replicas."
+                "Restart the failed masters, which will rejoin as replicas."
             }
-            (Way::Start, _) => return format!("Start {it} again."),
+            (Way::Start, _) => return format!("Restart {it}."),
             (Way::TakeOver, _) => {
                 return format!(
-                    "If {} {is} really dead, not only cut off, promote a replica by force:",
+                    "If {} {is} really down and not just partitioned, force a takeover:",
                     if is_one { "it" } else { "they" }
                 );
             }
-            (Way::Promote, _) => return format!("Start {it} again, or promote a replica:"),
-            (Way::Allow, _) => "If that is not on purpose, change it, in redis.conf, too:",
-            (Way::Fix, _) => "Let redis-cli finish it:",
-            (Way::AddSlots, _) => "Let a master have what no node has. That brings no keys back:",
-            (Way::Meet, _) => "Introduce them to each other:",
-            (Way::FailOver, _) => "Let replicas on other hosts take over, without an outage:",
-            (Way::Replicate, Trouble::ReplicasOnItsHost(_)) => "Let two replicas change places:",
+            (Way::Promote, _) => return format!("Restart {it}, or promote a replica:"),
+            (Way::Allow, _) => "If this is unintended, enable failover, and update redis.conf to match:",
+            (Way::Fix, _) => "Repair this with redis-cli:",
+            (Way::AddSlots, _) => "Assign the unowned slots to a master. This does not restore any lost keys:",
+            (Way::Meet, _) => "Connect the nodes with CLUSTER MEET:",
+            (Way::FailOver, _) => "Move masters to other hosts with a manual failover, which needs no downtime:",
+            (Way::Replicate, Trouble::ReplicasOnItsHost(_)) => "Swap the masters of two replicas:",
             (Way::Replicate, Trouble::NoReplica(_)) => {
-                "Other nodes can be spared to copy a master:"
+                "Use spare nodes as replicas:"
             }
-            (Way::Replicate, _) => return format!("Let {it} copy a master:"),
-            (Way::AddNode, _) => "Start an empty server on another host, and add it as a replica:",
-            (Way::Rebalance, Trouble::FewMasters(_)) => "Give the masters without slots some:",
-            (Way::Rebalance, _) => return format!("Give {it} slots:"),
-            (Way::AddMaster, _) => "Start an empty server on another host, and give it slots:",
-            (Way::Forget, _) => return format!("Let all nodes forget {it}:"),
+            (Way::Replicate, _) => return format!("Attach {it} to a master:"),
+            (Way::AddNode, _) => "Start an empty node on another host, and add it as a replica:",
+            (Way::Rebalance, Trouble::FewMasters(_)) => "Rebalance slots onto the empty masters:",
+            (Way::Rebalance, _) => return format!("Rebalance slots onto {it}:"),
+            (Way::AddMaster, _) => "Start an empty node on another host, and move slots to it:",
+            (Way::Forget, _) => return format!("Remove {it} from every node with CLUSTER FORGET:"),
         };
         text.to_owned()
     }

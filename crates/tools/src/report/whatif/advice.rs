@@ -1,4 +1,4 @@
-//! What to do, in sentences and command lines.
+//! Formats each piece of advice as a labelled paragraph with the commands to run.
 
 use std::io;
 
@@ -28,26 +28,27 @@ impl WhatifReport<'_> {
             }
             Advice::DoNotStart { lost, is_fine_with_aof } => {
                 let unless = match (is_fine_with_aof, is) {
-                    (true, "is") => ", unless it writes an AOF",
-                    (true, _) => ", unless they write an AOF",
+                    (true, "is") => ", unless it has AOF enabled",
+                    (true, _) => ", unless they have AOF enabled",
                     (false, _) => "",
                 };
                 let back = match self.answer.hit.len() {
-                    1 => "the master comes back with its last RDB file, and its replicas copy that"
+                    1 => "the master reloads its last RDB snapshot, and its replicas resync from that stale data"
                         .to_owned(),
                     _ => format!(
-                        "{its} masters come back with their last RDB file, and their replicas copy that"
+                        "{its} masters reload their last RDB snapshots, and the replicas \
+                            resync from that stale data"
                     ),
                 };
                 let lost = count(lost.median());
                 let text = format!(
-                    "start {hosts} first{unless}: {back} ({lost} acknowledged writes lost here)."
+                    "restart {hosts} first{unless}: {back} ({lost} acknowledged writes lost in simulation)."
                 );
                 wrapped(out, "Don't", &text)
             }
             Advice::Start { served_after, lost, is_fine_with_aof } => {
                 let text = format!(
-                    "Start {hosts} again. All keys are served {} later.",
+                    "Restart {hosts}. All slots are available again after {}.",
                     later(served_after)
                 );
                 let is_second = matches!(self.answer.advice.first(), Some(Advice::Force { .. }));
@@ -55,13 +56,12 @@ impl WhatifReport<'_> {
                 if lost.median() == 0 {
                     return Ok(());
                 }
-                let (it, writes, comes) =
-                    if is == "is" { ("it", "writes", "comes") } else { ("they", "write", "come") };
+                let (it, reloads) = if is == "is" { ("it", "reloads") } else { ("they", "reload") };
                 let text = match is_fine_with_aof {
                     true => format!(
-                        "Unless {it} {writes} an AOF, {it} {comes} back with {its} last RDB file."
+                        "Without AOF, {it} {reloads} {its} last RDB snapshot and newer writes are lost."
                     ),
-                    false => format!("{} {comes} back with {its} last RDB file.", capital(it)),
+                    false => format!("{} {reloads} {its} last RDB snapshot, and newer writes are lost.", capital(it)),
                 };
                 wrapped(out, "", &text)
             }
@@ -72,7 +72,8 @@ impl WhatifReport<'_> {
                     out,
                     "",
                     &format!(
-                        "Until then, to serve the other {others} of the keys {after} later, on every node:"
+                        "Meanwhile, the following restores the other {others} of the slots in \
+                         {after}. Run it on every node:"
                     ),
                 )?;
                 typed(out, "redis-cli config set cluster-require-full-coverage no")
@@ -80,14 +81,14 @@ impl WhatifReport<'_> {
             Advice::StartSoon(bare) => {
                 let bare = listed(&names(plan, bare));
                 let has = if bare.contains(" and ") { "have" } else { "has" };
-                let text = format!("Start {hosts} again soon: until then {bare} {has} no replica.");
+                let text = format!("Restart {hosts} soon: until then, {bare} {has} no replica.");
                 wrapped(out, "Do", &text)
             }
             Advice::FailOverFirst { replicas, outage, lost: _ } => {
                 self.fail_over_first(replicas, outage, out)
             }
             Advice::SpreadSlots(asked) => {
-                let text = "Share out the slots among all masters, so that each has a vote:";
+                let text = "Rebalance the slots over all masters, so that each one can vote:";
                 wrapped(out, "Later", text)?;
                 typed(out, &rebalance(plan, *asked))
             }
@@ -120,14 +121,16 @@ impl WhatifReport<'_> {
             }
             Advice::AppendOnly { lost } => {
                 let text = format!(
-                    "appendonly yes: {} then. Without it a master that starts again has only its last RDB file.",
+                    "Set appendonly yes ({} in simulation). Without AOF, a restarted master only has its last RDB snapshot.",
                     losses(lost)
                 );
                 wrapped(out, "Later", &text)
             }
             Advice::MinReplicas { lost } => {
                 let text = format!(
-                    "min-replicas-to-write 1 and min-replicas-max-lag 2: {} writes lost instead. But a master whose only replica is gone then takes no writes.",
+                    "Set min-replicas-to-write 1 and min-replicas-max-lag 2 to reduce the loss \
+                        to {} writes. The trade-off: a master rejects writes while it has no \
+                        healthy replica.",
                     count(lost.median())
                 );
                 wrapped(out, "Later", &text)
@@ -135,7 +138,7 @@ impl WhatifReport<'_> {
         }
     }
 
-    /// Replicas that the operator has to promote, and what comes of it.
+    /// Writes the commands for a manual promotion, followed by the simulated outcome.
     fn promote(
         &self,
         replicas: &[NodeNo],
@@ -145,17 +148,17 @@ impl WhatifReport<'_> {
     ) -> io::Result<()> {
         let (hosts, is, _) = self.dead();
         let several = if replicas.len() == 1 { "one replica" } else { "these replicas" };
-        let text = format!("If {hosts} {is} really dead, not only cut off, promote {several}:");
+        let text = format!("If {hosts} {is} really down and not just partitioned, promote {several}:");
         wrapped(out, "Do", &text)?;
         for &replica in replicas {
             typed(out, &command_to(&self.answer.plan, replica, command))?;
         }
         let follow = match self.answer.hit.len() > replicas.len() {
-            true => "The others follow by themselves. ",
+            true => "The other shards then fail over automatically. ",
             false => "",
         };
         let (after, losses) = (later(served_after), losses(lost));
-        wrapped(out, "", &format!("{follow}All keys are served {after} later, {losses}."))
+        wrapped(out, "", &format!("{follow}All slots are available again after {after}, with {losses}."))
     }
 
     fn fail_over_first(
@@ -166,22 +169,22 @@ impl WhatifReport<'_> {
     ) -> io::Result<()> {
         let plan = &self.answer.plan;
         let then = match outage.worst() {
-            Span::ZERO => "clients notice nothing".to_owned(),
-            _ => format!("some keys are not served for {}", later(outage)),
+            Span::ZERO => "clients then see no outage".to_owned(),
+            _ => format!("some slots are then unavailable for {}", later(outage)),
         };
         let (these, are) = match replicas {
-            [_] => ("a replica", "it is a master"),
-            _ => ("replicas", "they are masters"),
+            [_] => ("a replica", "it reports"),
+            _ => ("replicas", "they report"),
         };
-        wrapped(out, "Before", &format!("If you can plan it, let {these} take over first:"))?;
+        wrapped(out, "Before", &format!("For planned maintenance, fail over to {these} first:"))?;
         for &replica in replicas {
             typed(out, &command_to(plan, replica, "cluster failover"))?;
         }
-        let text = format!("Wait until {are} (`redis-cli … role` says so). Then {then}.");
+        let text = format!("Wait until {are} `master` in `redis-cli … role`; {then}.");
         wrapped(out, "", &text)
     }
 
-    /// The nodes that are down, and the words that go with them.
+    /// Returns the names of the failed nodes, with the matching verb and possessive pronoun.
     fn dead(&self) -> (String, &'static str, &'static str) {
         let plan = &self.answer.plan;
         let absent = plan.absent();
@@ -194,15 +197,15 @@ impl WhatifReport<'_> {
     }
 }
 
-/// The usual time, and the worst if that is another one.
+/// Formats the median, followed by the worst case if it differs.
 fn later(spread: &Spread<Span>) -> String {
     let (median, worst) = (rough(spread.median()), rough(spread.worst()));
-    if median == worst { median } else { format!("{median} (worst {worst})") }
+    if median == worst { median } else { format!("{median} (worst case {worst})") }
 }
 
 fn losses(lost: &Spread<u64>) -> String {
     match lost.worst() {
-        0 => "no write is lost".to_owned(),
-        worst => format!("up to {} writes are lost", count(worst)),
+        0 => "no acknowledged writes lost".to_owned(),
+        worst => format!("up to {} acknowledged writes lost", count(worst)),
     }
 }

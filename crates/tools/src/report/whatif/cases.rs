@@ -1,4 +1,4 @@
-//! One fault tried on each host, zone or master, or with several settings: a table, the worst first.
+//! The summary table for a fault applied to each host, zone or master, sorted by severity.
 
 use std::cmp::Reverse;
 use std::io::{self, Write};
@@ -12,44 +12,42 @@ use sim_runner::report::width::Width;
 use sim_runner::story::telling::count;
 use sim_store::time::Span;
 
-/// More than these would hide the worst.
+/// The number of rows shown when the table is truncated.
 const ROWS_MAX: usize = 8;
-/// How it is said that a cluster does not recover.
+/// The table cell for a cluster that does not recover.
 const NO: &str = "NO";
 
-/// What is said where the cluster is down whatever is tried.
-pub(super) const DOWN_ALREADY: &str = "Redis is down already: not all keys are served before anything happens. Mend \
-                                       that first, then ask again.";
+/// The headline for a cluster that is down before any fault is injected.
+pub(super) const DOWN_ALREADY: &str = "Redis is already down: some slots are unavailable before the fault. Fix that first, then rerun this command.";
 
-/// One of the cases that were tried.
+/// The result of one what-if case.
 #[derive(Debug)]
 pub struct Tried {
-    /// What it is called: a host, a value.
+    /// The host, zone, master or setting value that identifies the case.
     pub name: String,
-    /// What came of it.
     pub answer: Answer,
 }
 
-/// All of them.
+/// The results of applying a fault to each host, zone or master.
 #[derive(Debug)]
 pub struct Cases<'a> {
-    /// What they are: `host`, or the key that is varied.
+    /// The noun for one case, such as `host`.
     pub kind: &'a str,
-    /// Each of them.
     pub tried: &'a [Tried],
-    /// How to ask about one of them.
+    /// An example command that shows the full report for a single case.
     pub example: String,
 }
 
 impl Answer {
-    /// The masters whose slots are not served at the end.
+    /// Returns the shards that are still unavailable at the end of at least one run.
     pub(super) fn unserved(&self) -> Vec<usize> {
         let all = self.hit.iter().chain(&self.others).copied();
         all.filter(|&shard| !self.trial.always_serves(&[shard])).collect()
     }
 
-    /// The masters whose slots matter most: those that are never served again, else those that were hit, and the
-    /// others if they were refused for nearly as long.
+    /// Returns the most affected shards. These are the shards that never recover, if there are any.
+    /// Otherwise they are the shards that were hit directly, plus the others if their outage is
+    /// more than half as long.
     pub(super) fn worst_off(&self) -> Vec<usize> {
         let unserved = self.unserved();
         if !unserved.is_empty() {
@@ -65,7 +63,8 @@ impl Answer {
         self.worst_off().iter().map(|&shard| u64::from(self.plan.masters[shard].slots.len())).sum()
     }
 
-    /// Those nodes whose return ends the outage, as no replica has taken over.
+    /// Returns the masters that must come back to end the outage, or `None` if recovery does not
+    /// depend on that.
     pub(super) fn comes_back(&self) -> Option<Vec<NodeNo>> {
         let Answer { plan, trial, hit, .. } = self;
         self.lasts?;
@@ -80,48 +79,48 @@ impl Answer {
         (is_all && !away.is_empty()).then_some(away)
     }
 
-    /// Whether slots are out for so long that the masters agree on a failure.
+    /// Returns true if the median outage of the affected shards exceeds the node timeout.
     pub(super) fn is_noticed(&self) -> bool {
         self.trial.outage(&self.hit).median() > self.node_timeout()
     }
 
-    /// The longest node timeout of the cluster.
+    /// Returns the longest node timeout in the cluster.
     pub(super) fn node_timeout(&self) -> Span {
         let timeouts = self.plan.nodes.iter().map(|node| node.config.node_timeout.0);
         Span::millis(timeouts.max().unwrap_or_default().unsigned_abs())
     }
 
-    /// Whether keys are served again only when what was taken away is back.
+    /// Returns true if the cluster only recovers once the failed nodes come back.
     #[must_use]
     pub fn needs_a_return(&self) -> bool {
         self.is_survived() && self.comes_back().is_some() && self.is_noticed()
     }
 
-    /// Whether all keys are served again, whatever chance does.
+    /// Returns true if all slots are available at the end of every run.
     #[must_use]
     pub fn is_survived(&self) -> bool {
         matches!(self.verdict, FaultOutcome::Unnoticed | FaultOutcome::Recovers)
     }
 }
 
-/// Which server the nodes were: `Redis 8.10.2`.
+/// Returns the simulated product and version, such as `Redis 8.10.2`.
 pub(super) fn servers(tried: &[Tried]) -> String {
     tried.first().map_or_else(String::new, |tried| tried.answer.plan.version().title())
 }
 
 impl Cases<'_> {
-    /// Prints what is survived, and a table of all.
+    /// Writes the headline and the table at the default width.
     ///
     /// # Errors
-    /// If it cannot be written.
+    /// Fails if writing to `out` fails.
     pub fn table(&self, out: &mut dyn Write) -> io::Result<()> {
         self.table_within(Width::default(), out)
     }
 
-    /// The same in lines of this width.
+    /// Writes the headline and the table, wrapped to `width`.
     ///
     /// # Errors
-    /// If it cannot be written.
+    /// Fails if writing to `out` fails.
     pub fn table_within(&self, width: Width, out: &mut dyn Write) -> io::Result<()> {
         let out = &mut AnswerPage { out, width };
         paragraph(out, &self.headline())?;
@@ -139,8 +138,8 @@ impl Cases<'_> {
         let columns = CaseColumns { width, p99 };
         columns.print(
             out,
-            [self.kind, "recovers", "not served", "median", "p99", "worst"],
-            "why",
+            [self.kind, "recovers", "slots down", "median", "p99", "worst"],
+            "details",
         )?;
         let shown = if order.len() > ROWS_MAX + 1 { ROWS_MAX } else { order.len() };
         for tried in &order[..shown] {
@@ -149,14 +148,14 @@ impl Cases<'_> {
         let rest = &order[shown..];
         if !rest.is_empty() {
             let alike = rest.iter().all(|tried| tried.answer.verdict == FaultOutcome::Unnoticed);
-            let what = if alike { "no outage" } else { "none worse than these" };
+            let what = if alike { "no outage" } else { "none worse than those above" };
             writeln!(out, "{} more, {what}", rest.len())?;
         }
         let runs = self.tried.iter().map(|tried| tried.answer.trial.runs());
         let (least, most) = (runs.clone().min().unwrap_or(0), runs.max().unwrap_or(0));
         let runs = if least == most { most.to_string() } else { format!("{least} to {most}") };
-        writeln!(out, "\nFor what to do: {}", self.example)?;
-        writeln!(out, "{runs} runs for each {}, with {}.", self.kind, servers(self.tried))
+        writeln!(out, "\nFor advice on one case, run: {}", self.example)?;
+        writeln!(out, "Based on {runs} runs per {}, simulating {}.", self.kind, servers(self.tried))
     }
 
     fn headline(&self) -> String {
@@ -171,7 +170,7 @@ impl Cases<'_> {
         let survived = all - stuck.len() - waiting.len();
         let server = self.tried.first().map_or("Redis", |it| it.answer.plan.version().product());
         let mut text = match survived == all {
-            true => format!("{server} survives the loss of any {kind} of {all}."),
+            true => format!("{server} survives the loss of any one {kind} ({all} tested)."),
             false => format!("{server} survives the loss of {survived} of {all} {kind}s."),
         };
         if !stuck.is_empty() {
@@ -179,28 +178,28 @@ impl Cases<'_> {
         }
         if !waiting.is_empty() {
             let back =
-                if waiting.len() == 1 { "that is back" } else { "the one in question is back" };
+                if waiting.len() == 1 { "it is back" } else { "the failed one is back" };
             text += &format!(" {} until {back}.", refused_without(&waiting));
         }
         text
     }
 }
 
-/// `Without 10.0.0.3 or 10.0.0.4 it refuses all keys`
+/// Returns a sentence such as `Without 10.0.0.3 or 10.0.0.4, all slots are unavailable`.
 fn refused_without(tried: &[&Tried]) -> String {
     let names: Vec<String> = tried.iter().map(|tried| tried.name.clone()).collect();
     let keys = tried.iter().max_by_key(|tried| tried.answer.slots_out());
     let keys =
         keys.map_or(String::new(), |tried| of_keys(&tried.answer.plan, &tried.answer.worst_off()));
-    format!("Without {} it refuses {keys}", listed(&names).replace(" and ", " or "))
+    format!("Without {}, {keys} are unavailable", listed(&names).replace(" and ", " or "))
 }
 
-/// How wide the columns are.
+/// The column layout of the table.
 #[derive(Clone, Copy)]
 struct CaseColumns {
-    /// That of the names.
+    /// The width of the name column.
     width: usize,
-    /// Whether there is one for what one run of a hundred exceeds.
+    /// Whether to show the p99 column.
     p99: bool,
 }
 
@@ -212,11 +211,11 @@ impl CaseColumns {
         self.line(out, [name, recovers, keys, &times], why)
     }
 
-    /// Prints a line. What does not fit in the last column goes on below.
+    /// Writes one row, wrapping the last column onto further lines if necessary.
     fn line(self, out: &mut AnswerPage<'_>, cells: [&str; 4], why: &str) -> io::Result<()> {
         let [name, recovers, keys, times] = cells;
         let width = self.width;
-        let line = format!("{name:width$}  {recovers:8}  {keys:10} {times}  ");
+        let line = format!("{name:width$}  {recovers:9}  {keys:10} {times}  ");
         let indent = line.chars().count();
         let line = match recovers {
             NO => line.replacen(NO, &format!("{MARKED}{NO}{MARKED:#}"), 1),
@@ -237,13 +236,13 @@ impl CaseColumns {
         let spread = answer.trial.outage(&shards);
         let why = why(answer);
         let keys = match share(&answer.plan, &shards).as_str() {
-            "100 %" => "all keys".to_owned(),
-            share => format!("{share} of keys"),
+            "100 %" => "all".to_owned(),
+            share => share.to_owned(),
         };
         if !answer.is_survived() {
             let recovers =
-                if matches!(answer.verdict, FaultOutcome::Sometimes(_)) { "at times" } else { NO };
-            let until = if self.p99 { "until you act" } else { " until you act" };
+                if matches!(answer.verdict, FaultOutcome::Sometimes(_)) { "sometimes" } else { NO };
+            let until = "indefinitely";
             let until = format!("{until:>width$}", width = if self.p99 { 21 } else { 14 });
             return self.line(out, [&tried.name, recovers, &keys, &until], &why);
         }
@@ -255,20 +254,20 @@ impl CaseColumns {
     }
 }
 
-/// Whether the cluster is down whatever is tried.
+/// Returns true if the cluster is down before the fault in every case.
 #[must_use]
 pub fn is_down_already(tried: &[Tried]) -> bool {
     tried.iter().all(|tried| tried.answer.verdict == FaultOutcome::DownAlready)
 }
 
-/// In a few words.
+/// Returns a short explanation for the last column of the table.
 fn why(answer: &Answer) -> String {
     let plan = &answer.plan;
     let address = |node| names::node(plan, node);
     match &answer.verdict {
         FaultOutcome::Stuck(Reason::NoMajority { left, of }) => match left {
             0 if of == &1 => "the only master with slots".to_owned(),
-            _ => format!("{} of {of} masters: no majority", of - left),
+            _ => format!("{} of {of} masters down: no quorum", of - left),
         },
         FaultOutcome::Stuck(Reason::NoHeir(masters)) => match masters.as_slice() {
             [master] => {
@@ -276,20 +275,20 @@ fn why(answer: &Answer) -> String {
                 let replicas = shard.map_or(&[][..], |shard| &shard.replicas);
                 match replicas.len() {
                     _ if replicas.iter().any(|replica| !answer.down.contains(replica)) => {
-                        format!("{}: its replica may not take over", address(*master))
+                        format!("{}: replica has failover disabled", address(*master))
                     }
                     0 => format!("{} has no replica", address(*master)),
-                    1 => format!("{} and its only replica", address(*master)),
-                    _ => format!("{} and all of its replicas", address(*master)),
+                    1 => format!("{} and its only replica down", address(*master)),
+                    _ => format!("{} and all its replicas down", address(*master)),
                 }
             }
-            _ => format!("{} masters without a replica", masters.len()),
+            _ => format!("{} masters with no eligible replica", masters.len()),
         },
-        FaultOutcome::DownAlready => "it is down already".to_owned(),
-        FaultOutcome::Unnoticed if answer.is_of_the_dead() => "down already".to_owned(),
+        FaultOutcome::DownAlready => "cluster already down".to_owned(),
+        FaultOutcome::Unnoticed if answer.is_of_the_dead() => "already down".to_owned(),
         FaultOutcome::Unnoticed => match answer.down.is_empty() {
             true => String::new(),
-            false => "only replicas".to_owned(),
+            false => "only replicas down".to_owned(),
         },
         _ if answer.trial.lost().median() > 0 => {
             format!("{} writes lost", count(answer.trial.lost().median()))
@@ -297,9 +296,10 @@ fn why(answer: &Answer) -> String {
         _ => {
             let heirs = answer.hit.iter().filter_map(|&shard| answer.trial.heir(shard));
             match heirs.collect::<Vec<_>>().as_slice() {
-                [] => "it comes back".to_owned(),
-                [heir] => format!("then {}", address(*heir)),
-                many => format!("{} replicas take over", many.len()),
+                [] if answer.trial.replaced() == 0 => "no failover".to_owned(),
+                [] => "failover varies by run".to_owned(),
+                [heir] => format!("{} promoted", address(*heir)),
+                many => format!("{} replicas promoted", many.len()),
             }
         }
     }

@@ -1,5 +1,5 @@
-//! What `sim whatif` prints: ten lines for people (`docs/what-if.md`), and records for
-//! programs (`docs/json.md`).
+//! The output of `sim whatif`: a short text report (see `docs/operators.md`), or JSON and CSV
+//! records (see `docs/cli.md`).
 
 mod advice;
 mod cases;
@@ -28,33 +28,32 @@ use sim_scenario::plan::Plan;
 use sim_scenario::units::several;
 use sim_store::time::Span;
 
-/// With fewer runs it cannot be said what one of a hundred does.
+/// The minimum number of runs for reporting a 99th percentile.
 const RUNS_FOR_P99: usize = 100;
 const MARKED: Style = Style::new().invert();
 const BOLD: Style = Style::new().bold();
 
-/// An answer, to be read by an operator.
+/// Formats the result of a what-if analysis for an operator.
 #[derive(Clone, Copy)]
 pub struct WhatifReport<'a> {
-    /// What was asked.
     pub question: &'a WhatifQuestion<'a>,
-    /// What is answered.
     pub answer: &'a Answer,
 }
 
 impl WhatifReport<'_> {
-    /// Prints the answer.
+    /// Writes the report at the default width.
     ///
     /// # Errors
-    /// If it cannot be written.
+    /// Fails if writing to `out` fails.
     pub fn text(&self, out: &mut dyn Write) -> io::Result<()> {
         self.text_about("nodes.txt", Width::default(), out)
     }
 
-    /// Prints the answer in lines of this width. Commands in it name this file as the one that holds the listing.
+    /// Writes the report, wrapped to `width`. Suggested `sim` commands use `listing` as the file
+    /// name.
     ///
     /// # Errors
-    /// If it cannot be written.
+    /// Fails if writing to `out` fails.
     pub fn text_about(&self, listing: &str, width: Width, out: &mut dyn Write) -> io::Result<()> {
         let out = &mut AnswerPage { out, width };
         let marked = format!("does {MARKED}NOT{MARKED:#} recover");
@@ -78,30 +77,31 @@ impl WhatifReport<'_> {
         match &self.answer.verdict {
             FaultOutcome::DownAlready => {
                 format!(
-                    "{server} is down already: {unserved} before anything happens. Mend that first, then ask again."
+                    "{server} is already down: {unserved} before the fault. Fix that first, \
+                        then rerun this command."
                 )
             }
-            FaultOutcome::Unnoticed => format!("Clients notice nothing: {}.", self.why_unnoticed()),
+            FaultOutcome::Unnoticed => format!("No impact on clients: {}.", self.why_unnoticed()),
             FaultOutcome::Stuck(_) => {
                 let begins = trial.begins_after(others).median();
                 let from =
                     match out_at_last.len() == hit.len() + others.len() && begins > Span::secs(1) {
-                        true => format!("From {} on {unserved}", rough(begins)),
+                        true => format!("After {}, {unserved}", rough(begins)),
                         false => capital(&unserved),
                     };
-                format!("{server} does NOT recover by itself. {from}, until you act.")
+                format!("{server} does NOT recover on its own. {from} until you intervene.")
             }
             FaultOutcome::Sometimes(some) => {
                 let runs = trial.runs();
                 format!(
-                    "{server} recovers by itself in {some} of {runs} runs. In the others {unserved}."
+                    "{server} recovers on its own in {some} of {runs} runs. In the other runs, {unserved}."
                 )
             }
             FaultOutcome::Recovers => self.recovery(),
         }
     }
 
-    /// When all slots are served again, and what is lost.
+    /// Describes the recovery time, the outage and any lost writes.
     fn recovery(&self) -> String {
         let Answer { plan, trial, hit, others, .. } = self.answer;
         let all: Vec<usize> = hit.iter().chain(others).copied().collect();
@@ -110,28 +110,28 @@ impl WhatifReport<'_> {
             Some(nodes) => {
                 format!("as soon as {} back", with_verb(&places(plan, &nodes), "is", "are"))
             }
-            None => "by itself".to_owned(),
+            None => "on its own".to_owned(),
         };
         let out = self.answer.worst_off();
         let unserved = unserved(plan, &out);
         let meanwhile = match trial.begins_after(&out).median() > Span::secs(1) {
-            true => format!("Meanwhile {unserved} for {}", rough(trial.outage(&out).worst())),
-            false => format!("Until then {unserved}"),
+            true => format!("During that time, {unserved} for up to {}", rough(trial.outage(&out).worst())),
+            false => format!("Until then, {unserved}"),
         };
         let lost = trial.lost();
         let losses = match lost.median() {
             0 => String::new(),
             some => format!(
-                " {} acknowledged writes are lost (at worst {}).",
+                " {} acknowledged writes are lost (worst case {}).",
                 count(some),
                 count(lost.worst())
             ),
         };
         let server = plan.version().product();
-        format!("{server} recovers {how}, after {worst} at worst. {meanwhile}.{losses}")
+        format!("{server} recovers {how}, within {worst} of the fault. {meanwhile}.{losses}")
     }
 
-    /// Why no client is hit.
+    /// Explains why the fault has no impact on clients.
     fn why_unnoticed(&self) -> String {
         let Answer { plan, down, away, .. } = self.answer;
         let absent = plan.absent();
@@ -141,14 +141,14 @@ impl WhatifReport<'_> {
             nodes.iter().copied().filter(|node| !absent.contains(node)).collect()
         };
         if self.answer.is_of_the_dead() {
-            return format!("{} down already", with_verb(&places(plan, &absent), "is", "are"));
+            return format!("{} already down", with_verb(&places(plan, &absent), "is", "are"));
         }
         let gone = fresh(if down.is_empty() { away } else { down });
         match gone.is_empty() || gone.iter().any(|&node| is_master(node)) {
             true => "all writes succeed".to_owned(),
             false => match places(plan, &gone).as_slice() {
                 [place] if gone.len() > 1 || !place.contains(':') => {
-                    format!("{place} has only replicas")
+                    format!("{place} runs only replicas")
                 }
                 _ => "only replicas are down".to_owned(),
             },
@@ -162,7 +162,7 @@ impl WhatifReport<'_> {
         for shards in self.answer.alike() {
             let outage = trial.outage(&shards);
             if outage.worst() > Span::ZERO {
-                let name = format!("{}: not served for", slots_of(plan, &shards));
+                let name = format!("{} unavailable", slots_of(plan, &shards));
                 rows.push((name, spans(&outage), String::new()));
             }
         }
@@ -170,8 +170,8 @@ impl WhatifReport<'_> {
         if outage.worst() > Span::ZERO {
             let begins = rough(trial.begins_after(others).median());
             let (name, behind) = match hit.is_empty() {
-                true => ("all slots: not served for", String::new()),
-                false => ("all others: CLUSTERDOWN for", format!("from {begins} on")),
+                true => ("all slots unavailable", String::new()),
+                false => ("other slots (CLUSTERDOWN)", format!("starts after {begins}")),
             };
             rows.push((name.to_owned(), spans(&outage), behind));
         }
@@ -189,7 +189,7 @@ impl WhatifReport<'_> {
         Ok(())
     }
 
-    /// What was taken for granted because the question does not say it.
+    /// Returns the footer, which lists the number of runs and the defaults that were assumed.
     fn assumed(&self) -> String {
         let Answer { plan, trial, .. } = self.answer;
         let Some(node) = plan.nodes.first() else { return String::new() };
@@ -199,28 +199,29 @@ impl WhatifReport<'_> {
             let timeout = Span::millis(node.config.node_timeout.0.unsigned_abs());
             assumed.push(format!("node timeout {}", rough(timeout)));
         }
-        // Where it matters less, there is something else to say.
+        // For a partition, leave room for the more relevant assumptions below.
         if self.answer.cut.is_none() && !says("cluster-require-full-coverage") {
             assumed.push("full coverage required".to_owned());
         }
         if self.answer.only_kills {
-            assumed.push("only processes die".to_owned());
+            assumed.push("only the processes fail".to_owned());
         }
         if let Some(cut) = self.answer.cut {
             assumed.push("clients reach both sides".to_owned());
-            assumed.push(format!("the cut lasts {}", rough(cut)));
+            assumed.push(format!("the partition lasts {}", rough(cut)));
         }
         let absent: Vec<String> = names(plan, &plan.absent());
         if !absent.is_empty() {
             let stay = with_verb(&absent, "stays", "stay");
-            assumed.push(format!("{stay} down, as listed"));
+            assumed.push(format!("{stay} down as in the listing"));
         }
         let runs = several(trial.runs(), "run");
-        format!("{runs}. Assumed: {} (see --set).", assumed.join(", "))
+        format!("Based on {runs}. Assumptions: {} (see --set).", assumed.join(", "))
     }
 }
 
-/// What nodes are called: by their host, where all nodes of it are meant.
+/// Returns display names for `nodes`. If they include every node of a multi-node host, the host's
+/// name is used instead.
 fn places(plan: &Plan, nodes: &[NodeNo]) -> Vec<String> {
     let ip = |node| plan.roster.address(node).ip();
     let is_whole = |node: NodeNo| {
@@ -240,10 +241,7 @@ fn places(plan: &Plan, nodes: &[NodeNo]) -> Vec<String> {
     places
 }
 
-/// `no key is served`, `1/6 of the keys are not served`
+/// Describes an outage, for example `1/6 of the slots are unavailable`.
 fn unserved(plan: &Plan, shards: &[usize]) -> String {
-    match of_keys(plan, shards).as_str() {
-        "all keys" => "no key is served".to_owned(),
-        keys => format!("{keys} are not served"),
-    }
+    format!("{} are unavailable", of_keys(plan, shards))
 }

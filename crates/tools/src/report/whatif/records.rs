@@ -1,4 +1,4 @@
-//! Answers for programs.
+//! The JSON and CSV output of `sim whatif`.
 
 use std::io::{self, Write};
 
@@ -11,10 +11,10 @@ use sim_runner::report::json::VERSION;
 use sim_runner::report::write_json_line;
 use sim_store::time::Span;
 
-/// Prints an object for each case, one line each.
+/// Writes one line of JSON per case.
 ///
 /// # Errors
-/// If it cannot be written.
+/// Fails if writing to `out` fails.
 pub fn json(tried: &[Tried], out: &mut dyn Write) -> io::Result<()> {
     for Tried { name, answer } in tried {
         let trial = &answer.trial;
@@ -39,10 +39,10 @@ pub fn json(tried: &[Tried], out: &mut dyn Write) -> io::Result<()> {
     Ok(())
 }
 
-/// Prints comma-separated values, one line for each case, times in microseconds.
+/// Writes a CSV header and one row per case. Times are in microseconds.
 ///
 /// # Errors
-/// If it cannot be written.
+/// Fails if writing to `out` fails.
 pub fn csv(tried: &[Tried], out: &mut dyn Write) -> io::Result<()> {
     let of = |name: &str| ["median", "p99", "max"].map(|part| format!("{name}_{part}")).join(",");
     let columns = [of("outage_us"), of("others_outage_us"), of("lost_writes")].join(",");

@@ -1,4 +1,4 @@
-//! One fault with several values of a setting: a line for each.
+//! The table that compares the impact of one fault across several values of a setting.
 
 use std::io::{self, Write};
 
@@ -11,41 +11,41 @@ use sim_runner::report::width::Width;
 use sim_runner::story::telling::count;
 use sim_store::time::Span;
 
-/// The setting whose price is shown, too.
+/// The key of the node timeout. Varying it adds a column for unnecessary failovers.
 pub const NODE_TIMEOUT: &str = "config.cluster-node-timeout";
 
-/// The setting that leaves a rule out.
+/// The key that enables or disables version rules.
 pub const RULES: &str = "cluster.rules";
 
-/// A longer name of a setting would push its values out of sight.
+/// Setting names longer than this are moved to the first header line.
 const NAME_MAX: usize = 14;
-/// The same of a value. The name of a rule is as long.
+/// The maximum width of the value column, which is enough for a rule name.
 const VALUE_MAX: usize = 30;
 
-/// One fault with several values of a setting.
+/// The results of one fault for several values of a setting.
 #[derive(Debug)]
 pub struct Varied<'a> {
-    /// The setting.
     pub key: &'a str,
-    /// What came of each value.
+    /// One result per value.
     pub tried: &'a [Tried],
-    /// For the node timeout: in how many of how many runs a master is replaced that only hangs for 4 s.
+    /// For each node timeout, the number of runs in which a 4 s stall caused a failover, and the
+    /// total number of runs.
     pub hasty: &'a [Option<(usize, usize)>],
 }
 
 impl Varied<'_> {
-    /// Prints a sentence and a table.
+    /// Writes the headline and the table at the default width.
     ///
     /// # Errors
-    /// If it cannot be written.
+    /// Fails if writing to `out` fails.
     pub fn table(&self, out: &mut dyn Write) -> io::Result<()> {
         self.table_within(Width::default(), out)
     }
 
-    /// The same in lines of this width.
+    /// Writes the headline and the table, wrapped to `width`.
     ///
     /// # Errors
-    /// If it cannot be written.
+    /// Fails if writing to `out` fails.
     pub fn table_within(&self, width: Width, out: &mut dyn Write) -> io::Result<()> {
         let out = &mut AnswerPage { out, width };
         let Some(first) = self.tried.first().map(|tried| &tried.answer) else { return Ok(()) };
@@ -56,15 +56,15 @@ impl Varied<'_> {
         };
         let values: Vec<String> = self.tried.iter().map(|tried| self.value(&tried.name)).collect();
         let width = values.iter().map(String::len).max().unwrap_or(0);
-        // A long name has a line of its own.
+        // Put a long name on the first header line, so that it does not widen the column.
         let (above, name) = if name.len() > NAME_MAX { (name, "") } else { ("", name) };
         let width = width.max(name.len()).min(VALUE_MAX);
         let (pause, is_replaced) = match self.hasty.iter().any(Option::is_some) {
-            true => ("   a master that hangs", "   for 4 s is replaced"),
+            true => ("   failover after", "   a 4 s stall"),
             false => ("", ""),
         };
         let hit = slots_of(&first.plan, &first.worst_off());
-        writeln!(out, "\n{above:width$} {hit:>17} {:>16}   writes{pause}", "all others")?;
+        writeln!(out, "\n{above:width$} {hit:>17} {:>16}   writes{pause}", "other slots")?;
         writeln!(out, "{name:width$}    median    worst  median    worst     lost{is_replaced}")?;
         for ((tried, value), hasty) in self.tried.iter().zip(values).zip(self.hasty) {
             let Answer { trial, others, .. } = &tried.answer;
@@ -73,13 +73,13 @@ impl Varied<'_> {
             };
             let of_hit = match tried.answer.is_survived() {
                 true => cells(trial.outage(&tried.answer.worst_off())),
-                false => format!("{:>17}", "until you act"),
+                false => format!("{:>17}", "indefinitely"),
             };
             let hasty = match hasty {
                 None => String::new(),
                 Some((0, _)) => "   never".to_owned(),
                 Some((some, all)) if some == all => "   always".to_owned(),
-                Some((some, all)) => format!("   in {} % of the runs", some * 100 / all),
+                Some((some, all)) => format!("   in {} % of runs", some * 100 / all),
             };
             let lost = count(trial.lost().median());
             writeln!(
@@ -90,12 +90,12 @@ impl Varied<'_> {
         }
         let servers = match self.key {
             "cluster.version" => String::new(),
-            _ => format!(", with {}", servers(self.tried)),
+            _ => format!(", simulating {}", servers(self.tried)),
         };
-        writeln!(out, "\n{} runs for each value{servers}.", first.trial.runs())
+        writeln!(out, "\nBased on {} runs per value{servers}.", first.trial.runs())
     }
 
-    /// A value as people say it.
+    /// Formats a value for display. Node timeouts are shown as durations.
     fn value(&self, text: &str) -> String {
         let ms = text.parse::<u64>().ok().filter(|_| self.key == NODE_TIMEOUT);
         ms.map_or(text.to_owned(), |ms| rough(Span::millis(ms)))
@@ -107,29 +107,32 @@ impl Varied<'_> {
         }
         let outage = |tried: &Tried| {
             let answer = &tried.answer;
-            let value = self.value(&tried.name);
+            let value = match self.key {
+               NODE_TIMEOUT => format!("a node timeout of {}", self.value(&tried.name)),
+               _ => self.value(&tried.name),
+           };
             match answer.verdict {
-                FaultOutcome::Unnoticed => format!("not at all with {value}"),
+                FaultOutcome::Unnoticed => format!("for 0 s with {value}"),
                 _ if answer.is_survived() => {
                     let spread = answer.trial.outage(&answer.worst_off());
                     format!("for {} with {value}", rough(spread.median()))
                 }
-                _ => format!("until you act with {value}"),
+                _ => format!("indefinitely with {value}"),
             }
         };
         let each: Vec<String> = self.tried.iter().map(outage).collect();
         let keys = capital(&of_keys(&first.plan, &first.worst_off()));
         if self.key != RULES {
-            return format!("{keys} are not served {}.", each.join(", "));
+            return format!("{keys} are unavailable {}.", each.join(", "));
         }
-        // Most rules change nothing.
+        // Most rules make no difference, so only list the exceptions.
         let length = |text: &String| text.split(" with ").next().map(str::to_owned);
         let usual = each.first().and_then(length).unwrap_or_default();
         let others: Vec<String> =
             each.iter().filter(|it| length(it) != Some(usual.clone())).cloned().collect();
         match others.is_empty() {
-            true => format!("{keys} are not served {usual}, whichever rule is left out."),
-            false => format!("{keys} are not served {usual}, but {}.", others.join(", ")),
+            true => format!("{keys} are unavailable {usual}, whichever rule is disabled."),
+            false => format!("{keys} are unavailable {usual}, but {}.", others.join(", ")),
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Why it is as the numbers say, in a sentence or two.
+//! The `Why` paragraph of a what-if report, which explains the outcome.
 
 use std::io;
 
@@ -23,8 +23,9 @@ impl WhatifReport<'_> {
             FaultOutcome::Stuck(reason) => because(plan, reason, down, out),
             FaultOutcome::DownAlready => self.down_already(out),
             FaultOutcome::Recovers if self.answer.cut.is_some() && trial.lost().median() > 0 => {
-                let text = "Masters that are cut off take writes until they know it. Meanwhile replicas are \
-                            elected without these writes, and win when the network is whole.";
+                let text = "A partitioned master keeps accepting writes until it detects the partition. \
+                    Meanwhile a replica is promoted without those writes, and they are discarded \
+                    when the partition heals.";
                 wrapped(out, "Why", text)
             }
             FaultOutcome::Recovers
@@ -37,7 +38,7 @@ impl WhatifReport<'_> {
         }
     }
 
-    /// What `sim diagnose` says of a cluster that serves not all of its slots before anything happens.
+    /// Explains an existing outage, using the findings of `sim diagnose` if there are any.
     fn down_already(&self, out: &mut AnswerPage<'_>) -> io::Result<()> {
         if !outages(&Diagnosis::of(&self.question.cluster), out)? {
             let absent = self.answer.plan.absent();
@@ -51,25 +52,25 @@ impl WhatifReport<'_> {
         Ok(())
     }
 
-    /// Which replicas serve the slots that were out, and why no others had to.
+    /// Explains which replicas were promoted, or why no failover was needed.
     fn who_takes_over(&self, out: &mut AnswerPage<'_>) -> io::Result<()> {
         let Answer { plan, trial, hit, others, .. } = self.answer;
         let heirs: Vec<NodeNo> = hit.iter().filter_map(|&shard| trial.heir(shard)).collect();
         let (all, left) = (hit.len() + others.len(), others.len());
         if !heirs.is_empty() && heirs.len() == hit.len() {
-            // An election takes no longer than this, unless too few masters are there to vote.
+            // A failover only takes longer than this if the masters had no quorum for a while.
             let elected = self.answer.node_timeout().times(2) + Span::secs(10);
             if trial.outage(hit).median() > elected {
-                let text = "Replicas take over, but only when enough nodes are back to elect them.";
+                let text = "Failover is delayed until enough masters are back to form a quorum.";
                 return wrapped(out, "Why", text);
             }
             let mut text = match heirs.as_slice() {
-                [heir] => format!("{} takes over.", names::node(plan, *heir)),
-                _ => "Their replicas take over.".to_owned(),
+                [heir] => format!("Replica {} is promoted.", names::node(plan, *heir)),
+                _ => "A replica is promoted in each affected shard.".to_owned(),
             };
             if self.answer.only_kills {
                 let needed = majority(all);
-                text += &format!(" {left} of {all} masters are left, and {needed} are a majority.");
+                text += &format!(" {left} of {all} masters remain, and the quorum is {needed}.");
             }
             return wrapped(out, "Why", &text);
         }
@@ -81,12 +82,13 @@ impl WhatifReport<'_> {
         let back = with_verb(&places(plan, &masters), "is", "are");
         let timeout = rough(self.answer.node_timeout());
         let text = format!(
-            "{back} back within the node timeout of {timeout}, so no replica takes over, and the other masters go on."
+            "{back} back within the node timeout of {timeout}, so there is no failover and the \
+                other masters keep serving."
         );
         wrapped(out, "Why", &text)
     }
 
-    /// Servers that are started again are no machine that is.
+    /// Points out that `restart host` only restarts the processes, and suggests `reboot` instead.
     pub(super) fn reboot(&self, listing: &str, out: &mut AnswerPage<'_>) -> io::Result<()> {
         let is_known = step::verbs().any(|verb| verb == "reboot");
         let restarts = |fault: &&String| {
@@ -98,7 +100,7 @@ impl WhatifReport<'_> {
                 wrapped(
                     out,
                     "Note",
-                    "Only the servers restart here. For a reboot of the machine:",
+                    "This only restarts the server processes. To simulate a reboot, run:",
                 )?;
                 let fault = fault.replacen("restart", "reboot", 1);
                 typed(out, &format!("sim whatif {listing} \"{fault}\""))
@@ -108,11 +110,11 @@ impl WhatifReport<'_> {
     }
 }
 
-/// Prints the answer about a cluster that has no owner for some slots, so that no scenario can begin with it.
-/// Says whether anything is wrong with it.
+/// Writes the report for a cluster that cannot be simulated because some slots have no owner.
+/// Returns false, and writes nothing, if the diagnosis finds no outage.
 ///
 /// # Errors
-/// If it cannot be written.
+/// Fails if writing to `out` fails.
 pub fn down_already(
     diagnosis: &Diagnosis,
     width: Width,
@@ -121,14 +123,14 @@ pub fn down_already(
     let mut text = Vec::new();
     let is_down = outages(diagnosis, &mut AnswerPage { out: &mut text, width })?;
     if is_down {
-        let head = "Redis is down already, unless lines of the listing are missing. Mend that first, then ask again.";
+        let head = "Redis is already down, unless the listing is incomplete. Fix that first, then rerun this command.";
         paragraph(&mut AnswerPage { out, width }, head)?;
         out.write_all(&text)?;
     }
     Ok(is_down)
 }
 
-/// Why slots are not served now, and what helps. Says whether there is anything.
+/// Writes the cause and the fix of each current outage. Returns true if there was at least one.
 fn outages(diagnosis: &Diagnosis, out: &mut AnswerPage<'_>) -> io::Result<bool> {
     let findings = diagnosis.outages();
     let report = DiagnosisReport { diagnosis, findings: &findings };
@@ -141,7 +143,7 @@ fn outages(diagnosis: &Diagnosis, out: &mut AnswerPage<'_>) -> io::Result<bool> 
     Ok(!findings.is_empty())
 }
 
-/// Why no replica takes over while these nodes are down: each cause there is.
+/// Writes every reason why no failover happens while the nodes in `down` are down.
 fn because(
     plan: &Plan,
     reason: &Reason,
@@ -158,7 +160,7 @@ fn because(
     let nobody_left = plan.roster.members().all(|node| down.contains(&node));
     if nobody_left {
         let all = plan.roster.members().count();
-        causes.push(format!("All {all} nodes are {place}: no node is left."));
+        causes.push(format!("All {all} nodes are {place}."));
     } else if let Reason::NoMajority { left, of } = reason {
         causes.push(no_majority(plan, *left, *of, &place));
     }
@@ -172,7 +174,7 @@ fn because(
     }
 }
 
-/// Too few masters are left to elect a replica.
+/// Explains that the remaining masters have no quorum.
 fn no_majority(plan: &Plan, left: usize, of: usize, place: &str) -> String {
     let dead = of - left;
     let has_empty = plan.masters.iter().any(|master| master.slots.is_empty());
@@ -184,14 +186,14 @@ fn no_majority(plan: &Plan, left: usize, of: usize, place: &str) -> String {
         _ => format!("{dead} of {of} masters are {place}."),
     };
     let rest = match left {
-        0 => "None is left to elect a replica.".to_owned(),
-        1 => "The other one is no majority and cannot elect a replica.".to_owned(),
-        _ => format!("The other {left} are no majority and cannot elect a replica."),
+        0 => "No master is left to vote for a failover.".to_owned(),
+        1 => "The remaining master cannot form a quorum, so there is no failover.".to_owned(),
+        _ => format!("The remaining {left} cannot form a quorum, so there is no failover."),
     };
     format!("{gone} {rest}{without_vote}")
 }
 
-/// A master is down with all of its replicas.
+/// Explains why a failed master has no replica that can be promoted.
 fn no_heir(plan: &Plan, master: NodeNo, down: &[NodeNo], place: &str) -> Option<String> {
     let shard = plan.masters.iter().position(|other| other.node == master)?;
     let (address, slots) = (names::node(plan, master), slots_of(plan, &[shard]));
@@ -199,10 +201,10 @@ fn no_heir(plan: &Plan, master: NodeNo, down: &[NodeNo], place: &str) -> Option<
     let is_left = replicas.iter().any(|replica| !down.contains(replica));
     Some(match replicas.len() {
         1 if is_left => format!(
-            "{address} ({slots}) is {place}, and its only replica is configured not to take over."
+            "{address} ({slots}) is {place}, and its only replica has automatic failover disabled."
         ),
         _ if is_left => format!(
-            "{address} ({slots}) is {place}, and the replicas that are left are configured not to take over."
+            "{address} ({slots}) is {place}, and its remaining replicas have automatic failover disabled."
         ),
         0 => format!("{address} ({slots}) has no replica."),
         1 => format!("{address} ({slots}) and its only replica are both {place}."),

@@ -1,4 +1,4 @@
-//! Numbers and names as an operator reads them.
+//! Formatting helpers for the durations, slots and paragraphs in what-if reports.
 
 use std::io::{self, Write};
 
@@ -11,10 +11,11 @@ use sim_scenario::plan::Plan;
 use sim_store::slot::SLOTS;
 use sim_store::time::Span;
 
-/// How wide the words are that stand before a paragraph.
+/// The width of the label column (`Why`, `Do`, `Later`).
 const MARGIN: usize = 7;
 
-/// A duration with two digits: more would be a lie about a real cluster.
+/// Formats a duration with about two significant digits. More would overstate the accuracy of the
+/// simulation.
 pub(super) fn rough(span: Span) -> String {
     let ms = span.as_millis();
     match ms {
@@ -32,9 +33,10 @@ pub(super) fn rough(span: Span) -> String {
     }
 }
 
-/// How much of all slots these masters have: `1/6`, or in per cent.
+/// Formats the share of all slots that `shards` own, as a simple fraction such as `1/6` or as a
+/// percentage.
 pub(super) fn share(plan: &Plan, shards: &[usize]) -> String {
-    /// Thirteenths tell a reader nothing.
+    /// The largest denominator that is still easier to read than a percentage.
     const PARTS_MAX: u32 = 12;
     let slots: u32 = shards.iter().map(|&shard| u32::from(plan.masters[shard].slots.len())).sum();
     let all = u32::from(SLOTS);
@@ -46,16 +48,16 @@ pub(super) fn share(plan: &Plan, shards: &[usize]) -> String {
     simple.unwrap_or_else(|| format!("{} %", (slots * 100).div_ceil(all)))
 }
 
-/// `all keys`, `1/6 of the keys`
+/// Returns `all slots` or a phrase such as `1/6 of the slots`.
 pub(super) fn of_keys(plan: &Plan, shards: &[usize]) -> String {
     let slots: u32 = shards.iter().map(|&shard| u32::from(plan.masters[shard].slots.len())).sum();
     match slots == u32::from(SLOTS) {
-        true => "all keys".to_owned(),
-        false => format!("{} of the keys", share(plan, shards)),
+        true => "all slots".to_owned(),
+        false => format!("{} of the slots", share(plan, shards)),
     }
 }
 
-/// The slots of masters in a few words.
+/// Describes the slots of `shards`, as a range if they are contiguous and as a count otherwise.
 pub(super) fn slots_of(plan: &Plan, shards: &[usize]) -> String {
     let runs = || shards.iter().flat_map(|&shard| plan.masters[shard].slots.runs());
     match (runs().next(), runs().count()) {
@@ -66,17 +68,17 @@ pub(super) fn slots_of(plan: &Plan, shards: &[usize]) -> String {
     }
 }
 
-/// The addresses of nodes.
+/// Returns the display name of each node.
 pub(super) fn names(plan: &Plan, nodes: &[NodeNo]) -> Vec<String> {
     nodes.iter().map(|&node| whatif::names::node(plan, node)).collect()
 }
 
-/// `10.0.0.5:6379 is`, `10.0.0.5:6379 and 10.0.0.6:6379 are`
+/// Joins `names` and appends the singular or plural verb, as in `a and b are`.
 pub(super) fn with_verb(names: &[String], one: &str, several: &str) -> String {
     format!("{} {}", listed(names), if names.len() == 1 { one } else { several })
 }
 
-/// Where an answer is printed.
+/// An output stream with the width to wrap text to.
 pub(super) struct AnswerPage<'a> {
     pub(super) out: &'a mut dyn Write,
     pub(super) width: Width,
@@ -92,12 +94,12 @@ impl Write for AnswerPage<'_> {
     }
 }
 
-/// A paragraph that begins at the left.
+/// Writes a wrapped paragraph without a label.
 pub(super) fn paragraph(out: &mut AnswerPage<'_>, text: &str) -> io::Result<()> {
     write!(out.out, "{}", out.width.paragraph(text))
 }
 
-/// A paragraph with a word before it.
+/// Writes a wrapped paragraph with `label` in the left margin.
 pub(super) fn wrapped(out: &mut AnswerPage<'_>, label: &str, text: &str) -> io::Result<()> {
     let text = out.width.hanging(&format!("{label:MARGIN$}"), text);
     match text.strip_prefix("Do ") {
@@ -106,7 +108,7 @@ pub(super) fn wrapped(out: &mut AnswerPage<'_>, label: &str, text: &str) -> io::
     }
 }
 
-/// A line that is not broken, because it is to be typed.
+/// Writes an indented command without wrapping it, so that it can be copied.
 pub(super) fn typed(out: &mut AnswerPage<'_>, line: &str) -> io::Result<()> {
     writeln!(out, "{:MARGIN$}{line}", "")
 }

@@ -1,4 +1,4 @@
-//! Applies faults to real processes and their proxies, and tracks the state of the processes. Nothing here waits.
+//! Applies faults to real processes and their proxies, and tracks the state of each process.
 
 use std::fs;
 use std::time::Instant;
@@ -31,7 +31,7 @@ impl RealCluster<'_> {
         self.servers[node.index()].launch(&self.group)
     }
 
-    /// Notices processes that have become ready or have exited, and opens or closes their proxies.
+    /// Detects processes that have become ready or have exited, and opens or closes their proxies.
     pub(in crate::verify) fn poll(&mut self) -> Result<(), RealError> {
         for node in self.plan.roster.all() {
             let (status, elapsed) = (self.status(node), self.phases[node.index()].1.elapsed());
@@ -57,7 +57,8 @@ impl RealCluster<'_> {
         Ok(())
     }
 
-    /// Returns true if a process no longer answers, as after SHUTDOWN or DEBUG SEGFAULT. It then counts as crashing.
+    /// Returns true if a process has stopped responding, as after SHUTDOWN or DEBUG SEGFAULT, and
+    /// marks it as crashing.
     pub(in crate::verify) fn is_exiting(&mut self, node: NodeNo) -> bool {
         if self.status(node) == ProcessStatus::Running && !self.servers[node.index()].answers() {
             self.enter(node, ProcessStatus::Crashing);
@@ -65,7 +66,8 @@ impl RealCluster<'_> {
         self.status(node) == ProcessStatus::Crashing
     }
 
-    /// Rejects the signals that the simulator rejects.
+    /// Rejects a fault that is invalid in the process's current state, with the same error as the
+    /// simulator.
     pub(in crate::verify) fn check(&self, fault: &Fault) -> Result<(), FaultError> {
         use Fault::{Crash, Kill, Pause, Resume, Start, Terminate};
         use ProcessStatus::{Crashing, Down, Paused};
@@ -84,7 +86,7 @@ impl RealCluster<'_> {
         })
     }
 
-    /// Applies a fault, and records it for the measures.
+    /// Applies a fault and records it for the timing measurements.
     pub(in crate::verify) fn apply(
         &mut self,
         fault: &Fault,
@@ -121,7 +123,7 @@ impl RealCluster<'_> {
 
     fn remove(&self, node: NodeNo, file: &str) {
         let path = self.servers[node.index()].file(file);
-        // It need not exist.
+        // Ignore errors, since the file may not exist.
         let _ = fs::remove_file(&path).or_else(|_| fs::remove_dir_all(&path));
     }
 }
@@ -137,7 +139,7 @@ fn change(paths: &mut Paths, fault: &Fault) {
             ways.iter().for_each(|&(from, to)| paths.change(from, to, |path| path.cut = false));
         }
         Fault::Delay(from, to, delay) => paths.change(*from, *to, |path| path.delay = *delay),
-        // Nothing else is about paths, or it was refused.
+        // Other faults either do not affect paths or were rejected before the run.
         _ => {}
     }
 }

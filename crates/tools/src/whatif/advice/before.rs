@@ -1,4 +1,4 @@
-//! What to do before a planned stop, so that clients do not notice it.
+//! Mitigations to apply before planned maintenance.
 
 use crate::whatif::advice::{Advice, Advisor};
 use crate::whatif::faults;
@@ -8,7 +8,7 @@ use sim_scenario::step::Step;
 use sim_store::time::Span;
 
 impl Advisor<'_> {
-    /// Lets replicas elsewhere take over before their masters are stopped.
+    /// Tries a manual failover to unaffected replicas before their masters are stopped.
     pub(super) fn fail_over_first(&self) -> Option<Advice> {
         if !faults::could_be_planned(self.plan()) {
             return None;

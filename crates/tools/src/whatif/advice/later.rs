@@ -1,4 +1,5 @@
-//! What to change so that the same fault is survived the next time.
+//! Changes to the topology or configuration that would reduce the impact of the same fault in
+//! future.
 
 use std::net::{IpAddr, SocketAddr};
 
@@ -15,11 +16,11 @@ use sim_store::rules::majority;
 use sim_store::slot::{SLOTS, Slot};
 use sim_store::time::Span;
 
-/// How long a cluster gets to know a change before the fault.
+/// A wait that lets a change propagate before the fault is injected.
 const SETTLES: Step = Step::wait(Span::secs(10));
 
 impl Advisor<'_> {
-    /// Gives slots to the masters that have none: only masters with slots vote.
+    /// Tries rebalancing slots onto the empty masters, since only masters with slots can vote.
     pub(super) fn spread_slots(&self) -> Option<Advice> {
         let mut question = self.question.clone();
         let masters = question.cluster.nodes.iter_mut().filter(|node| node.is_up);
@@ -27,7 +28,8 @@ impl Advisor<'_> {
             masters.filter(|it| it.master().is_none()).collect();
         let asked = masters.iter().find(|node| node.slots().is_some())?.address;
         masters.iter().find(|node| node.slots().is_none())?;
-        // As `redis-cli --cluster rebalance` leaves them, but for which master has which.
+        // Split the slots evenly. `redis-cli --cluster rebalance` gives the same counts but
+        // different ranges.
         let (count, all) = (masters.len(), usize::from(SLOTS));
         for (number, master) in masters.iter_mut().enumerate() {
             let its = all * number / count..all * (number + 1) / count;
@@ -39,8 +41,8 @@ impl Advisor<'_> {
         trial.always_recovered().then_some(Advice::SpreadSlots(asked))
     }
 
-    /// Moves so many masters away from where the fault hits that a majority is left. Where it hits a single one, it
-    /// would hit as hard wherever that is.
+    /// Tries failing over just enough masters in advance for a quorum to survive the fault. This
+    /// does not apply if the fault hits only one master.
     pub(super) fn move_masters(&self, of: usize) -> Option<Advice> {
         let hit = self.answer.hit.iter().map(|&shard| &self.plan().masters[shard]);
         let dead = hit.clone().filter(|master| self.is_down(master.node)).count();
@@ -58,7 +60,8 @@ impl Advisor<'_> {
         trial.always_recovered().then_some(Advice::MoveMasters(replicas))
     }
 
-    /// Gives a master a replica that the fault does not hit: its own on another host, or a new one.
+    /// Tries giving a master a replica on an unaffected host, by moving an existing replica or
+    /// adding a new one.
     pub(super) fn heirs_elsewhere(&self, masters: &[NodeNo]) -> Option<Advice> {
         let &[master] = masters else { return None };
         let host = self.quiet_host()?;
@@ -87,7 +90,7 @@ impl Advisor<'_> {
         trial.always_recovered().then_some(advice)
     }
 
-    /// The host with the fewest nodes of those that the fault does not hit.
+    /// Returns the unaffected host with the fewest nodes.
     fn quiet_host(&self) -> Option<IpAddr> {
         let hit: Vec<IpAddr> =
             self.answer.down.iter().map(|&node| self.plan().roster.address(node).ip()).collect();
@@ -96,7 +99,7 @@ impl Advisor<'_> {
         self.question.hosts().into_iter().filter(|host| !hit.contains(host)).min_by_key(count)
     }
 
-    /// Lets masters write an append-only file: one that starts again has only its last RDB file otherwise.
+    /// Tries enabling AOF, without which a restarted master only has its last RDB snapshot.
     pub(super) fn append_only(&self) -> Option<Advice> {
         let before = self.answer.trial.lost().median();
         if before == 0 || self.answer.cut.is_some() {
@@ -109,7 +112,7 @@ impl Advisor<'_> {
             .then_some(Advice::AppendOnly { lost })
     }
 
-    /// Lets masters refuse writes that no replica gets.
+    /// Tries `min-replicas-to-write`, which makes an isolated master reject writes.
     pub(super) fn min_replicas(&self) -> Option<Advice> {
         let before = self.answer.trial.lost().median();
         if before == 0 {
@@ -124,14 +127,14 @@ impl Advisor<'_> {
     }
 }
 
-/// The command line that gives all masters as many slots.
+/// Returns the redis-cli command that spreads the slots evenly over all masters.
 #[must_use]
 pub fn rebalance(plan: &Plan, asked: NodeNo) -> String {
     let asked = names::node(plan, asked);
     format!("redis-cli --cluster rebalance {asked} --cluster-use-empty-masters")
 }
 
-/// A replica that is not there yet.
+/// Creates the listing entry for a new replica of `master`.
 fn replica(master: NodeId, address: SocketAddr) -> Option<ListedNode> {
     Some(ListedNode {
         id: "f".repeat(40).parse().ok()?,

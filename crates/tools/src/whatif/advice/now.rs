@@ -1,4 +1,4 @@
-//! What to do when it has happened.
+//! Mitigations to apply after the fault has happened.
 
 use crate::whatif::advice::{Advice, Advisor};
 use crate::whatif::question::ExtraSteps;
@@ -8,11 +8,11 @@ use sim_scenario::inquiry::{Asked, Inquiry};
 use sim_scenario::step::Step;
 use sim_store::rules::majority;
 
-/// Lets a process that is started again have what it had written before it died.
+/// The setting that enables AOF, so that writes survive a process restart.
 pub(super) const AOF: &str = "config.appendonly=yes";
 
 impl Advisor<'_> {
-    /// Promotes by force as many replicas as it takes to have a majority again.
+    /// Tries CLUSTER FAILOVER TAKEOVER on just enough replicas to restore the quorum.
     pub(super) fn take_over(&self, left: usize, of: usize) -> Option<Advice> {
         let missing = majority(of) - left;
         let masters = self.answer.hit.iter().map(|&shard| &self.plan().masters[shard]);
@@ -31,7 +31,8 @@ impl Advisor<'_> {
         })
     }
 
-    /// Promotes the replicas of masters that have only such as never take over by themselves.
+    /// Tries CLUSTER FAILOVER FORCE for masters whose replicas all have automatic failover
+    /// disabled.
     pub(super) fn force(&self, masters: &[NodeNo]) -> Option<Advice> {
         let dead = self.plan().masters.iter().filter(|master| masters.contains(&master.node));
         let replicas: Option<Vec<NodeNo>> = dead.map(|master| self.heir_of(master)).collect();
@@ -45,7 +46,8 @@ impl Advisor<'_> {
         })
     }
 
-    /// What comes of starting the dead masters while their replicas still follow them.
+    /// Returns a warning if restarting the failed masters before a failover loses acknowledged
+    /// writes.
     pub(super) fn do_not_start(&self) -> Option<Advice> {
         let trial = self.attempt_after(self.start_all()?)?;
         let lost = trial.lost();
@@ -55,7 +57,7 @@ impl Advisor<'_> {
         Some(Advice::DoNotStart { lost, is_fine_with_aof: self.is_fine_with_aof() })
     }
 
-    /// Starts the nodes that are down.
+    /// Tries restarting the failed nodes.
     pub(super) fn start(&self) -> Option<Advice> {
         let trial = self.attempt_after(self.start_all()?)?;
         trial.always_recovered().then(|| Advice::Start {
@@ -72,7 +74,7 @@ impl Advisor<'_> {
             .is_some_and(|trial| trial.always_recovered() && trial.lost().worst() == 0)
     }
 
-    /// Lets the others serve although some slots have no owner that runs.
+    /// Tries disabling `cluster-require-full-coverage` to keep the unaffected slots available.
     pub(super) fn serve_the_rest(&self) -> Option<Advice> {
         let others = &self.answer.others;
         if others.is_empty() || self.answer.trial.always_serves(others) {
@@ -86,7 +88,7 @@ impl Advisor<'_> {
         trial.always_serves(others).then_some(Advice::ServeTheRest { served_after })
     }
 
-    /// Starts the nodes that are down after others have taken over.
+    /// Tries restarting the failed nodes if the fault has left any master without a replica.
     pub(super) fn start_soon(&self) -> Option<Advice> {
         let had_replicas = self.plan().masters.iter().filter(|master| !master.replicas.is_empty());
         let bare = had_replicas.filter_map(|master| {
