@@ -99,7 +99,7 @@ function quorumCaption(events, state) {
   const refuses = refusing(events).length ? " and refuses clients because some slots have no master" : "";
   return [
     `${nameOf(node)} marks ${list(about)} as FAIL: ${fraction} agree.`,
-    `Reported by ${list(reporters)}; the quorum is ${needed}. ${nameOf(node)} broadcasts FAIL${refuses}.${lost(events)}`,
+    `The quorum of ${needed} is reached with ${list(reporters)}, so ${nameOf(node)} broadcasts FAIL${refuses}.${lost(events)}`,
   ];
 }
 
@@ -258,7 +258,7 @@ const CAPTIONS = {
     const what = `${nameOf(node)} schedules an election to replace ${nameOf(state.own(node).master ?? node)}.`;
     if (!delay)
       return [
-        `${what}`,
+        what,
         "A manual failover starts immediately because no FAIL message has to spread first.",
       ];
     const why = rank

@@ -134,7 +134,8 @@ function election(state, node) {
   if (!nodeState) return [];
   if (nodeState.phase === "waits") {
     const left = Math.max(0, nodeState.until - state.time);
-    const text = isPresentation() ? `waits ${seconds(left / 1000)}` : left ? `election in ${duration(left)}` : "election now";
+    const prefix = STAGE.classList.contains("roomy") ? "election in" : "waits";
+    const text = isPresentation() ? `waits ${seconds(left / 1000)}` : left ? `${prefix} ${duration(left)}` : "election now";
     return [
       element(
         "span",

@@ -259,7 +259,7 @@ function drawMilestones(shown) {
     };
     // Name the phase only if no hidden milestone falls inside this interval.
     const isNext = !MILESTONES.some(({ at }) => at > before.at && at < milestone.at);
-    const phase = isNext && { "first PFAIL": "timeout", "marked FAIL": "gossip" }[milestone.text];
+    const phase = isNext && { "first PFAIL": "waiting", "marked FAIL": "gossip" }[milestone.text];
     const inWords = phase ? label(`${time} ${phase}`, middle) : [];
     drawn.push(...(inWords.length ? inWords : label(time, middle)));
   });

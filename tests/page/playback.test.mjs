@@ -25,12 +25,12 @@ test("the ring for a dead node goes from waiting to PFAIL to FAIL", async (t) =>
 
 test("a key is shown on its master and as a copy on the replica", async (t) => {
   const page = await open(t);
-  const drawer = (node) => card(page, node).locator(".key");
-  for (const node of ["7000", "7003"]) assert.equal(await drawer(node).textContent(), "b hello");
-  assert.equal(await drawer("7001").count(), 0);
+  const badge = (node) => card(page, node).locator(".key");
+  for (const node of ["7000", "7003"]) assert.equal(await badge(node).textContent(), "b hello");
+  assert.equal(await badge("7001").count(), 0);
   assert.equal(await card(page, "7003").locator(".copy").count(), 1);
   await perform(page, "7000> set b new");
-  for (const node of ["7000", "7003"]) assert.equal(await drawer(node).textContent(), "b new");
+  for (const node of ["7000", "7003"]) assert.equal(await badge(node).textContent(), "b new");
   await perform(page, "Kill 7000");
   await perform(page, "+5 s");
   await perform(page, "+5 s");
