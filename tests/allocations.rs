@@ -1,7 +1,7 @@
-//! In the steady state the engine and its nodes allocate nothing: packets, effects and events live
-//! in memory that is used again and again.
+//! Checks that the engine and its nodes reuse their buffers and do not allocate in the steady
+//! state.
 //!
-//! This file holds one test only, because it counts the allocations of the whole process.
+//! This file must contain only one test, because allocations are counted for the whole process.
 
 use std::alloc::System;
 
@@ -14,7 +14,7 @@ use stats_alloc::{INSTRUMENTED_SYSTEM, Region, StatsAlloc};
 #[global_allocator]
 static ALLOCATOR: &StatsAlloc<System> = &INSTRUMENTED_SYSTEM;
 
-/// How many packets an idle cluster sends in a minute, and how often it allocates meanwhile.
+/// Returns the number of packets and allocations during one minute of an idle cluster.
 fn a_minute_of(masters: u16, replicas_each: u16) -> (u64, usize) {
     let config = Config { port: 7000, node_timeout: Millis(5_000), ..Config::default() };
     let mut world: World = World::new(Setup::cluster(Seed(1), masters, replicas_each, &config));
@@ -31,7 +31,7 @@ fn an_idle_cluster_allocates_nothing() {
     let (packets, allocations) = a_minute_of(30, 0);
     assert!(packets > 30_000, "{packets}");
     assert_eq!(allocations, 0);
-    // Masters that have replicas fill their backlogs; nothing else grows.
+    // With replicas, the replication backlogs of the masters still grow.
     let (packets, allocations) = a_minute_of(15, 1);
     assert!(packets > 30_000, "{packets}");
     assert!(allocations <= 30, "{allocations} allocations for {packets} packets");

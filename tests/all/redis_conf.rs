@@ -1,9 +1,10 @@
-//! A redis.conf as it comes from a server of whatever version.
+//! Tests for loading unmodified redis.conf files from any server version.
 
 use redis_cluster_sim::node::config::Config;
 use redis_cluster_sim::scenario;
 
-/// What a node is set to by a redis.conf, what is noted of that, and what is wrong with it.
+/// Loads a redis.conf and returns the first node's config and the loader's notes, or the rendered
+/// error.
 fn configured(conf: &str) -> Result<(Config, Vec<String>), String> {
     let files = |name: &str| match name {
         "redis.conf" => Ok(conf.as_bytes().to_vec()),
@@ -14,7 +15,7 @@ fn configured(conf: &str) -> Result<(Config, Vec<String>), String> {
         "conf.d/10.conf" => Ok(b"cluster-node-timeout 1000\nappendonly yes\n".to_vec()),
         "conf.d/20.conf" => Ok(b"cluster-node-timeout 2000\n".to_vec()),
         "empty.d/" => Ok(Vec::new()),
-        _ => Err("there is none".to_owned()),
+        _ => Err("no such file".to_owned()),
     };
     let text = "redis-conf = \"redis.conf\"\n[cluster]\nmasters = 3\nformed = true\n[script]\nsteps = [\"wait 1s\"]\n";
     match scenario::load_with("a.toml", text.as_bytes(), &[], &files) {
@@ -49,13 +50,13 @@ fn a_mistake_in_a_redis_conf_is_shown_there() {
         slip.contains("redis.conf:2:1") && slip.contains("did you mean `cluster-node-timeout`?"),
         "{slip}"
     );
-    assert!(said("appendonly maybe\n").contains("`appendonly` cannot be `maybe`"));
-    assert!(said("appendfsync sometimes\n").contains("`appendfsync` cannot be `sometimes`"));
+    assert!(said("appendonly maybe\n").contains("invalid value `maybe` for `appendonly`"));
+    assert!(said("appendfsync sometimes\n").contains("invalid value `sometimes` for `appendfsync`"));
     assert!(said("save 900 1\nsave 60\n").contains("redis.conf:2:6"));
-    assert!(said("save \"900\n").contains("the quotes of this directive do not match"));
+    assert!(said("save \"900\n").contains("unbalanced quotes in redis.conf"));
     assert!(said("\ninclude nowhere.conf\n").contains("redis.conf:2:1"));
-    assert!(said("include loop.conf\n").contains("this never ends"));
-    assert!(said("appendonly yes\n{ port: 6379 }\n").contains("this is no line of a redis.conf"));
+    assert!(said("include loop.conf\n").contains("recursive `include`"));
+    assert!(said("appendonly yes\n{ port: 6379 }\n").contains("invalid line in redis.conf"));
 }
 
 #[test]
@@ -82,7 +83,8 @@ fn values_of_later_versions_are_no_mistakes_where_they_make_no_difference() {
 
 #[test]
 fn save_lines_add_up_as_in_a_server() {
-    // As 6.2.14 answers to CONFIG GET, but for the last one, which only later versions read.
+    // The expected values are the CONFIG GET replies of 6.2.14, except for the last case, whose
+    // syntax only later versions accept.
     for (conf, points) in [
         ("save 900 1\nsave 300 10\n", "900 1 300 10"),
         ("save 900 1\nsave \"\"\nsave 60 1\n", "60 1"),
@@ -106,13 +108,13 @@ fn a_pattern_includes_all_files_that_fit_by_name() {
     assert_eq!(notes, [""; 0]);
     assert_eq!(
         self::notes("include empty.d/*.conf\n"),
-        "redis.conf: there is no file empty.d/*.conf"
+        "redis.conf: no files match empty.d/*.conf"
     );
 }
 
 #[test]
 fn a_long_redis_conf_takes_time_in_proportion() {
-    // If each line is held against all lines before it, or each letter against all names, this takes minutes.
+    // This takes minutes if duplicate detection or the spelling suggestions are quadratic.
     let saves: String = (1..=30_000).map(|second| format!("save {second} 1\n")).collect();
     let unknown: String =
         (0..2_000).map(|number| format!("module.option-{number} yes\n")).collect();

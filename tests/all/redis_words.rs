@@ -1,4 +1,5 @@
-//! Scenarios in the words that a Redis user tries first, and the errors and notes that a newcomer gets.
+//! Tests for the alternative phrasings that scenarios accept, and for the errors and notes that new
+//! users see.
 
 use std::process::Command;
 
@@ -334,7 +335,8 @@ fn questions_and_the_control_port_accept_the_same_words() {
     );
     assert_eq!(question("cluster_state:ok"), question("cluster ok"));
 
-    // The inferred `formed = true` has to survive in the steps of a session and in its recording.
+    // The inferred `formed = true` must persist across the steps of a session and be saved in its
+    // recording.
     let unformed = text("[cluster]\nmasters = 3\n", &["cluster info"]);
     let file = scenario::parse("a.toml", unformed.as_bytes(), &[]).unwrap();
     let reload = |text: &str| scenario::load("a.toml", text.as_bytes(), &[]);
@@ -380,7 +382,7 @@ fn keys_accept_common_spellings() {
             .unwrap()
     };
     assert_eq!(hint("replicas = 3"), "write `replicas-per-master = 1` for 3 in total");
-    assert!(hint("node_timeout = 3000").starts_with("`cluster-node-timeout` is a directive"));
+    assert!(hint("node_timeout = 3000").starts_with("`cluster-node-timeout` is a redis.conf directive"));
     assert_eq!(hint("latency = '1ms'"), "`latency` belongs in `[network]`");
     assert!(hint("seed = 1").starts_with("`seed` belongs at the top"));
 }
@@ -393,7 +395,7 @@ fn all_errors_of_a_file_come_in_one_round() {
         "kill 7006",
         "kill 7009",
         "segfualt 7001",
-        // No error: the line before may have stopped it.
+        // Not an error: the misspelled step above might have stopped this node.
         "start 7001",
         "kill 7002",
         "kill 7002",
@@ -402,7 +404,7 @@ fn all_errors_of_a_file_come_in_one_round() {
         errors(&text(&head, &steps)).into_iter().map(|it| it.message).collect();
     let expected = [
         "unknown key `titel`",
-        "not TOML",
+        "invalid TOML",
         "unknown version `banana`",
         "unexpected `sleeps`",
         "node 7006 was never started",
@@ -412,7 +414,7 @@ fn all_errors_of_a_file_come_in_one_round() {
     ];
     assert_eq!(found.len(), expected.len(), "{found:#?}");
     assert!(found.iter().zip(expected).all(|(found, it)| found.starts_with(it)), "{found:#?}");
-    assert_eq!(errors("[cluster]\nmasters = 0\n").len(), 2, "a missing script hides nothing");
+    assert_eq!(errors("[cluster]\nmasters = 0\n").len(), 2, "a missing script must not hide other errors");
 }
 
 #[test]
@@ -432,7 +434,7 @@ fn a_cluster_is_formed_only_if_the_script_cannot_mean_otherwise() {
 #[test]
 fn the_first_scenario_of_a_newcomer_runs_with_notes() {
     let plan = case("owners_words");
-    assert!(plan.notes[0].contains("the cluster starts formed"));
+    assert!(plan.notes[0].contains("assuming `formed = true`"));
     let transcript = passes(&plan);
     assert_eq!(transcript.matches("$ redis-cli -p 7000 cluster").count(), 3);
     assert_eq!(transcript.matches("note: no node has detected `segfault 7002` yet").count(), 1);
@@ -495,13 +497,13 @@ fn a_failed_condition_reports_the_true_state_whether_negated_or_not() {
     );
     let head = "[cluster]\nmasters = 2\nformed = true\n";
     for (conditions, found) in [
-        ("not cluster ok; cluster fail", "7000, 7001 say ok"),
-        ("not epochs differ", "7000, 7001 say that no two masters have the same config epoch"),
-        ("not slot 0 owner 7000; slot 0 owner 7001", "7000, 7001 say 7000"),
+        ("not cluster ok; cluster fail", "7000, 7001 report ok"),
+        ("not epochs differ", "7000, 7001 report that no two masters have the same config epoch"),
+        ("not slot 0 owner 7000; slot 0 owner 7001", "7000, 7001 report 7000"),
         ("not all knows 2; not 7000,7001 knows 2", "7000 knows 2 nodes; 7001 knows 2 nodes"),
         ("all knows 1; no node knows 2; not 7000 knows 2", "7000 knows 2 nodes"),
         ("not 7000 running; 7000 stopped", "7000 is running"),
-        ("not 7000 state ok; 7000 state fail", "7000 says ok"),
+        ("not 7000 state ok; 7000 state fail", "7000 reports ok"),
         (
             "7000 is not master; 7000 is replica of 7001",
             "7000 sees itself as ok, connected, master",
@@ -534,7 +536,7 @@ fn the_help_for_steps_opens_with_a_complete_scenario() {
     let example: Vec<&str> =
         lines.take_while(|line| line.is_empty() || line.starts_with(' ')).collect();
     passes(&load(&example.join("\n")));
-    assert!(help.contains("\n  cluster info\n  cluster nodes\n"), "each step has its own line");
+    assert!(help.contains("\n  cluster info\n  cluster nodes\n"), "each step should be on its own line");
 }
 
 /// Returns the label of the error that ends the run.
@@ -568,7 +570,8 @@ fn conditions_joined_by_and_must_all_hold() {
         error("expect 7000 running or 7001 running and 7002 running").contains("cannot be mixed")
     );
     passes(&plan(&["kill 7000", "wait until 7004 is master or 7003 is master within 20s"]));
-    // With this timeout 7004 learns of the FAIL by broadcast and skips PFAIL. That ends a plain wait for PFAIL, too.
+    // With the longer timeout, 7004 receives the FAIL broadcast without ever flagging PFAIL. FAIL
+    // also satisfies a wait for PFAIL.
     let suspected = "wait until 7004 sees 7002 pfail or 7003 is master within 5s";
     passes(&plan(&["send on 7004 config set cluster-node-timeout 60000", "kill 7002", suspected]));
     assert!(found(&[suspected]).contains("7004 sees 7002 as ok"));
@@ -595,7 +598,7 @@ fn a_number_of_nodes_declares_empty_nodes() {
     let rejected =
         load("cluster = { nodes = 6, formed = true }\n", &["expect all know 6"]).unwrap_err();
     let messages: Vec<&str> = rejected.diagnostics.iter().map(|it| it.message.as_str()).collect();
-    assert_eq!(messages, ["`nodes = 6` is only for empty nodes"]);
+    assert_eq!(messages, ["`nodes = 6` can only be used for empty nodes"]);
 }
 
 #[test]
@@ -611,7 +614,7 @@ fn a_negated_report_needs_every_node_that_it_is_about() {
 #[test]
 fn a_plain_word_that_is_also_a_field_of_info_stays_a_key() {
     let plan = plan(&["expect not 7000 loading = 0", "expect 7000 info loading = 0"]);
-    assert!(plan.notes[0].contains("`loading` is read as a key"), "{:?}", plan.notes);
+    assert!(plan.notes[0].contains("`loading` is treated as a key"), "{:?}", plan.notes);
     passes(&plan);
 }
 

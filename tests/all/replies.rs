@@ -1,6 +1,6 @@
-//! A virtual node answers what a real one was recorded to answer.
+//! Compares a simulated node's replies with replies recorded from real servers.
 //!
-//! The recordings are made by `tests/data/replies/record.py`, which also describes their format.
+//! `tests/data/replies/record.py` makes the recordings and documents their format.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
@@ -22,7 +22,7 @@ use redis_cluster_sim::resp::{Args, args};
 use redis_cluster_sim::rng::Seed;
 use redis_cluster_sim::time::{Span, Wall};
 
-/// One node, its clients, and what it says to them.
+/// A test harness that drives a single node and collects its replies.
 struct Lab {
     node: Node,
     ids: Ids,
@@ -30,14 +30,14 @@ struct Lab {
     now: Wall,
     next_tick: Wall,
     running: bool,
-    /// When which child process ends.
+    /// The exit time and PID of each child process.
     children: Vec<(Wall, u32)>,
-    /// The bytes sent to each client, or `None` where its connection was closed.
+    /// The replies sent to each client. `None` means that the node closed the connection.
     said: Vec<(LinkId, Option<Vec<u8>>)>,
     connected: BTreeMap<LinkId, Conversation>,
 }
 
-/// The other end of a client's connection.
+/// The client-side state of a connection.
 #[derive(Default)]
 struct Conversation {
     typist: Typist,
@@ -118,7 +118,7 @@ impl Lab {
         }
     }
 
-    /// A client says something, and connects first if it is not connected.
+    /// Sends a command from a client, connecting first if necessary.
     fn say(&mut self, client: LinkId, words: Args) {
         if let Entry::Vacant(unknown) = self.connected.entry(client) {
             unknown.insert(Conversation::default());
@@ -149,7 +149,8 @@ impl Lab {
         self.now = self.now.max(end);
     }
 
-    /// Waits for replies as long as the recorder does: a while for the first, then until it is quiet.
+    /// Waits for replies with the same timeouts as `record.py`: 150 ms for the first reply, then 20
+    /// ms for any others.
     fn listen(&mut self) {
         if self.said.is_empty() {
             self.wait(150);
@@ -158,12 +159,12 @@ impl Lab {
     }
 }
 
-/// The accepting end of a client's connection.
+/// Returns the link ID of the server's end of a client connection.
 fn client(name: u32) -> LinkId {
     LinkId(2 * name + 1)
 }
 
-/// Splits a line into words; a word in double quotes may hold anything.
+/// Splits a line into arguments. Double-quoted arguments may contain spaces and escapes.
 fn split(line: &str) -> Args {
     let mut words = Vec::new();
     let mut rest = line.bytes().peekable();
@@ -189,7 +190,7 @@ fn split(line: &str) -> Args {
 }
 
 fn unescape(rest: &mut impl Iterator<Item = u8>) -> u8 {
-    let byte = rest.next().expect("something follows a backslash");
+    let byte = rest.next().expect("unterminated escape sequence");
     match byte {
         b'n' => b'\n',
         b'r' => b'\r',
@@ -247,7 +248,7 @@ fn quote(bytes: &[u8]) -> String {
     text + "\""
 }
 
-/// Masks node ids.
+/// Replaces node IDs with `<id>`.
 fn mask(line: &str) -> String {
     let mut masked = String::new();
     let mut word = String::new();
@@ -264,7 +265,8 @@ fn mask(line: &str) -> String {
     masked.trim_end_matches('\n').to_owned()
 }
 
-/// Plays a recording to a virtual node of a version; returns it with the virtual node's replies.
+/// Replays a recording against a simulated node and returns it with that node's replies
+/// substituted.
 fn replay(recording: &str, version: Version, frames: bool) -> String {
     let mode = if recording.contains("#! plain") { Mode::Standalone } else { Mode::Cluster };
     let mut lab = Lab::new(mode, version, frames);
@@ -310,7 +312,7 @@ fn replay(recording: &str, version: Version, frames: bool) -> String {
     out.join("\n") + "\n"
 }
 
-/// Lines of both texts that differ, with the command before them.
+/// Describes each command whose replies differ between the two recordings.
 fn differences(expected: &str, actual: &str) -> Vec<String> {
     let group = |text: &str| {
         let mut groups: Vec<Vec<String>> = vec![Vec::new()];
@@ -337,14 +339,14 @@ fn differences(expected: &str, actual: &str) -> Vec<String> {
         .collect()
 }
 
-/// Whether a command was answered as it should be. A line with a tilde says what 6.2.3 answers.
+/// Returns true if the replies match. A leading `~` marks a line that has the reply of 6.2.3.
 fn same(expected: &[String], actual: &[String]) -> bool {
     let expected = expected.iter().map(|line| line.strip_prefix("~ ").unwrap_or(line));
     expected.eq(actual)
 }
 
-/// Compares all recordings in a folder with a virtual node of a version. Returns how many commands there were; what was
-/// answered otherwise is added to `failures`.
+/// Replays every recording in a directory and adds mismatches to `failures`. Returns the number of
+/// commands replayed.
 fn compare(folder: &Path, version: Version, failures: &mut BTreeMap<PathBuf, String>) -> usize {
     let mut commands = 0;
     for file in fs::read_dir(folder).unwrap() {
@@ -379,7 +381,8 @@ fn a_virtual_node_answers_what_a_real_one_answers() {
     assert!(commands > 1_000, "only {commands} commands were compared");
 }
 
-/// A host of the released versions does not accept frames, and gets the types from `Typist`.
+/// Hosts written against earlier releases do not accept frames and rely on `Typist` to recover the
+/// RESP3 types.
 #[test]
 fn the_released_typist_restores_the_types() {
     let version = Version::named("redis-8.10").unwrap();
@@ -389,7 +392,7 @@ fn the_released_typist_restores_the_types() {
     }
 }
 
-/// The folders have the names of versions.
+/// Each subdirectory is named after the version that it was recorded with.
 #[test]
 fn a_node_of_a_later_version_answers_what_a_real_one_answers() {
     let versions = Version::ALL.iter().filter(|(name, _)| folder().join(name).is_dir());

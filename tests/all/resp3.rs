@@ -41,7 +41,8 @@ fn a_slot_that_moves_unsubscribes_its_shard_channel_with_a_push() {
     assert_eq!(push, ">3\r\n$12\r\nsunsubscribe\r\n$1\r\na\r\n:0\r\n");
 }
 
-/// The server closes a half-closed connection when every command is complete, however many frames each one sent.
+/// The server closes a half-closed connection only once every command has completed, no matter how
+/// many frames each command produced.
 #[test]
 fn pushes_do_not_count_as_replies() {
     let served = serve(&["--as", "redis-8.10"]);

@@ -23,7 +23,7 @@ fn goes_well_with(scenario: &str, seed: u64) {
     assert_eq!(summary.ending, Ending::Done, "{scenario} --set {seed}\n{text}");
 }
 
-/// Runs `sim test` on these paths of the repository.
+/// Runs `sim test` on paths relative to the repository root.
 fn sim_test(paths: &[String]) -> Finished {
     let mut command = Command::new(env!("CARGO_BIN_EXE_sim"));
     Finished::of(command.arg("test").args(paths).current_dir(common::path("")))
@@ -32,7 +32,7 @@ fn sim_test(paths: &[String]) -> Finished {
 #[test]
 fn scenarios_match_their_snapshots() {
     let names = names("scenarios");
-    assert!(names.len() >= 15, "the scenarios are there");
+    assert!(names.len() >= 15, "scenarios are missing");
     let files = names.iter().map(|name| format!("scenarios/{name}.toml"));
     let directories = ["scenarios/found", "scenarios/later"].map(str::to_owned);
     sim_test(&files.chain(directories).collect::<Vec<_>>()).assert(0, &["0 failed; 1 ignored;"]);
@@ -41,12 +41,12 @@ fn scenarios_match_their_snapshots() {
 #[test]
 #[ignore = "includes Redis's own test suite: cargo test --profile ci --test all scenarios:: -- --ignored"]
 fn sim_test_passes_without_arguments_and_finds_no_stale_snapshot() {
-    assert!(names("scenarios/redis-suite").len() >= 25, "the scenarios are there");
+    assert!(names("scenarios/redis-suite").len() >= 25, "scenarios are missing");
     sim_test(&[]).assert(0, &["redis-suite/02-failover.toml ... ok"]).assert_lacks("stale");
 }
 
 #[test]
-#[ignore = "runs each of them fifty times: takes minutes without optimisation"]
+#[ignore = "runs each scenario 50 times, which takes minutes in a debug build"]
 fn every_scenario_goes_well_with_any_seed() {
     for name in names("scenarios").into_iter().filter(|name| name != "antirez_partitions") {
         for seed in 0..50 {
@@ -55,8 +55,8 @@ fn every_scenario_goes_well_with_any_seed() {
     }
 }
 
-/// The current epoch of a cluster that exists when the run begins is that which `redis-cli --cluster create`
-/// leaves behind, or the one that a listing states. With a smaller one, TAKEOVER gets no new epoch.
+/// A preformed cluster must start with the current epoch that `redis-cli --cluster create` would
+/// leave, or the one given in its listing. If the epoch were lower, TAKEOVER would not bump it.
 #[test]
 fn a_takeover_gets_a_new_epoch_8_5_1() {
     for name in names("tests/data/takeover") {
@@ -69,11 +69,11 @@ fn a_takeover_gets_a_new_epoch_8_5_1() {
 #[test]
 fn every_weakness_that_was_found_is_short_and_breaks_an_invariant_at_last() {
     let names = names("scenarios/found");
-    assert!(names.len() >= 16, "the weaknesses are there");
+    assert!(names.len() >= 16, "scenarios are missing");
     for name in names {
         let plan = common::load(&format!("scenarios/found/{name}.toml"), &[]);
         let steps = plan.steps.iter().filter(|step| !step.text.starts_with("expect "));
-        assert!(steps.count() <= 8 && plan.roster.len() <= 6, "{name} is long");
+        assert!(steps.count() <= 8 && plan.roster.len() <= 6, "{name} is too long");
         let (text, summary) = common::try_run(&plan);
         assert_eq!(summary.ending, Ending::Unexpected, "{name}\n{text}");
         let failure = summary.failure.unwrap();

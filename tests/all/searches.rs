@@ -1,4 +1,5 @@
-//! `sim fuzz` in the hands of job schedulers: folders, signals, parts, and the lines that the manual shows.
+//! Tests for running `sim fuzz` under a job scheduler: campaign directories, signals, sharding and
+//! the commands in the manual.
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
@@ -7,10 +8,11 @@ use std::time::Duration;
 use crate::common;
 
 const FUZZING: &str = include_str!("../../docs/fuzzing.md");
-/// What version 0.1.0 has written for `sim fuzz --seeds 4..5 --out campaign`, before folders named the last seed.
+/// The file that version 0.1.0 wrote for `sim fuzz --seeds 4..5 --out campaign`. It predates the
+/// field that records the last seed.
 const CAMPAIGN: &str = include_str!("../data/campaign/campaign.json");
 
-/// An empty place for folders of campaigns.
+/// Creates an empty scratch directory.
 fn place(name: &str) -> PathBuf {
     let place = Path::new(env!("CARGO_TARGET_TMPDIR")).join(name);
     let _ = std::fs::remove_dir_all(&place);
@@ -18,7 +20,7 @@ fn place(name: &str) -> PathBuf {
     place
 }
 
-/// Writes the folder of a campaign with these seeds tried.
+/// Writes a campaign directory in which `tried` is the JSON for the completed seeds.
 fn campaign(place: &Path, name: &str, tried: &str) {
     let folder = place.join(name);
     std::fs::create_dir(&folder).unwrap();
@@ -29,7 +31,7 @@ fn campaign(place: &Path, name: &str, tried: &str) {
         .unwrap();
 }
 
-/// The same without findings, which take long to shrink.
+/// Like `campaign`, but without findings, since shrinking them is slow.
 fn campaign_without_findings(place: &Path, name: &str, tried: &str) {
     campaign(place, name, tried);
     let file = place.join(name).join("campaign.json");
@@ -46,7 +48,7 @@ fn fuzz(place: &Path, args: &[&str]) -> Command {
     command
 }
 
-/// How it ends if all is done: with or without a finding.
+/// The exit codes of a completed campaign, with or without findings.
 const DONE: [i32; 3] = [0, 1, 3];
 
 #[track_caller]
@@ -66,15 +68,15 @@ fn a_campaign_of_an_earlier_program_goes_on() {
     let partitions = [&search[..], &["--profile", "partitions"]].concat();
     let refused = fuzz(&place, &partitions).output().unwrap();
     let (_, stderr) = ends(&refused, &[2]);
-    assert!(stderr.contains("`--profile hunt/profile.toml` continues it"), "{stderr}");
+    assert!(stderr.contains("resume it with `--profile hunt/profile.toml`"), "{stderr}");
     let again = fuzz(&place, &search).output().unwrap();
     let (stdout, stderr) = ends(&again, &DONE);
-    assert!(stdout.starts_with("3 plans, "), "{stdout}");
-    assert!(stderr.starts_with("1 plan in "), "{stderr}");
+    assert!(stdout.starts_with("3 test cases, "), "{stdout}");
+    assert!(stderr.starts_with("1 test case in "), "{stderr}");
     let report = fuzz(&place, &["report", "hunt"]).output().unwrap();
     assert_eq!(ends(&report, &[0]).0, "hunt/report.html\n");
     let page = std::fs::read_to_string(place.join("hunt/report.html")).unwrap();
-    assert!(page.contains("<p>3 plans, ") && page.ends_with("</html>\n"), "{page}");
+    assert!(page.contains("<p>3 test cases, ") && page.ends_with("</html>\n"), "{page}");
 }
 
 #[test]
@@ -88,8 +90,8 @@ fn a_merge_names_the_seeds_that_no_part_has_tried() {
     }
     let merge = |parts: &[&str]| fuzz(&place, &[&["merge"][..], parts].concat()).output().unwrap();
     let (stdout, stderr) = ends(&merge(&["part0", "part1"]), &[4]);
-    assert!(stdout.starts_with("4 plans, "), "the result of what there is: {stdout}");
-    for gap in ["2 seeds from 4 on of part 1/3", "3 seeds from 2 on of part 2/3"] {
+    assert!(stdout.starts_with("4 test cases, "), "expected a partial result: {stdout}");
+    for gap in ["2 seeds starting at 4 in shard 1/3", "3 seeds starting at 2 in shard 2/3"] {
         assert!(stderr.contains(gap), "{stderr}");
     }
     campaign_without_findings(&place, "whole", &part(1, 3));
@@ -107,11 +109,11 @@ fn a_search_that_a_signal_ends_says_so_and_goes_on_later() {
     }
     Command::new("kill").args(["-TERM", &search.id().to_string()]).status().unwrap();
     let (_, stderr) = ends(&search.wait_with_output().unwrap(), &[143]);
-    assert!(stderr.contains("SIGTERM has ended the search"), "{stderr}");
-    assert!(stderr.contains("the same command goes on"), "{stderr}");
+    assert!(stderr.contains("campaign stopped by SIGTERM"), "{stderr}");
+    assert!(stderr.contains("run the same command again to resume"), "{stderr}");
 }
 
-/// The commands that the manual gives to job schedulers, as `sh` gets them.
+/// Extracts the shell commands from the manual's job scheduler examples.
 fn documented() -> Vec<String> {
     let lines = FUZZING.lines().filter(|line| line.contains("--shard /4") && line.contains("case"));
     let quoted = |line: &str| match line.split_once('\'') {
@@ -141,12 +143,12 @@ fn job_schedulers_take_a_part_for_done_only_if_it_is() {
     };
     for line in &lines {
         let here = format!("{}:/usr/bin:/bin", place.display());
-        // Done, also if something was found.
+        // A completed shard succeeds even if it has findings.
         for code in [0, 1, 3] {
             let (stdout, _) = ends(&run(line, code, &here), &[0]);
-            assert!(stdout.contains("part3"), "a folder for each part: {stdout}");
+            assert!(stdout.contains("part3"), "each shard needs its own directory: {stdout}");
         }
-        // Wrong arguments, a bug, a program that is not there, killed for want of memory, interrupted.
+        // Usage error, panic, command not found, OOM kill and SIGTERM.
         for code in [2, 101, 127, 137, 143] {
             ends(&run(line, code, &here), &[1]);
         }

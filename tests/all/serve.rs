@@ -1,5 +1,5 @@
-//! Real clients and a virtual cluster: `sim serve`.
-#![allow(clippy::disallowed_methods, reason = "real clients live in real time")]
+//! Tests for `sim serve`, which exposes a simulated cluster to real clients.
+#![allow(clippy::disallowed_methods, reason = "real clients need wall-clock time")]
 
 use std::io::{ErrorKind, Write as _};
 use std::net::TcpStream;
@@ -17,7 +17,7 @@ fn a_client_writes_on_after_a_failover_that_takes_no_time() {
     let mut served = serve(&[]);
     let [master, replica] = [served.port, served.port + 3];
     let mut client = Client::connect(master);
-    // The slot of `b` is one of the first master's.
+    // The key `b` hashes to a slot of the first master.
     assert_eq!(client.says(&["SET", "b", "apples"]), Reply::ok());
     let begun = Instant::now();
     assert_eq!(served.sim(&format!("kill {master} for 30s")), Reply::ok());
@@ -29,7 +29,7 @@ fn a_client_writes_on_after_a_failover_that_takes_no_time() {
     let mut client = Client::connect(replica);
     assert_eq!(client.says(&["GET", "b"]), Reply::bulk("apples"));
     assert!(begun.elapsed() < Duration::from_secs(5), "{:?}", begun.elapsed());
-    // A new cluster for the next test.
+    // Resetting discards the data and closes client connections.
     assert_eq!(served.sim("reset"), Reply::ok());
     assert!(client.is_closed());
     assert_eq!(Client::connect(master).says(&["GET", "b"]), Reply::Nil);
@@ -87,7 +87,7 @@ fn a_client_that_reads_nothing_holds_up_no_other() {
     greedy.stream.set_write_timeout(Some(Duration::from_millis(200))).unwrap();
     let mut bytes = Vec::new();
     write_command(&args(["GET", "b"]), &mut bytes);
-    // 200 MB are asked for, and none of it is read.
+    // Request 200 MB of replies and never read them.
     let _ = greedy.stream.write_all(&bytes.repeat(2_000));
     let begun = Instant::now();
     assert_eq!(client.says(&["PING"]), Reply::Status("PONG".to_owned()));
@@ -122,7 +122,7 @@ fn a_node_that_is_cut_off_from_clients_is_silent_for_them_alone() {
     let address = ([127, 0, 0, 1], port).into();
     let refused = TcpStream::connect_timeout(&address, Duration::from_millis(200)).map(drop);
     assert_eq!(refused.map_err(|error| error.kind()), Err(ErrorKind::TimedOut));
-    // Its peers see nothing of that.
+    // The cluster bus is unaffected.
     assert!(matches!(served.sim("wait 20s"), Reply::Status(_)));
     assert_eq!(served.sim(&format!("expect {other} sees {port} connected")), Reply::ok());
     assert_eq!(served.sim(&format!("heal clients <-> {port}")), Reply::ok());
@@ -142,8 +142,8 @@ fn a_client_is_killed_by_its_own_port() {
     assert!(one.is_closed());
 }
 
-/// Two programs, each of which takes the nodes of the other one for real servers. All they know of each other comes over
-/// the cluster bus.
+/// Runs two simulators, each of which treats the other's node as a real server. They communicate
+/// only over the cluster bus.
 #[test]
 fn a_server_outside_joins_takes_slots_and_is_missed_when_it_dies() {
     let clusters = |count| {
@@ -168,7 +168,7 @@ fn a_server_outside_joins_takes_slots_and_is_missed_when_it_dies() {
     let [one_file, other_file] = [&one_file, &other_file].map(|file| file.to_str().unwrap());
     let mut one =
         serve_at(&[one_file, "--control", &control, "--real", &address, "--set", timeout]);
-    // With the same seed both would have the same ids.
+    // Use a different seed, or both nodes would get the same ID.
     let mut other =
         serve_at(&[other_file, "--control", &other_control, "--seed", "2", "--set", timeout]);
 
@@ -179,12 +179,12 @@ fn a_server_outside_joins_takes_slots_and_is_missed_when_it_dies() {
     };
     is_well(one.sim(&format!("wait until {first} sees {outside} master within 20s")));
     is_well(other.sim(&format!("wait until {outside} state ok within 20s")));
-    // Each sends clients to the other one.
+    // The new node redirects clients to the slot owner.
     let mut client_outside = Client::connect(outside_port);
     let moved = client_outside.says(&["GET", "b"]);
     assert_eq!(moved.error(), Some(format!("MOVED 3300 127.0.0.1:{first}").as_str()));
     let id = client_outside.says(&["CLUSTER", "MYID"]).text().unwrap().to_owned();
-    // A slot moves there with its key.
+    // Migrate a slot and its key to the new node.
     let own_id = client.says(&["CLUSTER", "MYID"]).text().unwrap().to_owned();
     assert_eq!(client.says(&["SET", "b", "apples"]), Reply::ok());
     for (at, words) in [
@@ -215,5 +215,5 @@ fn a_real_server_wants_time_as_on_the_wall() {
     let output = command.output().unwrap();
     let said = String::from_utf8(output.stderr).unwrap();
     assert_eq!(output.status.code(), Some(2), "{said}");
-    assert!(said.contains("leave `--speed` out"), "{said}");
+    assert!(said.contains("remove `--speed`"), "{said}");
 }

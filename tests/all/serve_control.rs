@@ -1,4 +1,5 @@
-//! `sim serve`: long steps on the control port, the scenario's files, and the locations of errors.
+//! Tests for long-running steps on the control port of `sim serve`, and for its file handling and
+//! error locations.
 #![cfg(unix)]
 
 use std::fs;
@@ -21,7 +22,8 @@ fn assert_error(reply: &Reply, start: &str) {
     assert!(reply.error().is_some_and(|error| error.starts_with(start)), "{reply:?}");
 }
 
-/// Asserts that the session so far replays to the live fingerprint. Time must not pass by itself.
+/// Asserts that replaying the session so far reproduces the live fingerprint. The server must be
+/// running with `--speed step`.
 #[track_caller]
 fn assert_replays(served: &mut Served, ending: Ending) {
     let text = served.sim("scenario").text().unwrap().to_owned();
@@ -64,7 +66,7 @@ fn a_read_only_expectation_does_not_block_clients() {
         served.start_step(&format!("expect 1000000 times on {} ping = PONG", served.port));
     assert_eq!(Client::connect(served.port).says(&["PING"]), pong());
     assert_eq!(served.sim("reset"), Reply::ok());
-    // An optimised build may have finished it.
+    // In an optimised build, the step may finish before the reset.
     let reply = requester.hears();
     assert!([Reply::ok(), Reply::err("the step was interrupted")].contains(&reply), "{reply:?}");
 }
@@ -114,10 +116,10 @@ fn the_control_port_reads_no_file() {
     }
     assert_eq!(served.sim("timeline").error(), None);
     let injected = served.sim("note a\"]\nredis-conf = \"../redis.conf\"\nx = [\"");
-    assert_error(&injected, "ERR a step is one line");
+    assert_error(&injected, "ERR a step must be a single line");
 }
 
-/// Runs `sim serve WORDS -- true` in a folder, and returns its errors.
+/// Runs `sim serve WORDS -- true` in a directory and returns its stderr.
 #[track_caller]
 fn errors(folder: &Path, words: &[&str]) -> String {
     let mut command = Command::new(env!("CARGO_BIN_EXE_sim"));
@@ -159,10 +161,10 @@ fn errors_point_at_the_text_that_the_user_wrote() {
         (&["unmet.toml", "--set", "config.hz=fast"], "--> --set config.hz=fast"),
         (&["--real", "127.0.0.1:7000"], "| --real 127.0.0.1:7000"),
         (&["--port", "65000"], "| --port 65000"),
-        (&["--set", "cluster.first-port=55534"], "error: there are not enough ports for 6 nodes"),
+        (&["--set", "cluster.first-port=55534"], "error: not enough ports for 6 nodes"),
     ] {
         let errors = errors(folder.path(), words);
-        assert!(errors.contains(part) && !errors.contains("usual cluster"), "{part}: {errors}");
+        assert!(errors.contains(part) && !errors.contains("default cluster"), "{part}: {errors}");
     }
 }
 

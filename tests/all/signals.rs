@@ -1,4 +1,5 @@
-//! A signal ends every command, and `sim serve -- COMMAND` leaves no process behind.
+//! Tests that signals terminate every subcommand and that `sim serve -- COMMAND` leaves no process
+//! behind.
 #![cfg(target_os = "linux")]
 
 use std::fs;
@@ -55,7 +56,7 @@ fn a_signal_ends_a_long_step_in_every_command() {
         let mut command = Command::new(SIM);
         command.current_dir(&folder).args(line.split(' '));
         let mut program = command.stdout(Stdio::null()).stderr(Stdio::piped()).spawn().unwrap();
-        // Its user time, in clock ticks, shows that it has reached the step.
+        // Use the process's CPU time (in clock ticks) to detect that it has reached the long step.
         let pid = program.id().to_string();
         wait_until(line, || !is_alive(&pid) || stat(&pid)[11].parse::<u32>().unwrap() > 20);
         send(&program, Signal::TERM);
@@ -65,7 +66,7 @@ fn a_signal_ends_a_long_step_in_every_command() {
     }
 }
 
-/// Serves a cluster for a shell script that runs in the folder, and waits until the script has created `ready`.
+/// Runs a shell script under `sim serve` and waits until the script has created the file `ready`.
 fn serve_script(folder: &TempDir, wrapper: &str, script: &str) -> Served {
     let mut command = Command::new(wrapper);
     command.current_dir(folder).args([SIM, "serve", "--port", "0", "--speed", "step"]);
@@ -171,7 +172,8 @@ fn an_interactive_command_reads_the_terminal_and_gets_ctrl_c_once() {
             "trap 'n=$((n+1))' INT; n=0; {reads}
              echo waiting; until [ $n != 0 ]; do sleep 0.05; done; sleep 0.3; echo \"interrupts: $n\""
         );
-        // `setsid --ctty` gives the session a controlling terminal. The outer shell then needs the terminal back.
+        // `setsid --ctty` gives the session a controlling terminal. The final `read` checks that
+        // the outer shell gets the terminal back.
         let outer =
             "trap : INT; \"$0\" serve --port 0 -- sh -c \"$1\"; read last; echo \"last $last\"";
         let mut command = Command::new("setsid");

@@ -1,10 +1,11 @@
-//! Slots that move with all their keys at once, while clients write.
+//! Tests for atomic slot migration under a write workload.
 
 use redis_cluster_sim::scenario;
 
 use crate::common;
 
-/// What a script prints in a cluster of this version. No acknowledged write may be lost.
+/// Runs the steps under a workload, asserts that no acknowledged write is lost, and returns the
+/// transcript.
 fn printed(version: &str, steps: &[&str]) -> String {
     let steps: String = steps.iter().map(|step| format!("  {step:?},\n")).collect();
     let text = format!(
@@ -17,7 +18,7 @@ fn printed(version: &str, steps: &[&str]) -> String {
     common::run(&plan.unwrap_or_else(|error| panic!("{}", error.render()))).0
 }
 
-/// The lines from the one that begins so, without the names of tasks.
+/// Returns `count` lines, starting at the first one with the prefix `begin`. Task IDs are stripped.
 fn from<'t>(text: &'t str, begin: &str, count: usize) -> Vec<&'t str> {
     let brief = |line: &'t str| line.split_once(" task ").map_or(line, |(begin, _)| begin);
     text.lines().skip_while(|line| !line.starts_with(begin)).take(count).map(brief).collect()
@@ -25,7 +26,7 @@ fn from<'t>(text: &'t str, begin: &str, count: usize) -> Vec<&'t str> {
 
 #[test]
 fn the_tool_of_8_10_moves_slots_with_one_task_for_each_source() {
-    // As recorded with redis-cli 8.10.2.
+    // The expected output was recorded with redis-cli 8.10.2.
     let text = printed(
         "redis-8.10",
         &[
@@ -119,7 +120,7 @@ fn no_write_is_lost_if_the_new_owner_dies_before_it_is_one() {
     }
 }
 
-/// The command that moves slots 0-2000 from 7000 to 7001.
+/// Returns the command that migrates slots 0-2000 from 7000 to 7001.
 fn command(version: &str) -> &'static str {
     match version {
         "redis-8.10" => "redis-cli -p 7001 cluster migration import 0 2000",
@@ -127,8 +128,8 @@ fn command(version: &str) -> &'static str {
     }
 }
 
-/// Clients write all the time, files are synced before each answer, and slots move. A side dies and comes back. Nothing
-/// is lost, whatever has become of the migration.
+/// Crashes and restarts one side of a migration under a workload with `appendfsync always`. No
+/// write may be lost, whether or not the migration completes.
 fn a_death_loses_nothing(version: &str, death: [&str; 2], seeds: std::ops::Range<u64>) {
     let [before, after] = death;
     let text = format!(
@@ -146,8 +147,9 @@ fn a_death_loses_nothing(version: &str, death: [&str; 2], seeds: std::ops::Range
     }
 }
 
-/// The states of each side, by the names that the servers have for them. `send-stream` is missing: with few writes the
-/// destination has all of them as soon as the child of the source has ended.
+/// The migration states of the source and the target, by their upstream names. `send-stream` is
+/// omitted: at this write rate, the target has already caught up when the source's child process
+/// exits.
 const STATES: [(&str, u16, &[&str]); 4] = [
     (
         "redis-8.10",
@@ -229,14 +231,14 @@ fn no_write_is_lost_whatever_state_a_move_is_in_when_a_side_crashes() {
     a_death_in_each_state_loses_nothing(0..10);
 }
 
-/// What becomes of a move of 60,000 keys if a node dies in its middle, or gives its place to its replica. As it was with
-/// real servers.
+/// Kills or fails over a node in the middle of migrating 60,000 keys. The expected outcomes were
+/// observed on real servers.
 #[test]
 #[ignore = "large: cargo test --profile ci --test all slot_migration:: -- --ignored"]
 fn a_move_of_60_000_keys_that_is_disturbed_ends_as_with_real_servers() {
     for (version, disturbance, owner, ends) in [
         ("redis-8.10", "kill 7001", 7000, "failed"),
-        // The successor of the source hands the slots over by itself.
+        // The source's promoted replica completes the handoff.
         ("redis-8.10", "kill 7000", 7001, "completed"),
         ("redis-8.10", "redis-cli -p 7003 cluster failover", 7001, "completed"),
         ("valkey-9.1", "kill 7001", 7000, "failed"),
@@ -265,7 +267,7 @@ fn a_move_of_60_000_keys_that_is_disturbed_ends_as_with_real_servers() {
     }
 }
 
-/// With five masters there are enough left to replace the two.
+/// Uses five masters so that a quorum remains after two of them are killed.
 #[test]
 #[ignore = "large: cargo test --profile ci --test all slot_migration:: -- --ignored"]
 fn a_move_of_60_000_keys_whose_two_sides_die_leaves_the_slots_with_the_successor_of_the_source() {

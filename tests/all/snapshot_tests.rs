@@ -1,4 +1,4 @@
-//! `sim test`, from the command line.
+//! End-to-end tests for `sim test`.
 
 use std::fs;
 

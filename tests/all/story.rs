@@ -1,4 +1,4 @@
-//! What `sim timeline` and `sim why` tell of a run.
+//! Tests for `sim timeline` and `sim why`.
 
 mod questions;
 
@@ -34,7 +34,7 @@ fn scenario(name: &str) -> Plan {
     common::load(&format!("scenarios/{name}.toml"), &[])
 }
 
-/// What is printed, without colours.
+/// Captures the output of `print` with colours stripped.
 fn plain(print: impl FnOnce(&mut dyn std::io::Write) -> std::io::Result<()>) -> String {
     let mut out = anstream::StripStream::new(Vec::new());
     print(&mut out).unwrap();
@@ -116,7 +116,7 @@ fn the_manual_shows_what_is_printed_now() {
         assert_eq!(rest, printed, "{command}");
         shown += 1;
     }
-    assert!(shown >= 3, "there are examples");
+    assert!(shown >= 3, "examples are missing from the manual");
 }
 
 #[test]
@@ -131,7 +131,8 @@ fn a_run_is_the_same_when_its_story_is_taken_down() {
     }
 }
 
-/// The scenarios in some folders, but for a day of random partitions.
+/// Loads the bundled scenarios in these directories, except for the long-running
+/// `antirez_partitions`.
 fn shipped(folders: &[&str]) -> Vec<(String, Plan)> {
     let mut names = Vec::new();
     for folder in folders {
@@ -158,7 +159,8 @@ fn so_it_does_in_all_other_scenarios() {
     assert!(explained > 500, "{explained}");
 }
 
-/// Looks for the reasons of all that matters; returns how many there were.
+/// Asserts that every FAIL, promotion, outage and lost write has a complete causal chain. Returns
+/// the number of events checked.
 fn explain_all(folders: &[&str]) -> usize {
     let explained = AtomicUsize::new(0);
     let gaps = shipped(folders).into_par_iter().flat_map_iter(|(name, plan)| {
@@ -179,7 +181,7 @@ fn explain_all(folders: &[&str]) -> usize {
                 explained.fetch_add(1, Ordering::Relaxed);
             }
         }
-        // Writes that were lost in the same event have the same reason.
+        // Writes lost in the same event share a cause, so check only one per event.
         let losses = story.workloads.iter().flat_map(|clients| &clients.losses);
         let losses: BTreeMap<usize, &Loss> = losses.map(|loss| (loss.event, loss)).collect();
         for loss in losses.into_values() {
@@ -196,7 +198,7 @@ fn explain_all(folders: &[&str]) -> usize {
     explained.into_inner()
 }
 
-/// What nodes have logged, and when by their own clocks.
+/// Collects log lines with the node's index and its local wall-clock time.
 #[derive(Default)]
 struct Logged(Vec<(u32, Wall, String)>);
 
@@ -229,7 +231,7 @@ fn the_times_of_turns_are_those_of_the_logs() {
                 }
             });
             let turns: Vec<(u32, u64)> = turns.collect();
-            // How a cluster starts that exists from the beginning is logged and not told.
+            // The startup of a preformed cluster appears in the logs but not in the timeline.
             let first = turns.first().map_or(0, |turn| turn.1);
             let lines: Vec<(u32, u64)> = lines.into_iter().filter(|line| line.1 >= first).collect();
             assert_eq!(turns, lines, "{name}: {words:?}");
@@ -252,14 +254,14 @@ fn what_cannot_be_answered_is_said_with_what_could() {
     let file = common::path("scenarios/master_dies.toml");
     let file = file.to_str().unwrap();
     let cases: [(&[&str], &str); 8] = [
-        (&["timeline", file, "--from", "+1h"], "the run is over by then"),
+        (&["timeline", file, "--from", "+1h"], "`--since +1h` is after the end of the run"),
         (&["timeline", file, "--from", "soon"], "`--since soon`"),
-        (&["why", file, "7001 sees 7009 fail"], "no node is called this"),
-        (&["why", file, "7001 sees 7002 fail"], "what was so: `7001 sees 7000 fail`"),
-        (&["why", file, "7001 sees 7000 fail", "--at", "+1h"], "the run is over by then"),
-        (&["why", file, "7001 sees 7000 fail", "--at", "+1s"], "it is so from +2.6"),
-        (&["why", file, "lost foo"], "no write to `foo` is lost"),
-        (&["why", file, "broken best-replica-wins"], "`best-replica-wins` has held"),
+        (&["why", file, "7001 sees 7009 fail"], "unknown node `7009`"),
+        (&["why", file, "7001 sees 7002 fail"], "you can ask about: `7001 sees 7000 fail`"),
+        (&["why", file, "7001 sees 7000 fail", "--at", "+1h"], "`--at +1h` is after the end of the run"),
+        (&["why", file, "7001 sees 7000 fail", "--at", "+1s"], "it becomes true at +2.6"),
+        (&["why", file, "lost foo"], "no write to `foo` was lost"),
+        (&["why", file, "broken best-replica-wins"], "`best-replica-wins` was not violated"),
     ];
     for (args, complaint) in cases {
         let output = sim(args);
@@ -282,7 +284,7 @@ fn a_part_of_a_time_line_counts_from_the_same_zero() {
         text.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
     assert_eq!(
         (&lines[0]["type"], &lines[1]["text"]),
-        (&"timeline".into(), &"7000 runs again".into())
+        (&"timeline".into(), &"7000 restarts".into())
     );
     let since = lines[1]["at_us"].as_u64().unwrap() - lines[0]["zero_us"].as_u64().unwrap();
     assert!(since > 50_000_000, "{text}");

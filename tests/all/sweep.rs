@@ -1,11 +1,12 @@
-//! Sweeps from outside: what they print, that threads do not matter, and what is refused.
+//! End-to-end tests for `sim sweep`: output formats, determinism across threads and argument
+//! errors.
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
 use crate::common;
 
-/// A master dies and comes back.
+/// Steps that kill a master and restart it.
 const FAILOVER: &str =
     r#""wait 3s..4s", "kill 7000", "wait 4s", "restart 7000", "wait 2s", "expect cluster ok""#;
 
@@ -23,13 +24,13 @@ fn path(name: &str) -> PathBuf {
     Path::new(env!("CARGO_TARGET_TMPDIR")).join(name)
 }
 
-/// A file with this text, in the test's own directory.
+/// Writes a file to the temporary directory and returns its path.
 fn file(name: &str, text: &str) -> String {
     std::fs::write(path(name), text).unwrap();
     path(name).to_str().unwrap().to_owned()
 }
 
-/// A scenario of three masters and their replicas with these steps.
+/// Writes a scenario that runs these steps on three masters with one replica each.
 fn with_steps(name: &str, steps: &str) -> String {
     with_title(name, "A master dies and comes back", steps)
 }
@@ -39,7 +40,7 @@ fn with_title(name: &str, title: &str, steps: &str) -> String {
     file(name, &format!("title = \"{title}\"\n{head}[script]\nsteps = [{steps}]\n"))
 }
 
-/// What a sweep that ends like this prints.
+/// Runs `sim sweep`, asserts its exit code, and returns stdout and stderr.
 #[track_caller]
 fn sweep(args: &[&str], code: i32) -> (String, String) {
     let output = sim(&[&["sweep"], args].concat());
@@ -110,7 +111,7 @@ fn output_goes_to_a_file_if_one_is_given() {
 
 #[test]
 fn what_happens_only_in_some_runs_says_in_how_many() {
-    // Whether PFAIL comes before the end is a matter of chance.
+    // The wait is short enough that only some seeds reach PFAIL.
     let path = with_steps("sweep_some.toml", r#""wait 3s..4s", "kill 7000", "wait 620ms""#);
     let args = [&path, "--seeds", "0..19", "--measure", "pfail,promotion"];
     let (table, _) = sweep(&args, 0);
@@ -136,7 +137,7 @@ fn expectations_that_fail_are_counted_and_can_be_replayed() {
     let first = seeds.split(' ').next().unwrap();
     assert!(err.contains("this expectation is not met"), "{err}");
     assert!(err.contains(&format!("{count} of 20 runs failed, the first with seed {first}")));
-    assert!(err.contains(&format!("`sim run {path} --seed {first}` shows it")), "{err}");
+    assert!(err.contains(&format!("run `sim run {path} --seed {first}` to reproduce it")), "{err}");
     assert_eq!(sim(&["run", &path, "--seed", first]).status.code(), Some(1));
     let (csv, _) = sweep(&[&args[..], &["--format", "csv"]].concat(), 1);
     let failed = csv.lines().filter(|line| line.contains(",unexpected")).count();
@@ -150,7 +151,7 @@ fn what_is_waited_for_in_vain_ends_with_3_and_an_impossible_step_with_2() {
     assert!(table.contains("in-vain: 2 runs, seeds 0 1") && err.contains("timed out after 1s"));
     let path = with_steps("sweep_impossible.toml", r#""kill 7000", "wait 2s", "at +1s wait 1s""#);
     let (_, err) = sweep(&[&path, "--seeds", "0..1"], 2);
-    assert!(err.contains("the time of this step has passed"), "{err}");
+    assert!(err.contains("this step is scheduled in the past"), "{err}");
 }
 
 #[test]
@@ -186,7 +187,7 @@ fn nodes_that_meet_come_to_know_each_other() {
 
 #[test]
 fn wrong_seeds_are_refused() {
-    let hint = "for example `0..999`, both included";
+    let hint = "expected an inclusive range such as `0..999`";
     for (seeds, said) in [
         ("", "seed is missing"),
         ("..", hint),
@@ -207,25 +208,25 @@ fn wrong_seeds_are_refused() {
 #[test]
 fn wrong_measures_are_refused() {
     for (measure, said) in [
-        ("pfial", "there is no measure `pfial`"),
-        ("pfial", "did you mean `pfail`? known are pfail, fail-first, fail-last,"),
-        ("latency", "known are pfail, fail-first,"),
-        ("", "there is no measure ``"),
-        ("->", "there is no event ``"),
-        ("crash ->", "there is no event ``"),
+        ("pfial", "unknown measure `pfial`"),
+        ("pfial", "did you mean `pfail`? expected one of: pfail, fail-first, fail-last,"),
+        ("latency", "expected one of: pfail, fail-first,"),
+        ("", "unknown measure ``"),
+        ("->", "unknown event ``"),
+        ("crash ->", "unknown event ``"),
         ("crash -> fial", "did you mean `fail`?"),
-        ("crash -> fail by 7009", "no node is called `7009`"),
-        ("crash -> fail twice", "of which node?"),
-        ("crash -> fail by", "of which node?"),
+        ("crash -> fail by 7009", "unknown node `7009`"),
+        ("crash -> fail twice", "`fail twice`: invalid node selector"),
+        ("crash -> fail by", "`fail by`: invalid node selector"),
         ("crash -> fail self", "one of: `fail first`, `fail last`, `fail by NODE`"),
         ("crash -> election last", "one of: `election first`, `election by NODE`"),
-        ("crash first -> ok", "nothing can stand behind `crash`"),
+        ("crash first -> ok", "`crash` takes no arguments"),
         ("segfault -> ok", "nothing gets a SIGSEGV in this scenario"),
         ("pause -> fail", "nothing is paused in this scenario"),
-        ("heal -> ok", "the network is never mended in this scenario"),
+        ("heal -> ok", "the network is never healed in this scenario"),
         ("known", "no node meets another in this scenario"),
-        ("pfail,ok,pfail", "error: `pfail` is asked for twice\nhint: each measure has one line"),
-        ("kill -> ok,kill  ->  ok", "`kill -> ok` is asked for twice"),
+        ("pfail,ok,pfail", "error: measure `pfail` is given twice\nhint: remove the duplicate"),
+        ("kill -> ok,kill  ->  ok", "`kill -> ok` is given twice"),
     ] {
         let (out, err) =
             sweep(&[MASTER_DIES, "--seeds", "0..9", &format!("--measure={measure}")], 2);
@@ -236,7 +237,7 @@ fn wrong_measures_are_refused() {
     assert!(err.contains("error: `fail-last`: nothing crashes in this scenario"), "{err}");
     assert!(err.contains("hint: a crash is a `kill` or a `segfault` step"), "{err}");
     let (_, err) = sweep(&[&calm, "--seeds", "0"], 2);
-    assert!(err.contains("nothing in this scenario has a measure of its own"), "{err}");
+    assert!(err.contains("no default measure applies to this scenario"), "{err}");
 }
 
 #[test]
@@ -249,12 +250,12 @@ fn other_wrong_arguments_are_refused() {
         (&[MASTER_DIES, "--seeds", "1", "--set", "sed=1"], "did you mean `seed`?"),
         (
             &[MASTER_DIES, "--seeds", "0..9", "--set", "seed=3"],
-            "error: `--set seed=3` has no effect: `--seeds` gives the seeds\n\
-             hint: a single one is `--seeds 3`",
+            "error: `--set seed=3` has no effect, because `--seeds` selects the seeds\n\
+             hint: to run a single seed, use `--seeds 3`",
         ),
         (
             &[MASTER_DIES, "--seeds", "1", "--set", "limit=1h", "--set", "'seed' = 3"],
-            "`--seeds` gives the seeds",
+            "`--seeds` selects the seeds",
         ),
         (
             &[MASTER_DIES, "--seeds", "1", "--output", "/no/such/dir/x"],
@@ -278,7 +279,7 @@ fn a_crash_by_a_command_is_a_crash() {
     assert_eq!(table.lines().filter(|line| line.ends_with("  5")).count(), 2, "{table}");
 }
 
-/// Clients write while a master is cut off with some of them.
+/// A scenario that partitions a master together with the clients that write to it.
 const CUT_OFF: &str = r#"
 [[workload]]
 name = "shop"
@@ -309,7 +310,7 @@ fn what_is_counted_agrees_with_what_the_clients_say() {
             panic!("{run:?}")
         };
         assert!(lost > 0 && lost == of_shop && failovers == 1, "{run:?}");
-        // A third of the slots for a second or two, of some nine seconds.
+        // A third of the slots are down for one or two seconds of a nine-second run.
         assert!((2_000..60_000).contains(&slot_seconds), "{run:?}");
         assert!((600_000..990_000).contains(&up) && bytes > packets * 2_000, "{run:?}");
     }
@@ -335,7 +336,7 @@ fn any_event_can_begin_a_time_and_any_victim_be_meant() {
 }
 
 #[test]
-fn a_setting_that_varies_has_a_row_or_a_curve_for_each_value() {
+fn vary_adds_a_row_or_curve_per_value() {
     let path = with_steps("sweep_vary.toml", FAILOVER);
     let vary = "config.cluster-node-timeout=500,1000";
     let args = [&path, "--seeds", "0..5", "--measure", "pfail,up", "--vary", vary];
@@ -346,7 +347,7 @@ fn a_setting_that_varies_has_a_row_or_a_curve_for_each_value() {
     assert_eq!(csv.lines().filter(|line| line.starts_with("1000,run,")).count(), 6);
     assert!(with("json").contains(r#""vary":["config.cluster-node-timeout","1000"]"#));
     let svg = with("svg");
-    assert!(svg.starts_with("<svg") && svg.matches("% of the runs").count() == 2, "{svg}");
+    assert!(svg.starts_with("<svg") && svg.matches("% of runs").count() == 2, "{svg}");
     let clients = cut_off("sweep_vary_clients.toml");
     let vary = "workload.shop.clients=6,60";
     let args = [&clients, "--seeds", "0..2", "--measure", "lost-writes", "--vary", vary];

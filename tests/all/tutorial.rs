@@ -1,21 +1,21 @@
-//! The tutorial's session, line by line: what its terminal showed is what the simulation prints.
+//! Checks that the simulator reproduces the terminal session of the tutorial line by line.
 //!
-//! `tests/data/tutorial` holds the terminal blocks of the tutorial as they were. Masked are the
-//! things that no two runs share: dates and process ids of log lines, the times in CLUSTER NODES,
-//! counters of messages, the build's hash.
+//! `tests/data/tutorial` contains the tutorial's terminal blocks verbatim. Values that differ
+//! between runs are masked: log timestamps and PIDs, the times in CLUSTER NODES, message counters
+//! and the build hash.
 
 use std::collections::VecDeque;
 
 use crate::common;
 
-/// Commands whose spelling in the tutorial is a slip or shows another prompt.
+/// Corrections for commands that have a typo or a different prompt in the tutorial.
 const COMMANDS: [(&str, &str); 3] = [
     ("$ redis-server -c -p 7000", "$ redis-cli -c -p 7000"),
     ("> set key value", "127.0.0.1:7000> set key value"),
     ("fabric@cicd:~/redis-6.2.3/7001$ redis-cli -c -p 7000", "$ redis-cli -c -p 7000"),
 ];
 
-/// The terminal blocks of the tutorial, in their order.
+/// Reads the terminal blocks of the tutorial in order.
 fn blocks() -> Vec<String> {
     let directory = common::path("tests/data/tutorial");
     let mut paths: Vec<_> =
@@ -25,7 +25,7 @@ fn blocks() -> Vec<String> {
     paths.into_iter().map(|path| std::fs::read_to_string(path).unwrap()).collect()
 }
 
-/// A line without what no two runs share.
+/// Masks the parts of a line that differ between runs.
 fn mask(line: &str) -> String {
     let line = COMMANDS.iter().find(|(slip, _)| *slip == line).map_or(line, |(_, meant)| meant);
     let line = line.trim_end();
@@ -52,10 +52,10 @@ fn is_command(line: &str) -> bool {
     line.starts_with("$ ") || line.split_once("> ").is_some_and(|(place, _)| place.contains(':'))
 }
 
-/// A line of the tutorial that the transcript has to show next, and how it may come.
+/// A line of the tutorial that must appear in the transcript.
 struct Expected {
     line: String,
-    /// Directly behind the line before: it belongs to the same dialogue.
+    /// Whether the line must immediately follow the previous one.
     at_once: bool,
 }
 
@@ -64,8 +64,7 @@ fn expected() -> Vec<Expected> {
     for block in blocks() {
         let mut at_once = false;
         for line in block.lines().filter(|line| !line.trim().is_empty()) {
-            // Outside of dialogues the tutorial writes commands without a `$`, and shows parts of
-            // logs.
+            // The tutorial omits the `$` before shell commands and shows only excerpts of logs.
             let typed_plainly = line.starts_with("mkdir ") || line.starts_with("cd ");
             let line = if typed_plainly { format!("$ {line}") } else { mask(line) };
             let may_come_later = typed_plainly || is_command(&line) || line.starts_with("PID:");
@@ -76,7 +75,7 @@ fn expected() -> Vec<Expected> {
     expected
 }
 
-/// The first line of the tutorial that a transcript does not show, and where.
+/// Describes the first line of the tutorial that is missing from the transcript.
 fn first_difference(transcript: &str) -> Option<String> {
     let mut lines: VecDeque<String> =
         transcript.lines().map(mask).filter(|line| !line.trim().is_empty()).collect();
@@ -98,16 +97,17 @@ fn everything_the_tutorials_terminal_showed_is_printed_in_its_order() {
     assert_eq!(expected().len(), 307);
     let (text, _) = common::run(&common::load("scenarios/tutorial.toml", &[]));
     if let Some(difference) = first_difference(&text) {
-        panic!("{difference}\n(is another seed needed? see the test that looks for one)\n{text}");
+        panic!("{difference}\n(the scenario may need a new seed: see the ignored test in this file)\n{text}");
     }
 }
 
-/// The order of CLUSTER NODES, the dots of the join and the node that is the first to mark another one as
-/// failing are chances of a run. Should a change of the simulator shift its draws, this finds a seed with
-/// which they are the tutorial's:
-/// `cargo test --release --test all tutorial:: -- --ignored --nocapture`.
+/// Searches for a seed that reproduces the tutorial.
+///
+/// The order of CLUSTER NODES, the duration of the join and the first node to mark a FAIL all
+/// depend on the seed. If a change to the simulator alters its random sequence, run `cargo test
+/// --release --test all tutorial:: -- --ignored --nocapture`.
 #[test]
-#[ignore = "a search, not a check"]
+#[ignore = "searches for a seed; run it manually"]
 fn look_for_a_seed_with_which_chance_is_as_in_the_tutorial() {
     let fits = |seed: &u32| {
         let plan = common::load("scenarios/tutorial.toml", &[&format!("seed={seed}")]);
@@ -126,7 +126,8 @@ fn the_dates_that_the_tutorial_shows_are_those_of_the_scenario() {
     {
         assert!(text.contains(start), "{start}");
     }
-    // Minutes are the tutorial's; within them the cluster takes its own time.
+    // Later timestamps match only approximately, because the seconds depend on the cluster's
+    // timing.
     for minute in ["6708:M 27 May 2021 05:17:4", "6653:M 27 May 2021 05:22:49"] {
         assert!(text.contains(minute), "{minute}");
     }

@@ -1,4 +1,5 @@
-//! Rules of later versions: each of them alone, given to nodes of Redis 6.2.3, brings about what its sentence says.
+//! Tests for version rules. Each rule is enabled on its own on Redis 6.2.3 and must have its
+//! documented effect.
 
 use redis_cluster_sim::fuzz::trial;
 use redis_cluster_sim::node::rules::{Rule, Version};
@@ -7,10 +8,11 @@ use redis_cluster_sim::scenario;
 
 use crate::common;
 
-/// A rule, masters and replicas of each, and a script whose expectations are met with the rule only.
+/// A rule, the number of masters and of replicas per master, and a script that passes only with the
+/// rule enabled.
 type Experiment = (Rule, [u32; 2], &'static [&'static str]);
 
-/// Those that are not here have a test beside the code.
+/// Rules that are not listed here are covered by unit tests.
 const EXPERIMENTS: &[Experiment] = &[
     (Rule::SoleMasterDecides, [1, 1], &["kill 7001", "wait 10s", "expect 7000 sees 7001 fail"]),
     (Rule::SuspicionDecides, [1, 1], &["kill 7001", "wait 10s", "expect 7000 sees 7001 fail"]),
@@ -251,7 +253,8 @@ const EXPERIMENTS: &[Experiment] = &[
     ),
 ];
 
-/// A third node hears from the old master before it hears from the new one.
+/// A third node receives a heartbeat from the demoted master before it receives one from the new
+/// master.
 const UNHEARD_SUCCESSOR: &[&str] = &[
     "cut 7001 -> 7003 and 7003 -> 7001 for 4s",
     "redis-cli -p 7003 cluster failover",
@@ -259,7 +262,7 @@ const UNHEARD_SUCCESSOR: &[&str] = &[
     "expect 7001 cluster_slots_assigned 16384",
 ];
 
-/// A replica does not hear that its master was replaced.
+/// A replica misses the announcement that its master has been replaced.
 const UNHEARD_MASTER: &[&str] = &[
     "cut 7001 -> 7002 for 4s",
     "redis-cli -p 7001 cluster failover",
@@ -290,7 +293,7 @@ fn each_rule_alone_does_what_its_sentence_says() {
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
 }
 
-/// Rules that no version has, and a weakness that each ends.
+/// Proposed fixes that no released version has, each with the scenario that it fixes.
 const REMEDIES: &[(Rule, &str)] = &[
     (Rule::LostPingsAreGivenUp, "found/rebooted_master_stays_failed"),
     (Rule::ClocksAreSteady, "found/clock_ahead_at_start"),
@@ -345,12 +348,12 @@ fn nodes_of_one_cluster_can_be_of_different_versions() {
     common::run(&plan);
 }
 
-/// The step that prints what a node says of itself.
+/// Returns a step that prints the node's own line of CLUSTER NODES.
 fn own_line(port: u16) -> String {
     format!("redis-cli -p {port} cluster nodes | grep myself")
 }
 
-/// So it is in Valkey 8.1.8 and 9.1.2.
+/// This behaviour was observed on Valkey 8.1.8 and 9.1.2.
 #[test]
 fn open_slots_stay_with_their_shard() {
     let steps = [
@@ -374,7 +377,7 @@ fn open_slots_stay_with_their_shard() {
     }
 }
 
-/// The replies and what the replica does later are those of Valkey 9.1.2.
+/// The expected replies and the replica's final state were observed on Valkey 9.1.2.
 #[test]
 fn setslot_waits_for_the_replicas() {
     let steps = [
@@ -408,7 +411,7 @@ fn setslot_waits_for_the_replicas() {
     assert_eq!(ending("\"-setslot-waits-for-replicas\""), Ending::Unexpected);
 }
 
-/// Valkey 9.1.2 logs `Target node is not a master` in the same place.
+/// Valkey 9.1.2 logs `Target node is not a master` in this situation.
 #[test]
 fn a_replica_gives_no_slot_to_a_node_that_is_no_master_any_more() {
     let text = common::three_masters(2_000, "")
@@ -433,7 +436,7 @@ fn each_replica_has_all_that_its_master_has_written_when_a_run_begins() {
     }
 }
 
-/// Seen on Valkey 8.1.8 and 9.1.2 with strace.
+/// This ordering was confirmed with strace on Valkey 8.1.8 and 9.1.2.
 #[test]
 fn a_move_that_waited_for_the_end_of_a_pause_is_saved_before_others_hear_of_it() {
     for version in ["valkey-8.1", "valkey-9.1"] {
@@ -469,20 +472,20 @@ fn a_command_that_a_node_does_not_have_is_noted_before_the_run() {
     assert_eq!(
         of("6.2.3", shards).unwrap().notes,
         [
-            "words.toml:10: `cluster shards` is an error: it is in Redis 7.0 and later, and in Valkey, and 7001 is Redis 6.2.3"
+            "words.toml:10: `cluster shards` will fail: it is only available in Redis 7.0 and later, and in Valkey, and 7001 runs Redis 6.2.3"
         ]
     );
     let refused = |version, step| of(version, step).unwrap_err().render();
-    assert_eq!(of("redis-7.0", shards).unwrap().notes, [""; 0], "it has the command");
+    assert_eq!(of("redis-7.0", shards).unwrap().notes, [""; 0], "Redis 7.0 has CLUSTER SHARDS");
     let wait = "redis-cli -p 7001 waitaof 0 1 0";
     assert!(refused("redis-7.2", wait).contains("`waitaof` is not modelled"));
-    assert!(refused("6.2.3", call).contains("Redis 6.2.3 has no command `fcall`"));
+    assert!(refused("6.2.3", call).contains("Redis 6.2.3 does not support the command `fcall`"));
     assert!(
         refused("valkey-9.1", "send on 7000 delifeq k v").contains("`delifeq` is not modelled")
     );
 }
 
-/// The standard output and the notes of `sim whatif`, with some lines before the listing of a cluster.
+/// Runs `sim whatif` on the example listing with `lines` prepended, and returns stdout and stderr.
 fn asked(lines: &str, options: &[&str]) -> (String, String) {
     let nodes = std::fs::read_to_string(common::path("examples/nodes.txt")).unwrap();
     let folder = std::path::Path::new(env!("CARGO_TARGET_TMPDIR"));
@@ -505,12 +508,12 @@ fn a_question_is_answered_for_the_version_that_the_files_tell_of() {
     let log = "25:M 20 Dec 2026 17:15:21.168 * Redis version=7.4.1, bits=64, commit=00000000, modified=0, pid=25, just started";
     for (lines, options, version, note) in [
         ("", &[][..], "Redis 8.10.2", ""),
-        (info, &[], "Valkey 9.1.2", "is of Valkey 9.1.2: the nodes are `valkey-9.1`"),
-        (log, &[], "Redis 8.2.3", "is of Redis 7.4.1: the nodes are `redis-8.2`"),
+        (info, &[], "Valkey 9.1.2", "comes from Valkey 9.1.2, so the nodes are simulated as `valkey-9.1`"),
+        (log, &[], "Redis 8.2.3", "comes from Redis 7.4.1, so the nodes are simulated as `redis-8.2`"),
         (info, &["--as", "redis-7.0"], "Redis 7.0.15", ""),
     ] {
         let (answer, notes) = asked(lines, options);
-        assert!(answer.contains(&format!("Assumed: {version}")), "{answer}{notes}");
+        assert!(answer.contains(&format!("Assumptions: {version}")), "{answer}{notes}");
         assert!(notes.contains(note) && notes.is_empty() == note.is_empty(), "{notes}");
     }
 }

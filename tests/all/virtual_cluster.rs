@@ -1,4 +1,4 @@
-//! Whole virtual clusters for tests: set up, watched, and disturbed.
+//! A test harness for building, observing and sending commands to a simulated cluster.
 
 use std::cell::RefCell;
 use std::net::{IpAddr, Ipv4Addr};
@@ -15,7 +15,6 @@ use redis_cluster_sim::world::{
     ClientEvent, ClientNo, Formation, NodeNo, Observer, Record, Setup, Site, Wants, What, World,
 };
 
-/// A log line of a node.
 #[derive(Debug, Clone)]
 pub struct Line {
     pub at: Time,
@@ -24,12 +23,13 @@ pub struct Line {
     pub text: String,
 }
 
-/// What was seen of a run.
+/// The logs, notices and packets observed during a run.
 #[derive(Debug, Default)]
 pub struct Seen {
     pub lines: Vec<Line>,
     pub notices: Vec<(Time, NodeNo, Notice)>,
-    /// Packets that arrived: when, the sender, the receiver, and whether the sender called itself a master.
+    /// The delivered packets: arrival time, sender, receiver, and whether the sender had the master
+    /// flag set.
     pub packets: Vec<(Time, NodeNo, NodeNo, bool)>,
 }
 
@@ -67,13 +67,13 @@ impl Observer for Watcher {
     }
 }
 
-/// A cluster and what was seen of it.
+/// A simulated cluster and the events observed so far.
 pub struct Cluster {
     pub world: World,
     pub seen: Rc<RefCell<Seen>>,
 }
 
-/// The settings of a cluster.
+/// The parameters for building a `Cluster`.
 pub struct Plan {
     pub seed: u64,
     pub masters: u16,
@@ -99,19 +99,19 @@ impl Default for Plan {
 }
 
 impl Plan {
-    /// A formed cluster on one host, its nodes at ports from 7000 on.
+    /// Builds a formed cluster on one host, with consecutive ports starting at 7000.
     pub fn form(self) -> Cluster {
         self.form_as(|_| {})
     }
 
-    /// A formed cluster whose formation is changed first.
+    /// Like `form`, but lets `change` modify the initial topology.
     pub fn form_as(self, change: impl FnOnce(&mut Formation)) -> Cluster {
         let mut setup = self.setup(self.masters, self.replicas_each);
-        change(setup.formed.as_mut().expect("it exists from the beginning"));
+        change(setup.formed.as_mut().expect("the cluster is preformed"));
         self.build(setup)
     }
 
-    /// Nodes with these ids that have never been started.
+    /// Builds unjoined nodes with these IDs, without starting them.
     pub fn apart(self, ids: &[NodeId]) -> Cluster {
         let mut setup = Setup { formed: None, ..self.setup(ids.len() as u16, 0) };
         for (node, id) in setup.nodes.iter_mut().zip(ids) {
@@ -143,38 +143,38 @@ impl Plan {
 }
 
 impl Cluster {
-    /// Lets time pass.
     pub fn run(&mut self, span: Span) {
         let until = self.world.now() + span;
         self.world.run_until(until).expect("no budget is set");
     }
 
-    /// Runs until something holds, looking every millisecond. Returns when that was.
+    /// Runs until `holds` returns true, polling every millisecond, and returns the time at that
+    /// point.
     #[track_caller]
     pub fn run_until(&mut self, limit: Span, mut holds: impl FnMut(&Cluster) -> bool) -> Time {
         let end = self.world.now() + limit;
         while !holds(self) {
-            assert!(self.world.now() < end, "it did not happen within {limit}");
+            assert!(self.world.now() < end, "timed out after {limit}");
             self.run(Span::millis(1));
         }
         self.world.now()
     }
 
-    /// A client that is connected to a node.
+    /// Connects a new client to a node.
     pub fn connect(&mut self, node: u32) -> ClientNo {
         let ip = IpAddr::V4(Ipv4Addr::LOCALHOST);
-        let port = self.world.node_setup(NodeNo(node)).expect("there is such a node").config.port;
+        let port = self.world.node_setup(NodeNo(node)).expect("no such node").config.port;
         let client = self.world.client_connect(ip, port);
         assert_eq!(self.next(client, Span::secs(1)), Some(ClientEvent::Connected));
         client
     }
 
-    /// Sends a command and does not wait for the answer.
+    /// Sends a command without waiting for the reply.
     pub fn send(&mut self, client: ClientNo, words: &str) {
         self.world.client_send(client, args(words.split(' ')));
     }
 
-    /// What a client experiences next, if anything does.
+    /// Returns the client's next event, or `None` if there is none within `limit`.
     pub fn next(&mut self, client: ClientNo, limit: Span) -> Option<ClientEvent> {
         let end = self.world.now() + limit;
         loop {
@@ -187,17 +187,17 @@ impl Cluster {
         }
     }
 
-    /// The answer to a command that a client sends to a node.
+    /// Sends a command and waits for the reply.
     #[track_caller]
     pub fn ask(&mut self, client: ClientNo, words: &str) -> Reply {
         self.send(client, words);
         match self.next(client, Span::secs(30)) {
             Some(ClientEvent::Reply(reply)) => reply,
-            other => panic!("no answer to `{words}`: {other:?}"),
+            other => panic!("no reply to `{words}`: {other:?}"),
         }
     }
 
-    /// The answer to a command of a client of its own.
+    /// Sends a command over a new connection and returns the reply.
     #[track_caller]
     pub fn command(&mut self, node: u32, words: &str) -> Reply {
         let client = self.connect(node);
@@ -206,7 +206,7 @@ impl Cluster {
         reply
     }
 
-    /// A field of INFO.
+    /// Returns a field of `INFO replication`.
     #[track_caller]
     pub fn info(&mut self, node: u32, field: &str) -> String {
         let reply = self.command(node, "INFO replication");
@@ -215,7 +215,7 @@ impl Cluster {
         value.unwrap_or_else(|| panic!("no `{field}` in {text}")).to_owned()
     }
 
-    /// Whether a node is a master that owns slots, in its own view.
+    /// Returns true if the node is a master with slots in its own view.
     pub fn serves(&mut self, node: u32) -> bool {
         let reply = self.command(node, "CLUSTER NODES");
         let text = reply.text().unwrap();
@@ -223,14 +223,14 @@ impl Cluster {
         myself.contains("myself,master") && myself.split(' ').count() > 8
     }
 
-    /// The lines that a node has logged since a time.
+    /// Returns the lines that a node logged at or after `since`.
     pub fn lines_since(&self, node: u32, since: Time) -> Vec<Line> {
         let seen = self.seen.borrow();
         let lines = seen.lines.iter().filter(|line| line.node == NodeNo(node) && line.at >= since);
         lines.cloned().collect()
     }
 
-    /// When a node logged a line that contains this text, at or after a time.
+    /// Returns the time of the first log line at or after `since` that contains `text`.
     pub fn said(&self, node: u32, since: Time, text: &str) -> Option<Time> {
         self.lines_since(node, since).iter().find(|line| line.text.contains(text)).map(|l| l.at)
     }

@@ -1,4 +1,4 @@
-//! `sim watch` where there is no terminal: pictures of moments as text.
+//! Tests for `sim watch`, mostly through the text frames that `--at` prints.
 
 use std::path::PathBuf;
 use std::process::{Command, Output};
@@ -14,12 +14,12 @@ fn picture(args: &[&str]) -> String {
 }
 
 #[test]
-fn a_failover_in_four_pictures() {
+fn failover_frames() {
     insta::assert_snapshot!(picture(&["@master_dies", "--at", "1s,2.5s,3.72s,8s"]));
 }
 
 #[test]
-fn a_cut_network_and_clients_whose_writes_are_lost() {
+fn partition_frames_show_lost_writes() {
     insta::assert_snapshot!(picture(&["@minority_with_clients", "--at", "3s,7.9s"]));
 }
 
@@ -42,7 +42,7 @@ fn of_a_large_cluster_the_shards_come_first_in_which_something_happens() {
 #[test]
 fn a_shard_with_two_masters_that_serve_is_seen() {
     let output = watch(&["@found/both_sides_serve", "--at", "25s"]);
-    assert_eq!(output.status.code(), Some(1), "the run breaks an invariant");
+    assert_eq!(output.status.code(), Some(1), "the run should violate an invariant");
     let picture = String::from_utf8(output.stdout).unwrap();
     assert!(picture.contains("slots 0-5460 served twice  "), "{picture}");
     assert_eq!(picture.matches("served twice").count(), 1, "{picture}");
@@ -66,12 +66,12 @@ fn what_cannot_be_shown_is_said() {
     };
     refused(&["@master_dies"], "sim watch @master_dies --at 5s");
     refused(&["@master_dies", "--at", "soon"], "`--at soon`");
-    refused(&["@master_dies", "--at", "9h"], "the run is over by then");
+    refused(&["@master_dies", "--at", "9h"], "`--at +9h` is after the end of the run");
     refused(&["@no_such", "--at", "1s"], "no_such");
 }
 
-/// What appears on a terminal of 80 columns and 24 lines: at first the picture. Each key is pressed when a text is there, and the shell
-/// behind the picture says how the terminal is then.
+/// Runs `sim watch` in an 80x24 terminal and returns the output. Each key is pressed once its text
+/// has appeared. The output ends with `stty -a`, which shows the terminal state after exit.
 #[cfg(unix)]
 fn at_a_terminal(keys: &[(&str, &str)]) -> String {
     use redis_cluster_sim::real::group::ProcessGroup;
@@ -99,15 +99,15 @@ fn at_a_terminal(keys: &[(&str, &str)]) -> String {
 #[cfg(unix)]
 fn the_terminal_is_as_it_was_when_the_user_has_seen_enough() {
     const FIRST: &str = "7000 is killed";
-    const LAST: &str = "5 nodes clear FAIL of 7000";
+    const LAST: &str = "5 nodes clear FAIL for 7000";
     let (end, control_c) = ("\u{1b}[F", "\u{3}");
     for keys in [&[(FIRST, "q")][..], &[(FIRST, control_c)], &[(FIRST, end), (LAST, "q")]] {
         let shown = at_a_terminal(keys);
-        let (picture, after) = shown.split_once("\u{1b}[?1049l").expect("the screen is given back");
-        assert!(picture.contains("\u{1b}[?1049h"), "the picture has a screen of its own");
+        let (picture, after) = shown.split_once("\u{1b}[?1049l").expect("the alternate screen was not left");
+        assert!(picture.contains("\u{1b}[?1049h"), "the alternate screen was not entered");
         assert!(after.contains("ended with 0"), "{after}");
         let is_on = |setting: &str| after.split([' ', ';', '\n']).any(|word| word == setting);
         assert!(is_on("icanon") && is_on("echo") && is_on("isig"), "{after}");
-        assert!(shown.contains("\u{1b}[?25h"), "the cursor can be seen");
+        assert!(shown.contains("\u{1b}[?25h"), "the cursor was not restored");
     }
 }

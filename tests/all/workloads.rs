@@ -1,4 +1,4 @@
-//! What becomes of clients' writes when masters die or are cut off.
+//! Tests for how workloads account for writes when masters fail or are partitioned.
 
 use std::ops::ControlFlow;
 
@@ -14,7 +14,7 @@ use crate::common;
 
 mod reach;
 
-/// Keeps what workloads have to say, and when steps were done.
+/// A sink that collects workload summaries and the completion time of each step.
 #[derive(Default)]
 struct Account {
     summaries: Vec<Summary>,
@@ -39,7 +39,7 @@ impl Account {
     }
 }
 
-/// A scenario that goes well.
+/// Runs a scenario and asserts that it passes.
 #[track_caller]
 fn account(text: &str, seed: u64) -> Account {
     let plan = scenario::load("a.toml", text.as_bytes(), &[format!("seed={seed}")])
@@ -50,13 +50,13 @@ fn account(text: &str, seed: u64) -> Account {
     sink
 }
 
-/// The summaries of a scenario that goes well.
+/// Runs a scenario that must pass and returns its workload summaries.
 #[track_caller]
 fn summaries(text: &str, seed: u64) -> Vec<Summary> {
     account(text, seed).summaries
 }
 
-/// How a scenario ends that does not go well, and what is said of it.
+/// Runs a scenario and returns its ending and the label of its error.
 #[track_caller]
 fn failure(text: &str, seed: u64) -> (Ending, String) {
     let plan = scenario::load("a.toml", text.as_bytes(), &[format!("seed={seed}")])
@@ -67,7 +67,7 @@ fn failure(text: &str, seed: u64) -> (Ending, String) {
     (summary.ending, failure)
 }
 
-/// Three masters with replicas and one client, and what is done to them.
+/// Builds a scenario that runs `steps` against three masters with replicas, under a workload.
 fn cluster(workload: &str, config: &str, steps: &str) -> String {
     let head = common::three_masters(2_000, config);
     format!(
@@ -89,10 +89,11 @@ fn a_write_that_is_gone_is_missed_and_so_is_one_too_many() {
     let unmet = |steps: &str, found: &str| {
         assert_eq!(failure(&then(steps), 1), (Ending::Unexpected, found.to_owned()));
     };
-    unmet("'send via 7000 del w:0:0'", &format!("it is {all}"));
-    unmet("'send via 7000 decr w:0:0'", "it is 1");
-    unmet("'send 3 times via 7000 incr w:0:0'", "it is 3");
-    // It has gone down with the only two that have it, which may come back.
+    unmet("'send via 7000 del w:0:0'", &format!("the actual value is {all}"));
+    unmet("'send via 7000 decr w:0:0'", "the actual value is 1");
+    unmet("'send 3 times via 7000 incr w:0:0'", "the actual value is 3");
+    // Both nodes that hold the key are down but could restart, so its writes are neither kept nor
+    // lost.
     unmet("'kill 7001 7004'", &format!("`kept` is 0, `acknowledged` is {all}"));
 }
 
@@ -106,14 +107,15 @@ fn a_killed_master_takes_no_acknowledged_write_with_it_on_a_fast_network() {
         assert!(figure(Figure::Acknowledged) > 1_000, "seed {seed}");
         assert_eq!(figure(Figure::Failovers), 1, "seed {seed}");
         assert_eq!(figure(Figure::Lost), 0, "seed {seed}: {:?}", all[0].losses);
-        assert!(figure(Figure::LongestOutage) > 1_000, "seed {seed}: its slots were down");
+        assert!(figure(Figure::LongestOutage) > 1_000, "seed {seed}: expected an outage");
     }
 }
 
-/// A client is cut off together with its master; all are together again in the end.
+/// Steps that partition a master until it is replaced, and then heal the network.
 const CUT_OFF: &str = "'partition 7000 | rest', 'wait until 7003 info role = master within 20s', \
                        'wait 2s', 'heal', 'wait until 7000 info role = slave within 20s', 'wait 2s'";
-/// All its keys are in slot 3300, which is that master's.
+/// Workload settings that place the client on 7000's side of a partition and put all its keys in
+/// slot 3300, which 7000 owns.
 const BESIDE: &str = "beside = \"7000\"\nprefix = \"{b}\"\ntimeout = \"100ms\"";
 
 #[test]
@@ -126,30 +128,30 @@ fn a_client_that_is_cut_off_with_its_master_loses_what_is_acknowledged_until_tha
         let summary = &account.summaries[0];
         let cut = account.done("partition 7000 | rest");
         let stop = account.done("wait until 7000 state fail");
-        // A ping goes out when the last pong is half a timeout old, and waits for a whole one. The
-        // cron that looks runs every 100 ms.
+        // A PING is sent when the last PONG is half a node timeout old, and it expires after a full
+        // timeout. `clusterCron` checks this every 100 ms.
         let stopped_ms = stop.since(cut).as_millis();
         assert!((2_000..=3_100).contains(&stopped_ms), "seed {seed}: {stopped_ms} ms");
 
         let losses: Vec<Time> =
             summary.losses.iter().map(|loss| loss.acknowledged.unwrap().0).collect();
         let (first, last) = (*losses.iter().min().unwrap(), *losses.iter().max().unwrap());
-        // A replica has what it got before; what was on its way then is lost, too.
+        // The replica has every write from before the partition, except those still in flight.
         assert!(first + Span::millis(10) > cut, "seed {seed}: {first:?} before {cut:?}");
         assert!(first < cut + Span::millis(30), "seed {seed}: {first:?}, cut at {cut:?}");
         assert!(last <= stop + Span::millis(5), "seed {seed}: {last:?}, stopped at {stop:?}");
         assert!(last + Span::millis(30) > stop, "seed {seed}: {last:?}, stopped at {stop:?}");
         assert_eq!(summary.figure(Figure::LostUnseen), 0, "seed {seed}");
 
-        // Whatever was acknowledged from the cut until the stop is among them, as the same run
-        // says if it is ended there.
+        // Every write acknowledged between the partition and CLUSTERDOWN must be lost. Count them
+        // by rerunning the same seed up to each of those points.
         let acknowledged = |steps: &str| {
             summaries(&cluster(BESIDE, "", steps), seed)[0].figure(Figure::Acknowledged)
         };
         let before = acknowledged("'wait 0s'");
         let meanwhile =
             acknowledged("'partition 7000 | rest', 'wait until 7000 state fail'") - before;
-        // One may be under way at the cut.
+        // One more write may have been in flight when the partition began.
         let lost = summary.figure(Figure::Lost);
         assert!((meanwhile..=meanwhile + 1).contains(&lost), "seed {seed}: {lost} of {meanwhile}");
     }
@@ -167,8 +169,8 @@ fn what_a_node_acknowledges_at_the_address_of_another_one_is_its_own() {
     assert_eq!(summary.figure(Figure::Lost), 0, "{summary:?}");
 }
 
-/// Slots are moved from a master that was replaced while it was cut off, with all that it has acknowledged and its successor has
-/// not.
+/// A partitioned master is replaced, but its slots are later migrated from it, along with
+/// acknowledged writes that its successor never received.
 #[test]
 fn what_comes_back_with_slots_from_a_replaced_master_is_not_lost() {
     let head = common::three_masters(1_000, "");
@@ -193,7 +195,7 @@ fn wait_and_min_replicas_save_a_client_that_is_cut_off() {
         let without = lost("", "");
         let with_wait = lost("wait = 1\nwait-limit = \"50ms\"", "");
         let with_min = lost("", "min-replicas-to-write = 1\nmin-replicas-max-lag = 1");
-        assert_eq!(with_wait, 0, "seed {seed}: what no replica has is not acknowledged");
+        assert_eq!(with_wait, 0, "seed {seed}: WAIT should prevent all losses");
         assert!(with_min < without, "seed {seed}: {with_min} of {without}");
     }
 }
@@ -206,8 +208,8 @@ fn clients_that_check_notice_what_is_lost() {
         let all = summaries(&cluster(&workload, "", &steps), seed);
         let figure = |figure| all[0].figure(figure);
         assert!(figure(Figure::Lost) > 50, "seed {seed}");
-        // What is lost of a key is found again if the write after the look fails, and what was applied
-        // in its place without an acknowledgement makes it less.
+        // The client's count is approximate. A loss is counted twice if the write after the check
+        // fails, and unacknowledged writes that were applied can hide a loss.
         let (noticed, lost) = (figure(Figure::NoticedLost), figure(Figure::Lost));
         assert!(noticed.abs_diff(lost) <= lost / 10, "seed {seed}: {noticed} of {lost}");
         assert_eq!(figure(Figure::Reads), figure(Figure::Writes), "seed {seed}");
@@ -226,14 +228,14 @@ fn a_workload_is_stopped_as_soon_as_nothing_is_under_way() {
             let account = account(&text, seed);
             let (begin, end) = (account.done("wait 1ms"), account.done("stop workload w"));
             let took = end.since(begin);
-            assert!(took > Span::ZERO, "seed {seed}: a command is under way at any time");
+            assert!(took > Span::ZERO, "seed {seed}: a command should always be in flight");
             assert!(took < Span::millis(10), "seed {seed}: {timeout}: {took:?}");
         }
     }
 }
 
-/// What a list holds after a failover is what its master had replicated, then what came later. Clients that got no answer have
-/// pushed some elements twice, or not at all.
+/// After a failover, a list contains the replicated elements followed by the newer ones. A push
+/// that got no reply may have been applied twice or not at all.
 #[test]
 fn every_element_of_a_list_is_accounted_for_when_its_master_dies() {
     let text = common::three_masters(2_000, "")
@@ -251,10 +253,10 @@ fn every_element_of_a_list_is_accounted_for_when_its_master_dies() {
         assert!(summary.kept > 1_000 && summary.reads > 100, "seed {seed}");
         lost += by_failover;
     }
-    assert!(lost > 0, "what did not get to the replica is lost");
+    assert!(lost > 0, "unreplicated writes should be lost");
 }
 
-/// Half of the attempts go to the dead master, the other half to masters that answer with MOVED.
+/// Attempts alternate between the dead master and live masters that reply with MOVED.
 #[test]
 fn redis_rb_cluster_gives_a_command_up_after_sixteen_attempts() {
     let text = "[config]\ncluster-node-timeout = 2000\ncluster-require-full-coverage = false\n\
@@ -270,26 +272,27 @@ fn redis_rb_cluster_gives_a_command_up_after_sixteen_attempts() {
         assert_eq!(all[0].unreachable + all[0].unanswered, 8 * moved, "seed {seed}");
         assert_eq!(all[0].redirections, 7 * moved, "seed {seed}");
         assert_eq!(all[0].given_up, 0, "seed {seed}");
-        // Four pauses of 100 ms in the second half, and some 40 ms for commands that go well in between.
+        // Each failed command sleeps 100 ms four times during its last eight attempts. The
+        // successful commands in between take about 40 ms.
         let milliseconds = 30_000 / moved;
         assert!((425..475).contains(&milliseconds), "seed {seed}: one in {milliseconds} ms");
     }
 }
 
-/// What some minutes of the experiment of antirez.com/news/69 have come to.
+/// The results of the partition experiment described at antirez.com/news/69.
 #[derive(Debug, Default)]
 struct Experiment {
     writes: [u64; 2],
     failovers: u64,
-    /// It counted what its clients noticed.
+    /// The losses that the clients detected, which is what the original experiment counted.
     lost: u64,
     applied: u64,
 }
 
-/// What a day of it is said to have come to.
+/// The published results for 24 hours.
 const PUBLISHED: Experiment =
     Experiment { writes: [8_500_000; 2], failovers: 1_000, lost: 2_000, applied: 800 };
-/// What the documentation says that a day of it comes to here, with the seed of the scenario.
+/// The simulator's results for 24 hours with the scenario's seed, as stated in the manual.
 const DOCUMENTED: Experiment =
     Experiment { writes: [9_900_000, 9_800_000], failovers: 1_021, lost: 3_616, applied: 1_027 };
 
@@ -301,7 +304,7 @@ impl Experiment {
         let text = std::fs::read_to_string(path).unwrap();
         let all = summaries(&text.replace("until 24h", &format!("until {minutes}m")), seed);
         let sum = |figure| all.iter().map(|one| one.figure(figure)).sum::<u64>();
-        assert_eq!(sum(Figure::LostUnseen), 0, "every loss has its cause");
+        assert_eq!(sum(Figure::LostUnseen), 0, "every loss should have a known cause");
         let found = Experiment {
             writes: [0, 1].map(|client: usize| all[client].figure(Figure::Acknowledged)),
             failovers: all[0].figure(Figure::Failovers),
@@ -317,14 +320,15 @@ impl Experiment {
     }
 }
 
-/// Whether a figure is neither too small nor too large by more than a factor of so many percent.
+/// Asserts that `found` is within a factor of `percent / 100` of `expected`.
 #[track_caller]
 fn is_about(found: u64, expected: u64, percent: u64, what: &dyn std::fmt::Debug) {
     let (low, high) = (expected * 100 / percent, expected * percent / 100);
     assert!((low..=high).contains(&found), "{found}, not {low} to {high}: {what:?}");
 }
 
-/// Some minutes with this seed; what is frequent must be about as frequent as it was in reality.
+/// Runs the experiment for `minutes` and asserts that its frequent events occur at roughly the
+/// published rates.
 fn minutes_of_partitions(minutes: u64, seed: u64) -> Experiment {
     let found = Experiment::of(minutes, seed);
     for (found_one, in_a_day) in found.frequent().into_iter().zip(PUBLISHED.frequent()) {
@@ -344,14 +348,14 @@ fn a_cluster_that_is_never_whole_fails_over_and_writes_as_often_as_a_real_one() 
 fn a_cluster_that_is_never_whole_loses_about_as_much_as_a_real_one() {
     let (minutes, seeds) = (20, [69, 1, 2, 3]);
     let lost: u64 = seeds.map(|seed| minutes_of_partitions(minutes, seed).lost).iter().sum();
-    // As a rule it is 20 to 80 in two hours. The bursts that make up most of a day's losses are rare.
+    // Two hours typically lose 20 to 80 writes. Most of a day's losses come from rare bursts.
     let minutes = minutes * seeds.len() as u64;
     assert!((20 * minutes / 120..=80 * minutes / 120).contains(&lost), "{lost} in {minutes} min");
 }
 
 #[test]
 #[ignore = "a day of virtual time: cargo test --release --test all workloads:: -- --ignored"]
-#[allow(clippy::disallowed_methods, reason = "how long it takes is part of the test")]
+#[allow(clippy::disallowed_methods, reason = "the test checks wall-clock time")]
 fn a_day_of_partitions_goes_as_it_did_in_reality() {
     let begin = std::time::Instant::now();
     let found = Experiment::of(DAY, 69);
@@ -365,7 +369,7 @@ fn a_day_of_partitions_goes_as_it_did_in_reality() {
     };
     same(&DOCUMENTED, 130);
     same(&PUBLISHED, 300);
-    // Several times as long as a core takes that has nothing else to do.
+    // The limit is several times the duration on an idle core.
     assert!(took < 600, "a day takes a minute or two, not {took} s");
 }
 
@@ -403,13 +407,14 @@ fn clients_find_the_nodes_of_the_cluster_also_behind_a_plain_server() {
     let lost = summary.losses.len() as u64;
     assert!(summary.acknowledged > 150 && lost > 50, "{summary:?}");
     assert_eq!(summary.kept + lost, summary.acknowledged);
-    // The slot of w:0:0 is the third node's of the file, which is the second of the cluster.
+    // The key `w:0:0` belongs to the second cluster node, which is the third node in the file.
     let by: Vec<NodeNo> =
         summary.losses.iter().filter_map(|loss| Some(loss.acknowledged?.1)).collect();
     assert!(by.iter().all(|&node| node == NodeNo(2)), "{by:?}");
 }
 
-/// The outages of some clients while something is done to a cluster of three masters with replicas.
+/// Runs the steps under a workload and returns its outages, after asserting that they are sorted
+/// and do not overlap.
 fn outages(clients: u32, rate: u32, steps: &str, seed: u64) -> Vec<Outage> {
     let workload = format!("clients = {clients}\nkeys = 20");
     let text = cluster(&workload, "", steps).replace("rate = 200", &format!("rate = {rate}"));
@@ -431,7 +436,7 @@ fn how_long_slots_are_out_does_not_depend_on_how_many_clients_try() {
     for seed in 1..=2 {
         let found = [(50, 10), (100, 5), (500, 1)].map(|(clients, rate)| {
             let outages = outages(clients, rate, steps, seed);
-            assert!(outages.len() <= 3, "seed {seed}: one for each master: {outages:?}");
+            assert!(outages.len() <= 3, "seed {seed}: expected at most one outage per master: {outages:?}");
             outages.iter().map(Outage::slot_micros).sum::<u64>() / 1_000_000
         });
         let (low, high) = (found.iter().min().unwrap(), found.iter().max().unwrap());
@@ -439,7 +444,7 @@ fn how_long_slots_are_out_does_not_depend_on_how_many_clients_try() {
     }
 }
 
-/// What is done to a node, and what ends it.
+/// Pairs of a fault and the step that undoes it.
 const FAULTS: [(&str, &str); 4] = [
     ("kill 70NN", "start 70NN"),
     ("power-off 70NN", "start 70NN"),
@@ -461,7 +466,7 @@ fn the_outages_of_a_slot_never_overlap_whatever_happens_to_however_many_clients(
                     .map(|step| step.replace("NN", &format!("0{node}")));
                 format!("'{begin}', 'wait {during}ms', '{end}', 'wait {after}ms'")
             });
-            // What overlaps is found while they are read.
+            // `outages` asserts that there is no overlap.
             outages(clients, rate, &steps.collect::<Vec<_>>().join(", "), seed);
             Ok(())
         });

@@ -1,4 +1,4 @@
-//! What the nodes of a virtual cluster log, and what of it is measured.
+//! Extracts timings and counts from the logs of a simulated cluster.
 
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
@@ -10,18 +10,16 @@ use redis_cluster_sim::scenario;
 use redis_cluster_sim::scenario::diagnostic::Diagnostic;
 use redis_cluster_sim::time::Time;
 
-/// What is taken of the lines that begin so.
+/// How the matching log lines are reduced to one value.
 #[derive(Debug, Clone, Copy)]
 enum Take {
-    /// How many there are.
     Count,
-    /// When the first one was written.
     First,
-    /// When the last one was written.
     Last,
 }
 
-/// What the recording calls a measure, and the lines that it is about.
+/// Each measure's name in the recording, the log line prefixes that it matches, and how the matches
+/// are aggregated.
 const MEASURES: [(&str, &[&str], Take); 14] = [
     ("marking", &["Marking node"], Take::Count),
     ("fail", &["Marking node", "FAIL message"], Take::Last),
@@ -40,18 +38,18 @@ const MEASURES: [(&str, &[&str], Take); 14] = [
         Take::Count,
     ),
     ("full", &["Full resync from"], Take::Count),
-    // No line, but the step that waits for it.
+    // Matches a `wait until` step rather than a log line.
     ("seen", &["wait until all sees"], Take::Last),
 ];
 
 /// Steps that end a fault.
 const ENDS: [&str; 2] = ["heal", "resume"];
 
-/// Notes down what is logged, and when the fault began and ended.
+/// A sink that collects log lines and the start and end times of the fault.
 struct Notes {
-    /// The first word of what times count from.
+    /// The first word of the step or log line that marks the start of the fault.
     word: &'static str,
-    /// Log lines, and steps when they were done.
+    /// Log lines and completed steps, with their timestamps.
     lines: Vec<(Time, String)>,
     fault: Option<Time>,
     end: Option<Time>,
@@ -82,17 +80,20 @@ impl Sink for Notes {
     }
 }
 
-/// What was measured in a run: milliseconds, or how often. Names with a `+` count from the end of the
-/// fault on, the others from its beginning until then. Without a line, there is no time.
+/// The measurements of one run, as milliseconds or counts.
+///
+/// Measures prefixed with `+` cover the period after the fault ended; the others cover the fault
+/// itself. A timing is absent if no log line matched.
 pub(crate) type Measured = BTreeMap<String, u64>;
 
-/// Whether a measure says how often, not when.
+/// Returns true if the measure is a count rather than a timing.
 pub(crate) fn is_count(measure: &str) -> bool {
     let name = measure.trim_start_matches('+');
     MEASURES.iter().any(|(known, _, take)| *known == name && matches!(take, Take::Count))
 }
 
-/// Carries out a scenario. Times count from the first step or line that begins with the word `fault`.
+/// Runs a scenario and measures it. Timings are relative to the first step or log line whose first
+/// word is `fault`.
 #[track_caller]
 pub(crate) fn measure(text: &str, fault: &'static str, seed: u64) -> Measured {
     let plan = scenario::load("recorded.toml", text.as_bytes(), &[])
@@ -101,7 +102,8 @@ pub(crate) fn measure(text: &str, fault: &'static str, seed: u64) -> Measured {
         Options { live_logs: LiveLogs::All, seed: Some(Seed(seed)), ..Options::default() };
     let mut notes = Notes { word: fault, lines: Vec::new(), fault: None, end: None };
     let finished = runner::run(&plan, &options, &mut notes);
-    // A cut that is over before anything met it is an odd step, and leaves no line in any log.
+    // A short partition may heal before it affects any packet. The runner reports that as an error,
+    // but it is a valid sample here.
     let met_nothing = |mistake: &Diagnostic| mistake.message == "this fault had no effect";
     let summary = &finished.summary;
     let is_done =

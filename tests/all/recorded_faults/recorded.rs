@@ -1,4 +1,4 @@
-//! What was recorded, and how virtual clusters compare with it.
+//! Compares simulated clusters with measurements recorded on real ones.
 
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -7,20 +7,22 @@ use super::cases::Case;
 use super::logs::{Measured, is_count, measure};
 use crate::bands::{EXEC_MS as LATE_MS, chance_of_same};
 
-/// A line for each case and measure: the values of all real runs in which it occurred.
+/// The recorded measurements: one line per case and measure, with a value for each real run in
+/// which the event occurred.
 const REAL: &str = include_str!("../../data/faults.csv");
 
-/// Runs that are as different as these, or more, are met by chance less than once in a thousand times.
+/// The significance level. A smaller p-value fails the test.
 const SIGNIFICANT: f64 = 0.001;
 
-/// How many virtual clusters there are for each real one, and for each large one.
+/// The number of simulated runs per real run. Large clusters use the smaller factor.
 const FOR_EACH: usize = 6;
 const FOR_EACH_LARGE: usize = 2;
 
-/// The fewest times whose distribution says anything; with fewer, only how often it happened does.
+/// The minimum sample size for comparing distributions. For smaller samples, only the frequency of
+/// the event is compared.
 const FEWEST: usize = 5;
 
-/// A measure of a case, on real clusters.
+/// The values that real clusters produced for one measure of a case.
 struct Real {
     measure: &'static str,
     runs: usize,
@@ -37,7 +39,7 @@ fn real(case: &str) -> Vec<Real> {
     REAL.lines().filter(|line| !line.starts_with('#')).filter_map(parse).collect()
 }
 
-/// Carries a case out so many times, on all cores.
+/// Runs a case `runs` times, in parallel on all cores.
 fn simulate(case: &Case, runs: usize) -> Vec<Measured> {
     let next = AtomicUsize::new(0);
     let measured = Mutex::new(Vec::new());
@@ -58,13 +60,13 @@ fn simulate(case: &Case, runs: usize) -> Vec<Measured> {
     measured.into_inner().unwrap()
 }
 
-/// Compares cases with what was recorded of them.
+/// Asserts that no measure of these cases differs significantly from the recording.
 #[track_caller]
 pub(crate) fn assert_like_real(cases: impl IntoIterator<Item = Case>) {
     let mut wrong = Vec::new();
     for case in cases {
         let real = real(&case.name);
-        assert!(!real.is_empty(), "nothing is known of {}", case.name);
+        assert!(!real.is_empty(), "no recording for {}", case.name);
         let for_each = if case.nodes() > 20 { FOR_EACH_LARGE } else { FOR_EACH };
         let ours = simulate(&case, real[0].runs * for_each);
         for Real { measure, runs, values } in real {
@@ -91,7 +93,7 @@ pub(crate) fn assert_like_real(cases: impl IntoIterator<Item = Case>) {
     assert!(wrong.is_empty(), "{wrong:#?}");
 }
 
-/// The 10th, 50th and 90th percentile, if there are any values.
+/// Returns the 10th, 50th and 90th percentiles, or an empty vector if there are no values.
 fn deciles(values: &[u64]) -> Vec<u64> {
     let mut sorted = values.to_vec();
     sorted.sort_unstable();

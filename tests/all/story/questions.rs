@@ -1,4 +1,4 @@
-//! Questions as people ask them, and the reasons that an expert would give.
+//! Tests that `sim why` understands natural-language questions and gives the right reasons.
 
 use redis_cluster_sim::runner::Options;
 use redis_cluster_sim::runner::record::Silence;
@@ -10,10 +10,9 @@ use redis_cluster_sim::story::{Story, Timeline};
 use super::{plain, scenario as shipped, sim};
 use crate::common;
 
-/// Three masters without replicas.
 const WITHOUT_REPLICAS: &str = "masters = 3\nformed = true";
 
-/// Three masters with a replica each.
+/// Builds a plan for three masters with one replica each.
 fn plan(config: &str, steps: &[&str]) -> Plan {
     read(&common::three_masters(2_000, config), steps)
 }
@@ -28,7 +27,7 @@ fn read(head: &str, steps: &[&str]) -> Plan {
         .unwrap_or_else(|error| panic!("{}", error.render()))
 }
 
-/// The answer in one line, without what has led to it.
+/// Returns the one-line answer without the causal chain, or the error and its hint.
 fn ask(plan: &Plan, question: &str) -> String {
     let asked =
         Question::parse(question, plan).unwrap_or_else(|error| panic!("{}", error.render()));
@@ -55,9 +54,9 @@ fn explains(config: &str, steps: &[&str], question: &str, reason: &str) {
 fn a_master_that_is_back_in_time_is_not_replaced_and_how_far_it_had_come_is_said() {
     let question = "not 7003 info role = master";
     for (step, reason) in [
-        ("kill 7000 for 1500ms", "7000 was back after 1.5 s, before any node suspected it"),
-        ("pause 7000 for 1500ms", "7000 answered again after 1.5 s, before any node suspected it"),
-        ("partition 7000 | rest for 1500ms", "7000 could be reached again after 1.5 s, before any"),
+        ("kill 7000 for 1500ms", "7000 was back after 1.5 s, before any node flagged it as PFAIL"),
+        ("pause 7000 for 1500ms", "7000 replied again after 1.5 s, before any node flagged it as PFAIL"),
+        ("partition 7000 | rest for 1500ms", "7000 was reachable again after 1.5 s, before any"),
     ] {
         explains("", &["wait 5s", step, "wait 9s"], question, reason);
     }
@@ -71,7 +70,7 @@ fn a_replica_that_may_not_or_cannot_take_over_is_named_with_its_reason() {
         "cluster-replica-no-failover = true",
         &dies,
         question,
-        "it is configured not to take over",
+        "it is configured not to fail over",
     );
     explains(
         "",
@@ -79,23 +78,23 @@ fn a_replica_that_may_not_or_cannot_take_over_is_named_with_its_reason() {
         question,
         "7003, the only replica of 7000, does not take",
     );
-    explains("", &["kill 7003 7000", "wait 20s"], question, "because it was down itself");
+    explains("", &["kill 7003 7000", "wait 20s"], question, "because it was down too");
     let alone = plan_of(WITHOUT_REPLICAS, &dies);
     let answer = ask(&alone, question);
-    assert_eq!(answer, "No replica takes the place of 7000, because it has none.");
+    assert_eq!(answer, "No replica replaces 7000, because it has no replicas.");
     let too_old = ask(&shipped("replica_too_old"), "not 7003 info role = master");
-    assert!(too_old.contains("its data was 24 s old, and 19 s are allowed"), "{too_old}");
+    assert!(too_old.contains("its data was 24 s old, and the limit is 19 s"), "{too_old}");
 }
 
-/// What comes later is no cause.
+/// Events after the master's return must not be reported as causes.
 #[test]
 fn causes_come_from_the_time_in_which_the_master_was_away() {
     let steps = ["kill 7000 7001 for 60s", "wait 70s", "kill 7003 for 60s", "wait 70s"];
     let question = "why was 7000 not replaced?";
-    explains("", &steps, question, "when only 1 of 3 masters suspected it, and FAIL takes 2");
+    explains("", &steps, question, "when only 1 of 3 masters had flagged it as PFAIL and the quorum was 2");
 }
 
-/// §5.8.3: what a node imports it leaves to no other owner.
+/// A node ignores ownership updates for a slot that it is importing (§5.8.3).
 #[test]
 fn a_node_that_still_refuses_clients_after_a_failover_does_not_know_the_new_owner() {
     for question in ["7002 state fail", "not cluster ok"] {
@@ -138,7 +137,7 @@ const MOVED: [&str; 7] = [
 fn nodes_that_have_all_moved_do_not_find_each_other_and_cluster_meet_helps() {
     let moved = plan_of(WITHOUT_REPLICAS, &MOVED);
     let answer = why_at(&moved, "not cluster ok", 20);
-    assert!(answer.contains("looks for the others at their old addresses"), "{answer}");
+    assert!(answer.contains("has stale addresses for its peers"), "{answer}");
     assert!(answer.contains("CLUSTER MEET"), "{answer}");
     let meet = "redis-cli -h 10.30.6.1 -p 7000 cluster meet";
     let meet = [format!("{meet} 10.30.6.2 7001"), format!("{meet} 10.30.6.3 7002")];
@@ -156,7 +155,7 @@ fn a_single_node_that_has_moved_is_found_at_once() {
     assert!(lines.iter().all(|line| !line.text.contains("old address")), "{lines:?}");
 }
 
-/// The answer about a time, in seconds after the first thing that was done.
+/// Answers a question about the state `seconds` after the start of the timeline.
 fn why_at(plan: &Plan, question: &str, seconds: u64) -> String {
     let asked = Question::parse(question, plan).unwrap();
     let story = Story::listen(plan, &Options::default(), &asked.attention(), &mut Silence);
@@ -176,21 +175,21 @@ fn a_replica_at_the_old_address_of_its_master_dials_itself() {
         "start 7000 7003",
         "wait 20s",
     ];
-    let reason = "7003 does not get its master's data";
+    let reason = "7003 is not replicating from its master";
     explains("", &steps, "not 7003 info master_link_status = up", reason);
-    let reason = "it has the old address of its master, 7000, and dials itself";
+    let reason = "it now has the old address of its master 7000, and connects to itself";
     explains("", &steps, "not 7003 info master_link_status = up", reason);
     let plan = plan("", &steps);
     let story = Story::of(&plan, &Options::default(), &mut Silence);
     let lines = Timeline::of(&story).lines;
-    assert!(lines.iter().any(|line| line.text.contains("swapped their addresses")), "{lines:?}");
+    assert!(lines.iter().any(|line| line.text.contains("swapped addresses")), "{lines:?}");
 }
 
 #[test]
 fn questions_in_plain_words_are_read_as_they_are_meant() {
     let plan = shipped("master_dies");
     for (questions, claim) in [
-        (["7000 fail", "why did 7000 fail?"], "7000 is declared failed at 2.627"),
+        (["7000 fail", "why did 7000 fail?"], "7000 is marked as FAIL at 2.627"),
         (["failover", "Why was there a failover?"], "7003 takes over from 7000 at 3.713"),
         (["why did 7003 take over", "why was 7000 replaced?"], "7003 takes over from 7000"),
         (["why is 7000 a replica?", "7000 info role = slave"], "7000 is a replica from 54.429"),
@@ -208,7 +207,7 @@ fn questions_in_plain_words_are_read_as_they_are_meant() {
     }
 }
 
-/// Where the cluster never fails for all nodes at once, the question is whether it does for any.
+/// If the nodes are never all down at the same time, `cluster fail` refers to any node being down.
 #[test]
 fn the_cluster_fails_when_a_node_refuses_clients() {
     let file = common::path("scenarios/partition.toml");
@@ -241,7 +240,7 @@ fn without_a_question_the_main_events_are_listed_and_each_has_an_answer() {
 #[test]
 fn the_first_questions_of_newcomers_are_understood() {
     let dies = ["kill 7000", "wait 20s"];
-    let won = "because 7000 had failed, and 2 of 3 masters voted for it";
+    let won = "because 7000 was marked as FAIL, and 2 of 3 masters voted for it";
     for question in ["why did 7003 win?", "why was there a failover?", "why was 7003 chosen?"] {
         explains("", &dies, question, won);
     }
@@ -301,22 +300,22 @@ fn an_ordered_failover_is_put_down_to_the_order() {
         "",
         &steps,
         "why was there a failover?",
-        "because it was told to take over, and 2 of 3",
+        "because it started a manual failover, and 2 of 3",
     );
 }
 
 #[test]
 fn a_master_that_has_just_started_refuses_clients_for_two_seconds_and_that_is_said() {
     let steps = ["restart 7000", "wait 10s"];
-    let reason = "because 7000 has just started, and a master waits for 2 s before it serves";
+    let reason = "because 7000 has just started, and a master waits 2 s before serving";
     explains("", &steps, "why is the cluster down?", reason);
-    explains("", &steps, "why was there no failover?", "7000 was back at once, before any node");
+    explains("", &steps, "why was there no failover?", "7000 was back immediately, before any node");
 }
 
 #[test]
 fn a_cluster_that_lost_its_power_is_down_because_of_that() {
     let steps = ["power-off all", "start all", "wait 10s"];
-    explains("", &steps, "why is the cluster down?", "because 6 nodes lose their power");
+    explains("", &steps, "why is the cluster down?", "because 6 nodes lose power");
     explains(
         "",
         &["stop all", "wait 5s"],
@@ -332,16 +331,16 @@ fn slots_go_from_a_master_by_a_failover_or_a_reshard() {
     let reshard = "redis-cli --cluster reshard 127.0.0.1:7000 --cluster-from {7000.id} --cluster-to {7001.id} \
                    --cluster-slots 3 --cluster-yes";
     explains("", &["wait 1s", reshard, "wait 5s"], question, "7001 gets slots 0-2 from 7000");
-    explains("", &["kill 7003", "wait 5s"], question, "7000 has lost no slots in this run");
+    explains("", &["kill 7003", "wait 5s"], question, "7000 did not lose any slots in this run");
 }
 
 #[test]
 fn a_question_with_an_unknown_word_or_node_names_it() {
     let plan = plan("", &["kill 7000", "wait 20s"]);
     for (question, complaint) in [
-        ("why did 7000 explode?", "a question with `explode` is not understood"),
+        ("why did 7000 explode?", "unknown word `explode` in the question"),
         ("why did 7009 fail?", "unknown node `7009`"),
-        ("why did my master fail?", "this question is not understood"),
+        ("why did my master fail?", "unrecognised question"),
     ] {
         let text = Question::parse(question, &plan).unwrap_err().render();
         assert!(text.contains(complaint), "{question}\n{text}");

@@ -1,8 +1,8 @@
-//! The `srand` and `rand` of the C library that the recordings were made with.
+//! A port of glibc's `srand` and `rand`, which redis-cli used when the recordings were made.
 
 use std::collections::VecDeque;
 
-/// An additive feedback generator over the last 31 numbers.
+/// An additive feedback generator with 31 words of state.
 #[derive(Debug)]
 pub struct GlibcRand(VecDeque<u32>);
 
@@ -17,7 +17,7 @@ impl GlibcRand {
         for at in 0..3 {
             state.push_back(state[at]);
         }
-        // Of the 34 numbers, the first three are never used again.
+        // glibc initialises 34 words, but never reads the first three again.
         state.drain(..3);
         let mut rand = GlibcRand(state);
         (0..310).for_each(|_| {

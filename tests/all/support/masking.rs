@@ -1,6 +1,6 @@
-//! Making the output of two clusters comparable: ids, ports and times become placeholders.
+//! Normalises output so that two clusters can be compared.
 
-/// Replaces every node id by `<id>`.
+/// Replaces node IDs with `<id>`, and abbreviated ones with `<id8>`.
 pub fn ids(text: &str) -> String {
     let mut masked = String::new();
     let mut word = String::new();
@@ -21,8 +21,8 @@ pub fn ids(text: &str) -> String {
     masked
 }
 
-/// Sorts lines that stand side by side and begin with the address of a server, with the empty lines
-/// behind them; and the keys of an import.
+/// Sorts each run of consecutive lines that start with a server address or `Migrating`. Blank lines
+/// stay attached to the preceding line.
 pub fn sort_by_address(text: &str) -> String {
     let mut sorted = String::new();
     let mut side_by_side: Vec<String> = Vec::new();
@@ -43,8 +43,8 @@ pub fn sort_by_address(text: &str) -> String {
     sorted
 }
 
-/// Sorts the nodes in each listing (`M: …` and `S: …` with their indented lines), because a real
-/// server lists nodes in an order of its own.
+/// Sorts the `M: …` and `S: …` entries of each node list, since real servers list nodes in an
+/// arbitrary order.
 pub fn sort_listings(text: &str) -> String {
     let mut sorted = String::new();
     let mut listing: Vec<String> = Vec::new();
@@ -65,7 +65,7 @@ pub fn sort_listings(text: &str) -> String {
 }
 
 fn flush(listing: &mut Vec<String>, text: &mut String) {
-    // By address, because ids differ between clusters.
+    // Sort by address, because node IDs differ between clusters.
     listing.sort_by_key(|node| node.split_whitespace().nth(2).map(str::to_owned));
     text.extend(listing.drain(..));
 }

@@ -1,4 +1,4 @@
-//! What the integration tests share. Each of them uses its part of it.
+//! Helpers shared by the integration tests.
 
 pub mod glibc_rand;
 pub mod masking;

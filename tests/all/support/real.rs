@@ -1,5 +1,5 @@
-//! Real Redis servers on loopback, for as long as a test runs.
-#![allow(clippy::disallowed_methods)] // Real servers live in real time, found through the environment.
+//! Starts and controls real Redis servers on the loopback interface.
+#![allow(clippy::disallowed_methods)] // Real servers need wall-clock time and environment variables.
 
 use std::io::{Read, Write};
 use std::path::{Path, PathBuf};
@@ -16,15 +16,16 @@ use redis_cluster_sim::real::server::Server;
 use redis_cluster_sim::resp::{Reply, args};
 use rustix::process::Signal;
 
-/// The longest that anything here is waited for.
+/// The timeout for every wait in this module.
 const PATIENCE: Duration = Duration::from_secs(40);
 
-/// The directory with `redis-server` and `redis-cli`.
+/// The directory that contains `redis-server` and `redis-cli`.
 #[derive(Debug, Clone)]
 pub struct Binaries(PathBuf);
 
 impl Binaries {
-    /// Says loudly that a test is skipped if there are none.
+    /// Reads `REAL_REDIS_DIR`. If it is unset, prints a notice that the test is skipped and returns
+    /// `None`.
     pub fn find() -> Option<Binaries> {
         let Some(directory) = std::env::var_os("REAL_REDIS_DIR") else {
             eprintln!("SKIPPED: set REAL_REDIS_DIR to the directory of redis-server and redis-cli");
@@ -33,16 +34,16 @@ impl Binaries {
         Some(Binaries(directory.into()))
     }
 
-    /// Runs the real `redis-cli`. A line of input is written whenever the tool has asked a question.
+    /// Runs the real `redis-cli`, writing one line of input after each prompt.
     pub fn run_cli(&self, words: &[&str], input: &[&str]) -> Ran {
         self.run(words, |child, stdout| answer(child, stdout, input))
     }
 
-    /// Runs the real `redis-cli` with all its input waiting in a pipe.
+    /// Runs the real `redis-cli` with all of its input piped in up front.
     pub fn feed_cli(&self, words: &[&str], lines: &[&str]) -> Ran {
         self.run(words, |child, _| {
             let mut stdin = child.stdin.take().unwrap();
-            stdin.write_all((lines.join("\n") + "\n").as_bytes()).expect("a full pipe");
+            stdin.write_all((lines.join("\n") + "\n").as_bytes()).expect("failed to write to redis-cli");
         })
     }
 
@@ -54,17 +55,17 @@ impl Binaries {
             .stdout(Stdio::piped())
             .stderr(Stdio::piped())
             .spawn()
-            .expect("redis-cli starts");
+            .expect("failed to start redis-cli");
         let stdout = collect(child.stdout.take().unwrap());
         let stderr = collect(child.stderr.take().unwrap());
         talk(&mut child, &stdout);
         drop(child.stdin.take());
-        let exit = wait_for("redis-cli to end", || child.try_wait().unwrap());
+        let exit = wait_for("redis-cli to exit", || child.try_wait().unwrap());
         Ran { stdout: text(stdout), stderr: text(stderr), exit: exit.code().unwrap_or(-1) }
     }
 }
 
-/// Text that a thread collects while it comes in.
+/// The output of a child process, collected by a background thread.
 struct Collected {
     bytes: Arc<Mutex<Vec<u8>>>,
     thread: thread::JoinHandle<()>,
@@ -87,12 +88,12 @@ fn text(collected: Collected) -> String {
     String::from_utf8_lossy(&collected.bytes.lock().unwrap()).into_owned()
 }
 
-/// Answers one question after another. The tool flushes its output when it asks.
+/// Answers each prompt in turn. This relies on redis-cli flushing stdout when it prompts.
 fn answer(child: &mut Child, stdout: &Collected, input: &[&str]) {
     let mut stdin = child.stdin.take().unwrap();
     let mut answered = 0;
     for line in input {
-        let asked = wait_for("a question", || {
+        let asked = wait_for("a prompt", || {
             let printed = stdout.bytes.lock().unwrap();
             let asks = printed.ends_with(b"? ") || printed.ends_with(b": ");
             let ended = child.try_wait().unwrap().is_some();
@@ -105,30 +106,30 @@ fn answer(child: &mut Child, stdout: &Collected, input: &[&str]) {
     }
 }
 
-/// Waits until something is there.
+/// Polls `look` until it returns `Some`, and panics on timeout.
 pub fn wait_for<T>(what: &str, mut look: impl FnMut() -> Option<T>) -> T {
     let start = Instant::now();
     loop {
         if let Some(found) = look() {
             return found;
         }
-        assert!(start.elapsed() < PATIENCE, "waited too long for {what}");
+        assert!(start.elapsed() < PATIENCE, "timed out waiting for {what}");
         thread::sleep(Duration::from_millis(5));
     }
 }
 
-/// Some servers, stopped when dropped.
+/// A set of real servers that are killed on drop.
 pub struct Servers {
     servers: Vec<Server>,
     binaries: Binaries,
-    // Behind the servers, which write into its folder.
+    // Must be dropped after the servers, which write to its directory.
     group: ProcessGroup,
 }
 
 impl Servers {
-    /// Starts servers in cluster mode that know no other node.
+    /// Starts `count` empty servers in cluster mode.
     pub fn start(binaries: &Binaries, count: usize) -> Servers {
-        let group = ProcessGroup::new(None).expect("a folder and a shell");
+        let group = ProcessGroup::new(None).expect("failed to create a process group");
         let mut servers = Servers { servers: Vec::new(), binaries: binaries.clone(), group };
         for _ in 0..count {
             servers.add(&["--cluster-enabled", "yes", "--cluster-node-timeout", "3000"]);
@@ -136,20 +137,20 @@ impl Servers {
         servers
     }
 
-    /// Starts one more server with these settings; returns its number.
+    /// Starts another server with these settings and returns its index.
     pub fn add(&mut self, settings: &[&str]) -> usize {
         let port = ports::free(1).expect("a free port")[0];
         let folder = self.group.folder().join(port.to_string());
         let settings = ["--save", ""].iter().chain(settings).map(|word| (*word).to_owned());
         let program = self.binaries.0.join("redis-server");
         let server = Server::new(&program, folder, port, "", settings.collect());
-        self.servers.push(server.expect("a folder for the server"));
+        self.servers.push(server.expect("failed to create the server's directory"));
         let number = self.servers.len() - 1;
         self.launch(number);
         number
     }
 
-    /// Starts a server again that was killed, with some other settings besides. It finds its files.
+    /// Restarts a killed server with its existing files and any additional settings.
     pub fn start_again(&mut self, number: usize, settings: &[&str]) {
         let settings = settings.iter().map(|word| (*word).to_owned());
         self.servers[number].settings_mut().extend(settings);
@@ -159,25 +160,22 @@ impl Servers {
     fn launch(&mut self, number: usize) {
         let server = &mut self.servers[number];
         let started = server.launch(&self.group).and_then(|()| server.wait_until_ready());
-        started.expect("a server that starts");
+        started.expect("failed to start the server");
     }
 
-    /// Lets a server stand still.
     pub fn pause(&self, number: usize) {
         self.servers[number].signal(Signal::STOP);
     }
 
-    /// Lets a server go on that stands still.
     pub fn resume(&self, number: usize) {
         self.servers[number].signal(Signal::CONT);
     }
 
-    /// A file of a server, such as `nodes.conf`.
+    /// Returns the path of one of a server's files, such as `nodes.conf`.
     pub fn file(&self, number: usize, name: &str) -> PathBuf {
         self.servers[number].file(name)
     }
 
-    /// Kills a server.
     pub fn kill(&mut self, number: usize) {
         self.servers[number].kill();
     }
@@ -194,15 +192,15 @@ impl Servers {
         format!("127.0.0.1:{}", self.port(number))
     }
 
-    /// A directory for whatever a test wants to write.
+    /// Returns a scratch directory for the test.
     pub fn directory(&self) -> &Path {
         self.group.folder()
     }
 
-    /// Sends a command, written in words, over a fresh connection.
+    /// Sends a space-separated command over a new connection.
     pub fn call(&self, number: usize, command: &str) -> Reply {
         let mut client =
-            RespClient::connect("127.0.0.1", self.port(number)).expect("a listening server");
+            RespClient::connect("127.0.0.1", self.port(number)).expect("failed to connect to the server");
         client.call(&args(command.split(' '))).expect("a reply")
     }
 
@@ -216,7 +214,7 @@ impl Servers {
         self.call(number, "CLUSTER MYID").text().expect("an id").to_owned()
     }
 
-    /// A line such as `cluster_state:ok` of CLUSTER INFO, without what stands before the colon.
+    /// Returns the value of a CLUSTER INFO field, or an empty string if it is missing.
     pub fn cluster_info(&self, number: usize, field: &str) -> String {
         let reply = self.call(number, "CLUSTER INFO");
         let lines = reply.text().unwrap_or_default().lines();
@@ -224,14 +222,14 @@ impl Servers {
         value.map_or(String::new(), |(_, value)| value.to_owned())
     }
 
-    /// Makes every server forget everything, including its id.
+    /// Flushes and hard-resets every server, which also changes its node ID.
     pub fn reset(&self) {
         for number in 0..self.count() {
             self.call(number, "CLUSTER RESET HARD");
             self.call(number, "FLUSHALL");
             self.tell(number, "CLUSTER RESET HARD");
         }
-        self.wait_until("each server knows only itself", || {
+        self.wait_until("the servers to reset", || {
             (0..self.count()).all(|number| self.cluster_info(number, "cluster_known_nodes") == "1")
         });
     }
@@ -240,7 +238,7 @@ impl Servers {
         wait_for(what, || holds().then_some(()));
     }
 
-    /// Waits until these servers call the cluster healthy and have the same picture of the slots.
+    /// Waits until these servers report `cluster_state:ok` and agree on the topology.
     pub fn wait_until_settled(&self, numbers: std::ops::Range<usize>) {
         self.wait_until("a healthy cluster", || self.is_settled(numbers.clone()));
     }
@@ -253,8 +251,8 @@ impl Servers {
             && numbers.clone().all(|number| self.cluster_info(number, "cluster_state") == "ok")
     }
 
-    /// Gives slots to the first three servers, wherever they are now, and closes them everywhere. Old
-    /// gossip may take some away again at first.
+    /// Assigns slots among the first three servers and clears any migrating or importing state.
+    /// Retries because stale gossip can undo an assignment.
     pub fn arrange(&self, layout: &[(std::ops::Range<u16>, usize)]) {
         for _ in 0..10 {
             for (slots, owner) in layout {
@@ -288,7 +286,7 @@ impl Servers {
     fn owns(&self, number: usize, slot: u16) -> bool {
         let id = self.id(number);
         let picture = self.picture(number);
-        let own = picture.iter().find(|line| line.starts_with(&id)).expect("its own line");
+        let own = picture.iter().find(|line| line.starts_with(&id)).expect("the server does not list itself");
         own.split(' ').skip(3).any(|range| {
             let (first, last) = range.split_once('-').unwrap_or((range, range));
             let bounds = (first.parse::<u16>(), last.parse::<u16>());
@@ -296,7 +294,7 @@ impl Servers {
         })
     }
 
-    /// The nodes that a server knows, each with its flags, its master and its slots.
+    /// Returns a server's view of the cluster: the ID, flags, master and slots of each node.
     pub fn picture(&self, number: usize) -> Vec<String> {
         let reply = self.call(number, "CLUSTER NODES");
         let lines = reply.text().unwrap_or_default().lines();

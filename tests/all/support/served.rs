@@ -1,5 +1,5 @@
-//! A virtual cluster that is served to real clients, for as long as a test runs.
-#![allow(clippy::disallowed_methods, reason = "real clients live in real time")]
+//! Runs `sim serve` for the duration of a test and connects clients to it.
+#![allow(clippy::disallowed_methods, reason = "real clients need wall-clock time")]
 
 use std::io::{self, BufRead as _, BufReader, ErrorKind, Read as _, Write as _};
 use std::net::TcpStream;
@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use redis_cluster_sim::codec::{Replies, write_command};
 use redis_cluster_sim::resp::{Reply, args};
 
-/// A cluster that is served, with its first port.
+/// A running `sim serve` process. `port` is the port of the first node.
 pub struct Served {
     pub program: Child,
     pub port: u16,
@@ -17,12 +17,12 @@ pub struct Served {
     pub control: Client,
 }
 
-/// Serves the usual cluster, or another one, at free ports.
+/// Starts `sim serve` with these arguments on free ports.
 pub fn serve(words: &[&str]) -> Served {
     serve_at(&[&["--port", "0"], words].concat())
 }
 
-/// Serves a cluster at ports that the words name.
+/// Starts `sim serve` with exactly these arguments, so the caller chooses the ports.
 pub fn serve_at(words: &[&str]) -> Served {
     launch(Command::new(env!("CARGO_BIN_EXE_sim")).arg("serve").args(words))
 }
@@ -32,7 +32,7 @@ pub fn launch(command: &mut Command) -> Served {
     let mut program = command.stderr(Stdio::piped()).spawn().unwrap();
     let mut lines = BufReader::new(program.stderr.take().unwrap()).lines().map(Result::unwrap);
     let line = lines.find(|line| !line.starts_with("note: ")).unwrap();
-    // A command that writes to a closed stderr would die of SIGPIPE.
+    // Keep draining stderr, or the wrapped command could be killed by SIGPIPE.
     std::thread::spawn(move || lines.count());
     let port = |behind: &str| -> u16 {
         let rest = line.split_once(behind).unwrap_or_else(|| panic!("{line}")).1;
@@ -112,12 +112,13 @@ impl Client {
                 return reply;
             }
             let count = self.read(&mut buffer).unwrap();
-            assert!(count > 0, "the server has closed the connection");
+            assert!(count > 0, "the server closed the connection");
             self.replies.push(&buffer[..count]);
         }
     }
 
-    /// How much a read brings. Other tests raise signals in this process, which end a read.
+    /// Reads from the socket, retrying on `EINTR` because other tests raise signals in this
+    /// process.
     pub fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         loop {
             match self.stream.read(buffer) {
@@ -127,7 +128,7 @@ impl Client {
         }
     }
 
-    /// Whether the server closes the connection without another word.
+    /// Returns true if the server closes the connection without sending any more data.
     pub fn is_closed(&mut self) -> bool {
         match self.read(&mut [0; 16]) {
             Ok(0) => true,

@@ -1,5 +1,5 @@
-//! The tool against real servers: a host that blocks on real sockets.
-#![allow(clippy::disallowed_types)] // The real clock, for once: real servers live by it.
+//! A `Host` with blocking TCP sockets, for running our redis-cli against real servers.
+#![allow(clippy::disallowed_types)] // Real servers need the system clock.
 
 use std::collections::VecDeque;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -13,7 +13,7 @@ use redis_cluster_sim::time::{Span, Wall};
 use super::glibc_rand::GlibcRand;
 use redis_cluster_sim::real::client::RespClient;
 
-/// What a run of the tool, ours or the real one, printed and how it ended.
+/// The output and exit code of a redis-cli run, either ours or the real one.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Ran {
     pub stdout: String,
@@ -21,31 +21,31 @@ pub struct Ran {
     pub exit: i32,
 }
 
-/// A host over real TCP. Nothing in it ever waits without blocking.
+/// A host that uses real TCP connections. Every operation blocks, so its futures are never pending.
 #[derive(Debug, Default)]
 pub struct TcpHost {
     connections: Vec<Option<RespClient>>,
     stdout: Vec<u8>,
     stderr: Vec<u8>,
-    /// What each write to standard input brings, one after another.
+    /// Pending input, with one entry per write to stdin.
     input: VecDeque<Vec<u8>>,
-    /// The second that its draws belong to, if not the present one.
+    /// The Unix time to seed the RNG with. `None` uses the current time.
     second: Option<u32>,
     draws: Option<GlibcRand>,
 }
 
-/// Runs our tool against real servers with these lines of input.
+/// Runs our redis-cli against real servers with these lines of input.
 pub fn run_ours(words: &[&str], shell: &Shell, input: &[&str]) -> Ran {
     run_host(words, shell, input, TcpHost::default())
 }
 
-/// Runs our tool as if it drew its random numbers in this second.
+/// Runs our redis-cli with its RNG seeded as if it had started at Unix time `second`.
 pub fn run_ours_in_second(words: &[&str], input: &[&str], second: u32) -> Ran {
     let host = TcpHost { second: Some(second), ..TcpHost::default() };
     run_host(words, &Shell::default(), input, host)
 }
 
-/// What the clock shows.
+/// Returns the current Unix time in seconds.
 pub fn present_second() -> u32 {
     u32::try_from(TcpHost::default().now().secs()).unwrap()
 }
@@ -54,7 +54,7 @@ fn run_host(words: &[&str], shell: &Shell, input: &[&str], mut host: TcpHost) ->
     let words: Vec<String> = words.iter().map(|&word| word.to_owned()).collect();
     host.input = input.iter().map(|line| format!("{line}\n").into_bytes()).collect();
     let ExitCode(exit) =
-        executor::run_at_once(run(&mut host, shell, &words)).expect("nothing exotic was asked for");
+        executor::run_at_once(run(&mut host, shell, &words)).expect("the command is not supported");
     Ran {
         stdout: String::from_utf8_lossy(&host.stdout).into_owned(),
         stderr: String::from_utf8_lossy(&host.stderr).into_owned(),
@@ -120,7 +120,7 @@ impl Host for TcpHost {
     }
 }
 
-/// The operating system's own words, without the number that Rust adds.
+/// Returns the `strerror` text without the `(os error N)` suffix that Rust appends.
 fn os_text(error: &std::io::Error) -> String {
     let text = error.to_string();
     text.split(" (os error").next().unwrap_or_default().to_owned()

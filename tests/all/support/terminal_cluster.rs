@@ -1,5 +1,4 @@
-//! Toy servers made real, as far as that goes: virtual nodes that start with a nodes.conf in which
-//! everything stands that the toys know.
+//! Converts a `ToyCluster` into simulated nodes by generating a nodes.conf for each of them.
 
 use std::net::{IpAddr, Ipv4Addr};
 
@@ -15,13 +14,13 @@ use redis_cluster_sim::world::{ClientEvent, FaultError, NodeSetup, Setup, World}
 
 use super::toy_cluster::{ToyCluster, ToyNode, Typed};
 
-/// How many seeds are tried to get the nodes listed in a wanted order.
+/// The number of seeds to try when searching for a particular CLUSTER NODES order.
 const SEEDS: u64 = 4_000;
 
-/// No tool takes longer than this.
+/// The virtual time limit for one redis-cli run.
 const PATIENCE: Span = Span::secs(600);
 
-/// Virtual nodes, and a terminal at which redis-cli is used on them.
+/// A simulated cluster and a terminal for running redis-cli against it.
 pub struct TerminalCluster {
     pub world: World,
     pub tools: Tools,
@@ -29,7 +28,7 @@ pub struct TerminalCluster {
 }
 
 impl TerminalCluster {
-    /// Virtual nodes like these toys. What tools draw depends on `luck`.
+    /// Builds a simulated cluster in the same state as `toy`. `luck` seeds the RNG of redis-cli.
     pub fn like(toy: &ToyCluster, seed: u64, luck: u64) -> TerminalCluster {
         let healthy = healed(toy);
         let by_hand = healthy.is_some();
@@ -37,7 +36,7 @@ impl TerminalCluster {
         let mut cluster = TerminalCluster::new(start, seed, luck);
         for number in 0..toy.nodes.len() {
             let started = cluster.world.start(NodeNo(number as u32));
-            // An address that redis-cli was given several times is that of one node.
+            // Starting fails harmlessly if the recording passes the same address more than once.
             assert!(matches!(started, Ok(()) | Err(FaultError::AddressInUse)), "{started:?}");
         }
         cluster.run(Span::secs(6));
@@ -83,7 +82,7 @@ impl TerminalCluster {
         self.tools.run_until(&mut self.world, until).unwrap();
     }
 
-    /// The addresses that a node knows of others, in the order of its table.
+    /// Returns the addresses of a node's peers in CLUSTER NODES order.
     fn order(&mut self, number: usize) -> Vec<String> {
         let replies = self.call(number, &[args(["CLUSTER", "NODES"])]);
         let text = replies[0].text().expect("a list of nodes");
@@ -92,7 +91,7 @@ impl TerminalCluster {
         others.map(address).collect()
     }
 
-    /// Sends a command, as a client without redirections.
+    /// Sends commands to a node without following redirections.
     pub fn call(&mut self, number: usize, commands: &[Args]) -> Vec<Reply> {
         let (ip, port) = self.addresses[number];
         let client = self.world.client_connect(ip, port);
@@ -114,7 +113,8 @@ impl TerminalCluster {
         replies
     }
 
-    /// Puts the toys' keys where they are, foreign slots or not. The cluster is as `now` says.
+    /// Loads the keys of `toy` into the nodes, even into slots that they do not own. `now`
+    /// describes the current slot assignment.
     fn fill(&mut self, now: &ToyCluster, toy: &ToyCluster) {
         for (number, node) in toy.nodes.iter().enumerate() {
             // A replica gets its keys from its master.
@@ -141,7 +141,7 @@ impl TerminalCluster {
         }
     }
 
-    /// Takes slots away and opens slots as the toys have it.
+    /// Unassigns and opens slots to match `toy`.
     fn wound(&mut self, toy: &ToyCluster) {
         let covered: SlotSet = toy.nodes.iter().flat_map(|node| node.slots.iter()).collect();
         for slot in Slot::all().filter(|&slot| !covered.contains(slot)) {
@@ -167,7 +167,7 @@ impl TerminalCluster {
         }
     }
 
-    /// Runs the tool to its end: what can be seen at the terminal, and the exit code.
+    /// Runs redis-cli to completion and returns its terminal output and exit code.
     pub fn run_tool(&mut self, words: &[String], shell: &Shell, typed: &Typed) -> (String, u8) {
         let text = match typed {
             Typed::Pipe(bytes) => bytes.clone(),
@@ -195,15 +195,16 @@ fn set_slot(slot: u16, state: &[&str]) -> Args {
     args([&["CLUSTER", "SETSLOT", &slot], state].concat())
 }
 
-/// A seed with which the server that is asked lists the others in the toys' order, if there are few
-/// enough of them.
+/// Searches for a seed with which the entry node lists its peers in the same order as in `toy`.
+/// Falls back to seed 1 if there are too many nodes.
 pub fn seed_for_order(toy: &ToyCluster) -> u64 {
     let first = toy.order.first();
     let reference = first.and_then(|first| toy.nodes.iter().position(|n| n.address == *first));
     let reference = reference.unwrap_or(0);
     let mut acquainted = ToyCluster::new(toy.nodes.clone());
     for node in &mut acquainted.nodes {
-        // Slots and the acquaintances of others do not matter here, but take time.
+        // Only the entry node's peers affect the order, so drop everything else to speed up the
+        // search.
         node.slots = SlotSet::default();
         node.rumoured = SlotSet::default();
         node.knows.clear();
@@ -229,7 +230,8 @@ pub fn seed_for_order(toy: &ToyCluster) -> u64 {
     (1..=tries).find(fits).unwrap_or(1)
 }
 
-/// The same toys with all slots covered and closed, if keys have to be put into slots that are not.
+/// Returns a copy of `toy` with every slot assigned and stable, if the nodes have to start that way
+/// (for example, to accept keys for an uncovered slot).
 fn healed(toy: &ToyCluster) -> Option<ToyCluster> {
     let covered: SlotSet = toy.nodes.iter().flat_map(|node| node.slots.iter()).collect();
     let has_keys = toy.nodes.iter().any(|node| node.keys.slots().next().is_some());

@@ -1,4 +1,5 @@
-//! Recordings of the real tool: `$ command`, what appeared on the terminal, `[exit N]`.
+//! Parses recordings of the real redis-cli. Each has a `$ command` line, the terminal output and an
+//! `[exit N]` line.
 
 use std::collections::VecDeque;
 use std::fs;
@@ -9,7 +10,6 @@ use redis_cluster_sim::slot::{Slot, SlotSet};
 
 use super::toy_cluster::{ToyCluster, ToyNode, Typed};
 
-/// A recording.
 #[derive(Debug, Clone)]
 pub struct Transcript {
     pub words: Vec<String>,
@@ -47,7 +47,7 @@ impl Transcript {
         transcript
     }
 
-    /// `printf 'yes\n' | TERM=xterm redis-cli …`
+    /// Parses a command line such as `printf 'yes\n' | TERM=xterm redis-cli …`.
     fn read_command(&mut self, command: &str) {
         let command = match command.split_once(" | ") {
             Some((printf, command)) => {
@@ -70,8 +70,8 @@ impl Transcript {
         self.words = words.collect();
     }
 
-    /// The servers of the first listing, as the recording describes them: its nodes, their slots and
-    /// roles, how many keys they have, and what could not be reached.
+    /// Builds mock servers from the first node list in the output, plus any node that redis-cli
+    /// failed to connect to.
     pub fn nodes(&self) -> Vec<ToyNode> {
         let mut nodes: Vec<ToyNode> = Vec::new();
         let mut lines = strip_colours(&self.output);
@@ -101,7 +101,8 @@ impl Transcript {
                 }
             }
         }
-        // The node that was named comes first, even if redis-cli has complained of others before.
+        // The entry node must come first, even though connection errors for other nodes are printed
+        // before it.
         let dead: Vec<ToyNode> = nodes.extract_if(.., |node| !node.alive).collect();
         nodes.extend(dead);
         nodes
@@ -109,8 +110,7 @@ impl Transcript {
 }
 
 impl Transcript {
-    /// Gives servers as many keys as the recording counts, and to each slot as many as the recording
-    /// moves out of it.
+    /// Adds keys to match the key counts in the output, both per server and per migrated slot.
     pub fn keys(&self, toy: &mut ToyCluster) {
         let port = |address: &str| address.rsplit_once(':').unwrap().1.parse::<u16>().unwrap();
         for line in strip_colours(&self.output) {
@@ -129,7 +129,7 @@ impl Transcript {
         }
     }
 
-    /// In which order the recording lists its servers, or names them line by line.
+    /// Returns the server addresses in the order they appear in the output.
     pub fn order(&self) -> Vec<String> {
         let lines = strip_colours(&self.output);
         let listed = |line: &String| {
@@ -153,8 +153,8 @@ impl Transcript {
         order
     }
 
-    /// Opens the slots that the recording's first check finds open. The other side is the node that says
-    /// the opposite of the same slot, else the owner, else any other node.
+    /// Opens the slots that the output warns about. The peer is the node with the opposite state
+    /// for that slot, falling back to the slot owner and then to any other node.
     pub fn open_slots(&self, toy: &mut ToyCluster) {
         for line in strip_colours(&self.output) {
             let Some(rest) = line.strip_prefix("[WARNING] Node ") else { continue };
@@ -172,7 +172,8 @@ impl Transcript {
                 let other = others().find(opposite).or_else(|| others().find(owner));
                 let other = other.or_else(|| others().next()).unwrap().id.clone();
                 toy.nodes[me].open.insert(slot, (arrow, other.clone()));
-                // The other side may have opened the slot towards a third node before.
+                // The peer may have been paired with a third node earlier, so point it back at this
+                // one.
                 let mine = toy.nodes[me].id.clone();
                 if let Some(node) = toy.nodes.iter_mut().find(|node| node.id == other)
                     && let Some((_, towards)) = node.open.get_mut(&slot)
@@ -183,8 +184,8 @@ impl Transcript {
         }
     }
 
-    /// For `create`: servers that know no other node, and how the first of them will list them once they
-    /// have joined, which takes as many seconds as there are dots.
+    /// Builds the empty servers for a recording of `create`. The final check gives the node order,
+    /// and the number of progress dots gives the time that the join takes.
     pub fn strangers(&self) -> ToyCluster {
         let mut listed: Vec<Vec<ToyNode>> = vec![Vec::new()];
         for line in strip_colours(&self.output) {
@@ -210,7 +211,7 @@ impl Transcript {
     }
 }
 
-/// The lines, without the sequences that colour them.
+/// Splits text into lines and strips ANSI colour codes.
 fn strip_colours(text: &str) -> Vec<String> {
     let mut plain = String::new();
     let mut rest = text;
@@ -221,7 +222,7 @@ fn strip_colours(text: &str) -> Vec<String> {
     (plain + rest).lines().map(str::to_owned).collect()
 }
 
-/// `[0-5460],[6000] (5462 slots) master`
+/// Parses slot ranges such as `[0-5460],[6000] (5462 slots) master`.
 pub fn ranges(text: &str) -> SlotSet {
     let ranges = text.split(' ').next().unwrap().split(',').filter(|range| !range.is_empty());
     ranges
@@ -234,7 +235,7 @@ pub fn ranges(text: &str) -> SlotSet {
         .collect()
 }
 
-/// What was typed into a recorded dialogue: whatever stands behind a question or a prompt.
+/// Extracts the user's input from an interactive recording: the text after each prompt.
 fn typed_lines(output: &str) -> VecDeque<Vec<u8>> {
     const QUESTIONS: [&str; 6] = [
         "How many slots do you want to move (from 1 to 16384)? ",

@@ -1,4 +1,4 @@
-//! check (4, 11).
+//! Recordings of `--cluster check`.
 
 use redis_cluster_sim::slot::Slot;
 
@@ -49,7 +49,7 @@ fn nodes_that_cannot_be_reached_3_3() {
 
 #[test]
 fn nodes_that_do_not_agree_3_6() {
-    // The owner has given the slot up, and no other node has heard of that.
+    // The owner has deleted the slot, but its peers still attribute the slot to it.
     for (name, owner, slot) in [
         ("check-nodes-disagree", 21712, 700),
         ("check-problems-color-xterm", 21726, 16_383),

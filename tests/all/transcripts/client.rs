@@ -1,4 +1,4 @@
-//! The plain client (18), on virtual nodes.
+//! Recordings of redis-cli without `--cluster`, replayed against simulated nodes.
 
 use redis_cluster_sim::admin::tools::{Invocation, Status};
 use redis_cluster_sim::network::NodeNo;
@@ -10,8 +10,8 @@ use crate::support::terminal_cluster::TerminalCluster;
 use crate::support::toy_cluster::{ToyCluster, ToyNode};
 use crate::support::transcript::{Transcript, ranges};
 
-/// Masters on ports 21711 to 21713, a replica of the third on 21714, and a node on 21715 that knows
-/// no other one.
+/// Builds a cluster with masters on ports 21711 to 21713, a replica of the third master on 21714,
+/// and an unjoined node on 21715.
 fn layout(slots: [&str; 3]) -> ToyCluster {
     let node = |port: u16| ToyNode::new(&format!("{port:0<40}"), &format!("127.0.0.1:{port}"));
     let mut toy = ToyCluster::new((21711..=21714).map(node).collect());
@@ -45,7 +45,7 @@ fn same(cluster: &mut TerminalCluster, names: &[&str]) {
     }
 }
 
-/// Where `foo` and `bar` belong.
+/// Sets the keys `foo` and `bar` on the masters that own them.
 fn know(cluster: &mut TerminalCluster, value_of_foo: &str, value_of_bar: &str) {
     set(cluster, 2, "foo", value_of_foo);
     set(cluster, 0, "bar", value_of_bar);
@@ -113,7 +113,7 @@ fn ask_is_not_followed_18_3() {
 #[test]
 fn clusters_that_are_down_18_7() {
     let mut cluster = start(&layout(EVEN));
-    // In its first two seconds a node has not counted the masters yet.
+    // A node does not compute the cluster state during its first two seconds.
     cluster.world.kill(NodeNo(4)).unwrap();
     cluster.world.start(NodeNo(4)).unwrap();
     cluster.run(Span::secs(1));
@@ -171,14 +171,14 @@ fn nodes_that_are_gone_18_5() {
             "cli-interactive-not-connected",
         ],
     );
-    // Until the other nodes notice that it is dead, they still send clients there.
+    // Until the failure is detected, the other nodes still redirect clients to the dead master.
     toy.at(21713).alive = true;
     let mut cluster = start(&toy);
     cluster.world.kill(NodeNo(2)).unwrap();
     same(&mut cluster, &["cli-c-redirect-to-dead-node", "cli-c-interactive-redirect-to-dead-node"]);
 }
 
-/// A dialogue in the middle of which a node dies, and maybe comes back.
+/// Replays an interactive session during which the server is killed and, optionally, restarted.
 fn dialogue_with_a_death(name: &str, restarts: bool) {
     let transcript = Transcript::read(name);
     let mut cluster = start(&layout(EVEN));
@@ -211,7 +211,8 @@ fn a_lost_connection_is_noticed_at_the_next_command_18_5() {
     dialogue_with_a_death("cli-interactive-server-restarted", true);
 }
 
-/// The server dies while a client waits for it; the key belongs to the server that is asked.
+/// The server is killed while the client is blocked. The layout assigns the key to that server to
+/// avoid a redirection.
 #[test]
 fn a_connection_that_is_lost_amid_a_command_ends_the_tool_18_5() {
     let name = "cli-one-shot-connection-lost";
@@ -223,10 +224,10 @@ fn a_connection_that_is_lost_amid_a_command_ends_the_tool_18_5() {
     let invocation = Invocation { words, shell, ..Invocation::default() };
     let tool = cluster.tools.start(&mut cluster.world, invocation);
     cluster.run(Span::secs(60));
-    assert!(!matches!(cluster.tools.status(tool), Status::Ended(_)), "it waits");
+    assert!(!matches!(cluster.tools.status(tool), Status::Ended(_)), "redis-cli should still be blocked");
     cluster.world.kill(NodeNo(0)).unwrap();
     cluster.run(Span::secs(1));
-    let Status::Ended(code) = cluster.tools.status(tool) else { panic!("it has ended") };
+    let Status::Ended(code) = cluster.tools.status(tool) else { panic!("redis-cli should have exited") };
     assert_eq!(code.0, transcript.exit);
     let text = cluster.tools.printed(tool, |printed| {
         printed.iter().map(|piece| String::from_utf8_lossy(&piece.text)).collect::<String>()

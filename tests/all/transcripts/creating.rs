@@ -1,4 +1,4 @@
-//! create (5).
+//! Recordings of `--cluster create`.
 
 use redis_cluster_sim::slot::Slot;
 
@@ -57,8 +57,8 @@ fn nodes_that_are_not_fit_for_a_cluster_5_1() {
     });
 }
 
-/// The shuffle of replicas depends on the second of the clock; these are such as give the recorded
-/// results.
+/// redis-cli seeds its replica shuffle with the current time. These timestamps reproduce the
+/// recorded assignments.
 #[test]
 fn replicas_are_shuffled_5_5() {
     for (name, second) in [

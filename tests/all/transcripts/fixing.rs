@@ -1,4 +1,4 @@
-//! fix (12).
+//! Recordings of `--cluster fix`.
 
 use redis_cluster_sim::resp::Reply;
 use redis_cluster_sim::slot::Slot;
@@ -40,7 +40,7 @@ fn a_fix_after_a_failed_fix_12_3() {
     same_output(name, name, |toy| toy.fill(21711, 600, 2));
 }
 
-/// Sets the clock to a second whose first draw is this one of three masters.
+/// Sets the clock so that redis-cli's first random choice among three masters is `master`.
 fn drawing(toy: &mut ToyCluster, master: u32) {
     toy.draws_matter = true;
     toy.second = (0..).find(|&second| toy.would_draw(second, 3) == master).unwrap();
@@ -79,14 +79,14 @@ fn uncovered_slots_of_all_kinds_12_3() {
         drawing(toy, 0);
         toy.fill(21711, 600, 2);
         toy.fill(21712, 600, 1);
-        // A node that has not heard the news yet still thinks that the cluster is down.
+        // The node has not seen the new slot assignment yet, so it still replies with CLUSTERDOWN.
         toy.scripts_are_natural = true;
         let error = Reply::Error("CLUSTERDOWN The cluster is down".into());
         toy.at(21712).scripted.push(("MIGRATE".into(), 0, error));
     });
 }
 
-/// 5461 slots are covered in the order of a big hash table.
+/// redis-cli assigns the 5461 uncovered slots in hash table iteration order.
 #[test]
 fn many_uncovered_slots_appendix_b() {
     let name = "fix-with-unreachable-masters-forced";
@@ -107,7 +107,7 @@ fn nodes_that_do_not_agree_12_1() {
     }
 }
 
-/// The new owner is redirected to, because the slot is not open.
+/// MIGRATE fails with a redirection to the new owner because the slot is not open.
 #[test]
 fn disputed_slots_12_4() {
     let name = "fix-multiple-owners";

@@ -1,4 +1,4 @@
-//! add-node (6) and del-node (7).
+//! Recordings of `--cluster add-node` and `--cluster del-node`.
 
 use super::{as_described, same_output};
 use crate::support::toy_cluster::ToyCluster;
@@ -35,7 +35,7 @@ fn nodes_that_cannot_be_added_6() {
     });
 }
 
-/// The cluster on ports 21761 and up.
+/// The recording that describes the cluster on ports 21761 and up.
 const MANY: &str = "check-after-addnodes";
 
 #[test]
@@ -52,14 +52,14 @@ fn nodes_are_removed_7() {
     }
     same_output("delnode-err-node-down", "check-master-down-failed", |_| {});
     same_output("delnode-err-forget-unknown-node", MANY, |toy| {
-        // It was added again within the time for which the others had banned it.
+        // The removed node was re-added while this peer still had it blacklisted.
         toy.at(21765).knows.retain(|known| known != "127.0.0.1:21764");
         toy.order =
             [65, 61, 63, 67, 66, 68, 62].map(|port| format!("127.0.0.1:217{port}")).to_vec();
     });
 }
 
-/// A master without slots on port 21774, which has a replica on port 21775.
+/// Adds a master without slots on port 21774 and makes the node on port 21775 its replica.
 fn with_empty_master(toy: &mut ToyCluster) {
     toy.add_stranger(21774);
     toy.at(21774).id = "3722e54263f366b1c9701a5eb5f35856a7854e60".to_owned();
@@ -71,7 +71,8 @@ fn with_empty_master(toy: &mut ToyCluster) {
 #[test]
 fn a_replica_of_a_removed_master_gets_another_one_7() {
     same_output("delnode-empty-master-with-replica", "backup-ok", with_empty_master);
-    // If the removed master comes first with the fewest replicas, it is chosen again.
+    // redis-cli picks the first master with the fewest replicas, even if that is the one being
+    // removed.
     same_output("delnode-err-replica-reassigned-to-deleted-node", "backup-ok", |toy| {
         with_empty_master(toy);
         toy.remove(21779);

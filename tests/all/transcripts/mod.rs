@@ -1,5 +1,5 @@
-//! Recordings of the real `redis-cli` 6.2.3, replayed on toy servers: every byte of the output, the
-//! exit code, and the order of commands on the wire.
+//! Replays recordings of the real `redis-cli` 6.2.3 against mock servers, and compares the output,
+//! the exit code and the commands sent.
 
 mod checking;
 mod client;
@@ -16,7 +16,7 @@ use crate::support::toy_cluster::ToyCluster;
 use crate::support::transcript::Transcript;
 use redis_cluster_sim::admin::{ExitCode, executor, run};
 
-/// Replays a recording on these servers.
+/// Runs the recorded command against the mock cluster and returns the exit code.
 fn replay(name: &str, transcript: &Transcript, toy: &mut ToyCluster) -> u8 {
     toy.typed = transcript.typed.clone();
     let outcome = executor::run_at_once(run(toy, &transcript.shell, &transcript.words));
@@ -24,8 +24,8 @@ fn replay(name: &str, transcript: &Transcript, toy: &mut ToyCluster) -> u8 {
     exit
 }
 
-/// Replays a recording on servers that a recording describes (its own, or another one of the same
-/// cluster), apart from what `prepare` changes, and compares what appears on the terminal.
+/// Replays recording `name` and compares the output. The cluster is built from recording
+/// `described_in` and then adjusted by `prepare`.
 fn same_output(
     name: &str,
     described_in: &str,
@@ -43,14 +43,14 @@ fn same_output(
     toy
 }
 
-/// Replays recordings on servers that are just as the recordings describe them.
+/// Replays each recording against the cluster described in its own output.
 fn as_described(names: &[&str]) {
     for name in names {
         same_output(name, name, |_| {});
     }
 }
 
-/// Replays a recording of `create` on servers that know no other node.
+/// Replays a recording of `create` against empty servers.
 fn same_creation(name: &str, prepare: impl FnOnce(&mut ToyCluster)) {
     let transcript = Transcript::read(name);
     let mut toy = transcript.strangers();
@@ -67,13 +67,13 @@ fn compare(name: &str, transcript: &Transcript, toy: &mut ToyCluster) {
 
 fn compare_texts(name: &str, printed: &str, transcript: &Transcript) {
     let mut printed = printed.to_owned();
-    // A newline stands in front of the exit code even if the output does not end with one.
+    // Recordings always have a newline before the exit code, even if the output lacks one.
     if !printed.is_empty() && !printed.ends_with('\n') {
         printed.push('\n');
     }
     let lines = || printed.lines().zip(transcript.output.lines());
     if let Some((ours, theirs)) = lines().find(|(ours, theirs)| ours != theirs) {
-        panic!("{name}: where the recording says\n{theirs}\nwe say\n{ours}\nin\n{printed}");
+        panic!("{name}: expected\n{theirs}\nbut got\n{ours}\nin\n{printed}");
     }
     assert_eq!(printed, transcript.output, "{name}");
 }

@@ -1,4 +1,4 @@
-//! reshard (9) and rebalance (10).
+//! Recordings of `--cluster reshard` and `--cluster rebalance`.
 
 use redis_cluster_sim::admin::{Stuck, executor, run};
 use redis_cluster_sim::resp::Reply;
@@ -42,13 +42,14 @@ fn dialogues_9() {
     ]);
 }
 
-/// Six digits fill the buffer, and the last one is taken for the newline.
+/// Six digits fill the input buffer, so redis-cli strips the last digit instead of the newline.
 #[test]
 fn a_count_of_six_digits_loses_its_last_2_9() {
     as_described(&["reshard-interactive-six-digit-slot-count-truncated"]);
 }
 
-/// All answers in one piece are swallowed by the first question; the real tool then asks for ever.
+/// If all answers arrive in a single read, the first prompt consumes them, and the real redis-cli
+/// then repeats the next prompt forever.
 #[test]
 fn answers_that_come_at_once_are_lost_2_9() {
     let transcript = Transcript::read("reshard-proceed-no");
@@ -81,7 +82,7 @@ fn refusals_9() {
     );
 }
 
-/// Keys of slot 0 on the first two servers, with these values.
+/// Creates the same keys in slot 0 on the first two servers, with the values `here` and `there`.
 fn collide(toy: &mut ToyCluster, here: &str, there: &str, keys: &[&str]) {
     for (port, value) in [(21711, here), (21712, there)] {
         for key in keys {
@@ -111,7 +112,7 @@ fn a_migration_that_fails_8_3() {
     });
 }
 
-/// Nine nodes, four of them masters, the last of them without slots.
+/// The recording that describes a cluster with four masters, the last of which has no slots.
 const FOUR: &str = "backup-ok";
 
 #[test]
@@ -147,7 +148,7 @@ fn rebalances_10() {
 
 #[test]
 fn rebalances_with_weights_10() {
-    // Three even masters give 273 slots from the third to the first.
+    // Starting from an even split, 273 slots move from the third master to the first.
     same_output("rebalance-weights", "reshard-interactive-no", |toy| {
         for (port, slots) in [(21701, "0-5461"), (21702, "5462-10922"), (21703, "10923-16383")] {
             toy.at(port).slots = ranges(slots);

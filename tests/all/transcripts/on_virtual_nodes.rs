@@ -1,5 +1,5 @@
-//! The same recordings on virtual clusters: nodes with the recorded ids, ports, slots and keys, at
-//! which the tool is used. A seed is looked for with which they list each other in the recorded order.
+//! Replays the recordings against simulated nodes with the recorded IDs, ports, slots and keys. The
+//! seed is chosen so that the nodes are listed in the recorded order.
 
 use super::compare_texts;
 use crate::support::masking;
@@ -7,17 +7,17 @@ use crate::support::terminal_cluster::{TerminalCluster, seed_for_order};
 use crate::support::toy_cluster::ToyCluster;
 use crate::support::transcript::Transcript;
 
-/// How often tools may draw other numbers.
+/// The number of redis-cli seeds to try if the output depends on its RNG.
 const LUCK: u64 = 12;
 
-/// With more nodes than this, it takes too many seeds to get a certain order.
+/// The largest cluster for which searching for a seed with the recorded node order is feasible.
 const FEW: usize = 6;
 
-const NO_PASSWORDS: &str = "virtual nodes have no passwords";
-const CLUSTER_MODE: &str = "virtual nodes always run in cluster mode";
-const BY_CHANCE: &str = "what is drawn changes with each second of a run";
+const NO_PASSWORDS: &str = "simulated nodes do not support passwords";
+const CLUSTER_MODE: &str = "simulated nodes always run in cluster mode";
+const BY_CHANCE: &str = "the random choices depend on the current time";
 
-/// Recordings that virtual nodes cannot give.
+/// Recordings that cannot be reproduced on simulated nodes, with the reason for each.
 const NOT_VIRTUAL: &[(&str, &str)] = &[
     ("check-err-noauth", NO_PASSWORDS),
     ("check-err-wrong-auth", NO_PASSWORDS),
@@ -39,27 +39,27 @@ const NOT_VIRTUAL: &[(&str, &str)] = &[
     ("import-source-user-pass-ok", CLUSTER_MODE),
     ("import-err-source-noauth", CLUSTER_MODE),
     ("import-err-source-wrong-pass", CLUSTER_MODE),
-    ("create-err-hostname-instead-of-ip", "a name that is not written as an address is not known"),
-    ("create-err-not-empty-keys", "a node that serves no slots takes no keys"),
-    ("reshard-err-back-to-back-replicas-lag", "the lag is over before redis-cli asks"),
+    ("create-err-hostname-instead-of-ip", "hostnames are not resolved"),
+    ("create-err-not-empty-keys", "a node without slots rejects keys"),
+    ("reshard-err-back-to-back-replicas-lag", "the replicas catch up before redis-cli connects"),
     (
         "delnode-err-forget-unknown-node",
-        "the ban of a node that was forgotten has no place in nodes.conf",
+        "the blacklist cannot be set through nodes.conf",
     ),
     ("fix-with-unreachable-masters-forced", BY_CHANCE),
     ("create-7-nodes-replicas-1-extra", BY_CHANCE),
     (
         "check-master-with-replica-just-died",
-        "the dead master is marked as failed before redis-cli asks",
+        "the dead master is marked as FAIL before redis-cli connects",
     ),
-    ("create-join-wait-warning-node-killed", "it never ends"),
+    ("create-join-wait-warning-node-killed", "the command never exits"),
     (
         "reshard-drain-source-listed-after-target",
-        "whether a drained master hears so before redis-cli tells it is chance",
+        "the outcome depends on a race between gossip and redis-cli",
     ),
 ];
 
-/// Thousands of slots that move one by one: enough virtual time to be slow without optimisation.
+/// Recordings that migrate thousands of slots, which is too slow in a debug build.
 const LONG: [&str; 5] = [
     "rebalance-use-empty-masters",
     "rebalance-plain",
@@ -68,7 +68,7 @@ const LONG: [&str; 5] = [
     "reshard-all-to-B-1000-slots",
 ];
 
-/// Compares a recording with what appears when its command is run on virtual nodes.
+/// Runs the recorded command against simulated nodes and compares the output.
 pub(crate) fn compare(name: &str, transcript: &Transcript, toy: &ToyCluster) {
     let told = toy.nodes.iter().any(|node| !node.scripted.is_empty()) && !toy.scripts_are_natural;
     let excused = NOT_VIRTUAL.iter().any(|(excused, _)| *excused == name);
@@ -93,8 +93,8 @@ pub(crate) fn compare(name: &str, transcript: &Transcript, toy: &ToyCluster) {
     compare_texts(&format!("{name} on virtual nodes"), &text, &wanted);
 }
 
-/// Among many nodes, and in a cluster that is just being created, the order of nodes is left to
-/// chance. How long a join takes always is.
+/// Removes nondeterministic parts of the output: progress dots, and the node order of large or
+/// newly created clusters.
 fn comparable(toy: &ToyCluster, text: &str) -> String {
     let is_new = toy.nodes.iter().all(|node| node.knows.is_empty());
     let mut text = text.to_owned();

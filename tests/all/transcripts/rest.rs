@@ -1,4 +1,5 @@
-//! Mistakes on the command line, info, call, set-timeout, import and backup.
+//! Recordings of usage errors and of the `info`, `call`, `set-timeout`, `import` and `backup`
+//! subcommands.
 
 use std::fs;
 
@@ -48,7 +49,8 @@ fn info_11() {
         toy.at(21771).slots = ranges("0-6143");
         toy.at(21772).slots = ranges("6144-11263");
         toy.at(21773).slots = ranges("11264-16383");
-        // Having nothing left to serve, the fourth master had joined the third, with its replica.
+        // The fourth master lost all its slots, so it and its replica now replicate the third
+        // master.
         let (third, fourth) = (toy.id(21773), toy.id(21779));
         for node in &mut toy.nodes {
             if node.id == fourth || node.master.as_ref() == Some(&fourth) {
@@ -64,7 +66,7 @@ fn call_13() {
     for name in ["call-ping", "call-quoted-arg", "call-cluster-keyslot", "call-both-filters"] {
         same_output(name, "check-after-addnodes", seven);
     }
-    // By then two nodes had become replicas of others.
+    // Two nodes had changed masters by the time this was recorded.
     let keys = |toy: &mut ToyCluster| {
         seven(toy);
         for (replica, master) in [(21767, 21762), (21766, 21763)] {
@@ -124,14 +126,14 @@ fn set_timeout_14() {
     });
 }
 
-/// A source outside the cluster with six keys.
+/// Adds a standalone server with six keys to import from.
 fn with_source(toy: &mut ToyCluster) {
     toy.add_stranger(21780);
     let source = toy.at(21780);
     source.in_cluster_mode = false;
     let keys = (0..6).map(|number| (format!("imp:{number}").into_bytes(), b"1".to_vec()));
     source.keys = keys.collect();
-    // The order in which the real source had them.
+    // The order in which the real server returned the keys from SCAN.
     let order = [5, 1, 2, 3, 4, 0].map(|number| Reply::bulk(format!("imp:{number}")));
     let reply = Reply::Array(vec![Reply::bulk("0"), Reply::Array(order.to_vec())]);
     source.scripted.push(("SCAN".into(), 0, reply));
@@ -172,7 +174,7 @@ fn import_15() {
     as_described(&["import-err-source-is-cluster", "import-err-open-slots"]);
 }
 
-/// Snapshots as long as those of the recording.
+/// Makes SYNC return RDB payloads of the recorded sizes.
 fn with_snapshots(toy: &mut ToyCluster) {
     for (port, len) in [(21771, 227), (21772, 229), (21773, 247), (21779, 175)] {
         toy.at(port).scripted.push(("SYNC".into(), 0, Reply::Bulk(vec![0; len])));

@@ -1,7 +1,8 @@
-//! The recorded sessions with later versions, replayed whole: every command that was typed gets the same answer.
+//! Replays entire recorded sessions of later versions and compares the output of every command.
 //!
-//! `tests/data/golden/versions/VERSION/transcript.txt` has a section for each command, with its time and all that it
-//! printed. Notes say what else was done. Virtual servers get the same commands at the same times.
+//! `tests/data/golden/versions/VERSION/transcript.txt` has one section per command, with its
+//! timestamp and output. Sections titled `note` describe other actions, such as killing a node. The
+//! simulated servers receive the same commands at the same times.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -20,9 +21,9 @@ use redis_cluster_sim::world::{NodeSetup, ProcessStatus, Setup, World};
 use crate::common;
 use crate::support::masking::sort_by_address;
 
-/// What was typed, and what came of it.
+/// A recorded command and its output.
 struct Section {
-    /// Since the first one.
+    /// The time since the first section.
     at: Span,
     title: String,
     text: String,
@@ -48,7 +49,7 @@ fn sections(version: &str) -> Vec<Section> {
     sections
 }
 
-/// Virtual servers with the ids of the recorded ones.
+/// Simulated servers with the same node IDs as the recorded ones.
 struct Session {
     world: World,
     tools: Tools,
@@ -56,7 +57,7 @@ struct Session {
     start: Time,
 }
 
-/// The ids of the recorded servers, and their ports.
+/// Maps each recorded node ID to its port.
 type Ports = BTreeMap<String, u16>;
 
 impl Session {
@@ -78,7 +79,7 @@ impl Session {
         }
         let mut tools = Tools::new(Seed(luck));
         if let Release::Valkey(..) = version.release() {
-            // There was no later tool.
+            // All Valkey sessions were recorded with valkey-cli 8.1.8.
             tools.install(Release::Valkey(8, 1, 8));
         }
         let start = world.now() + Span::millis(600);
@@ -97,12 +98,12 @@ impl Session {
         NodeNo(u32::from(port - self.first_port))
     }
 
-    /// Runs redis-cli to its end; returns what it printed.
+    /// Runs redis-cli to completion and returns its output.
     fn redis_cli(&mut self, words: &str) -> String {
         self.run_tool(words.split(' ').map(str::to_owned).collect()).0
     }
 
-    /// The same, with the exit code.
+    /// Runs redis-cli to completion and returns its output and exit code.
     fn run_tool(&mut self, words: Vec<String>) -> (String, u8) {
         let shell = Shell::default();
         let invocation = Invocation { words, shell, ..Invocation::default() };
@@ -117,7 +118,7 @@ impl Session {
         (text, exit)
     }
 
-    /// Does what a note says.
+    /// Performs the action that a note describes.
     fn follow(&mut self, note: &str) {
         let port = || note.rsplit(' ').next().unwrap().parse().unwrap();
         if note.starts_with("kill -9 of ") {
@@ -139,7 +140,7 @@ impl Session {
         }
     }
 
-    /// Waits until all nodes that run answer as they should.
+    /// Waits until the reply of every running node satisfies `is_right`.
     fn wait_for(&mut self, command: &str, is_right: impl Fn(&str) -> bool) {
         for port in self.first_port..self.first_port + 6 {
             while self.world.status(self.node(port)) == ProcessStatus::Running
@@ -151,7 +152,7 @@ impl Session {
         }
     }
 
-    /// Each key is sent to all nodes. Its owner takes it.
+    /// Sends every key to every node, so that each is stored by its slot owner.
     fn fill(&mut self) {
         for port in self.first_port..self.first_port + 6 {
             let client = self.world.client_connect([127, 0, 0, 1].into(), port);
@@ -165,20 +166,20 @@ impl Session {
         }
     }
 
-    /// Does what a section says, and returns what is to be compared.
+    /// Replays a section and returns its output, or `None` for a note.
     fn replay(&mut self, section: &Section) -> Option<String> {
         let at = self.start + section.at;
         let title = section.title.split("  (").next().unwrap().split(" (first").next().unwrap();
         if title == "note" {
             self.run_until(at);
             self.follow(&section.text);
-            // What follows was typed when that was over.
+            // Delay the remaining sections by the time that the action took.
             let late = self.world.now().since(at);
             self.start += late;
             return None;
         }
         if let Some((_, words)) = title.split_once("-cli --cluster ") {
-            // The time is that of its end.
+            // The timestamp marks the end of the command, so start it earlier.
             let took = Span::millis(if words.starts_with("create") { 2_000 } else { 1_200 });
             self.run_until(Time(at.0.saturating_sub(took.as_micros())));
             let printed = self.redis_cli(&format!("--cluster {words}"));
@@ -205,7 +206,7 @@ impl Session {
     }
 }
 
-/// A text in which all that may differ stands in the same place.
+/// Masks and sorts the parts of an output that vary between runs.
 fn normalise(title: &str, text: &str, ports: &Ports) -> Vec<String> {
     let is_tool = title.contains("--cluster");
     let text = if is_tool { sort_by_address(&listings_sorted(text)) } else { text.to_owned() };
@@ -216,10 +217,10 @@ fn normalise(title: &str, text: &str, ports: &Ports) -> Vec<String> {
         .filter(|line| !line.chars().all(|c| c == '.'))
         .collect();
     if is_tool {
-        // What is printed on standard error stands first in the recording.
+        // The recording has stderr before stdout.
         lines.sort_by_key(|line| !line.starts_with("Could not connect"));
     } else {
-        // The order of nodes is one of a hash table.
+        // Nodes are listed in hash table order.
         lines.sort_unstable();
     }
     if TIMES.iter().any(|command| title.contains(command)) {
@@ -229,14 +230,15 @@ fn normalise(title: &str, text: &str, ports: &Ports) -> Vec<String> {
     lines
 }
 
-/// Messages that a node sends and gets only if it is the first to notice something.
+/// Counters for message types that depend on which node detects an event first.
 const CHANCE: [&str; 3] = ["_messages_fail_", "_messages_update_", "_messages_auth-"];
 
-/// Commands whose replies have times and offsets in lines of their own. Replicas whose offset is 0 are left out.
+/// Commands whose replies contain timestamps and offsets on separate lines. They also omit replicas
+/// with an offset of 0.
 const TIMES: [&str; 5] =
     ["cluster slots", "cluster links", "cluster shards", "cluster migration", "getslotmigrations"];
 
-/// How far a migration is at a moment.
+/// Transient states of a slot migration.
 const ON_THE_WAY: [&str; 9] = [
     "connecting",
     "auth-reply",
@@ -249,7 +251,7 @@ const ON_THE_WAY: [&str; 9] = [
     "takeover",
 ];
 
-/// Behind these stands a number that depends on the moment.
+/// Prefixes of numbers that depend on timing.
 const NUMBERS_BEHIND: [&str; 5] = [
     ",lag=",
     "master_repl_offset:",
@@ -258,13 +260,13 @@ const NUMBERS_BEHIND: [&str; 5] = [
     ",offset=",
 ];
 
-/// The port behind the first address of a line.
+/// Returns the port of the first loopback address in a line.
 fn port_in(line: &str) -> Option<u16> {
     let (_, rest) = line.split_once("127.0.0.1:")?;
     rest.split(|c: char| !c.is_ascii_digit()).next()?.parse().ok()
 }
 
-/// The nodes of each listing in the order of their ports.
+/// Sorts the entries of each node list by port.
 fn listings_sorted(text: &str) -> String {
     let mut sorted = String::new();
     let mut listing: BTreeMap<u16, String> = BTreeMap::new();
@@ -283,7 +285,7 @@ fn listings_sorted(text: &str) -> String {
     sorted
 }
 
-/// Names the nodes by their ports, and hides what depends on the moment.
+/// Replaces node IDs with ports and masks values that depend on timing.
 fn masked(line: &str, ports: &Ports) -> String {
     if let Some((name, number)) = line.split_once(':')
         && ["cluster_stats_", "cluster_current_epoch", "cluster_my_epoch"]
@@ -326,7 +328,7 @@ fn masked(line: &str, ports: &Ports) -> String {
     text.trim_end().to_owned()
 }
 
-/// The servers of a recording.
+/// Collects the node IDs and ports that appear in a recording.
 fn servers(sections: &[Section]) -> Ports {
     let lines = sections.iter().flat_map(|section| section.text.lines());
     let servers = lines.filter_map(|line| {
@@ -338,23 +340,24 @@ fn servers(sections: &[Section]) -> Ports {
     servers.collect()
 }
 
-/// Which master each replica gets when the cluster is created.
+/// Returns the lines of `--cluster create` output that assign replicas to masters.
 fn allotment(text: &str) -> Vec<&str> {
     text.lines().filter(|line| line.contains("replicates")).take(3).collect()
 }
 
-/// The sections that a virtual cluster answers otherwise.
+/// Replays a session and reports the sections whose output differs.
 fn differences(name: &str, version: Version) -> String {
     let sections = sections(name);
     let ports = servers(&sections);
-    // redis-cli deals the replicas out at random: some luck gives them to the same masters.
+    // redis-cli assigns replicas randomly, so search for a seed that reproduces the recorded
+    // assignment.
     let create = sections.iter().find(|section| section.title.contains("-cli --cluster create"));
     let create = create.unwrap();
     let is_right = |luck: &u64| {
         let printed = Session::new(version, &ports, *luck).replay(create).unwrap();
         allotment(&printed) == allotment(&create.text)
     };
-    let luck = (1..200).find(is_right).expect("some luck");
+    let luck = (1..200).find(is_right).expect("no seed reproduces the recorded assignment");
     let mut session = Session::new(version, &ports, luck);
     let mut report = String::new();
     for section in &sections {
@@ -391,7 +394,8 @@ fn sessions_with_later_versions_are_replayed_whole() {
     assert!(report.is_empty(), "{report}");
 }
 
-/// `tests/data/golden/versions/VERSION/resp3.txt` has commands that were given to redis-cli, and what it printed.
+/// `tests/data/golden/versions/VERSION/resp3.txt` contains redis-cli commands and their recorded
+/// output.
 #[test]
 fn replies_of_resp3_are_printed_as_each_tool_prints_them() {
     const PORT: u16 = 23_900;

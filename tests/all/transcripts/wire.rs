@@ -1,4 +1,4 @@
-//! Which command is sent to which node, in which order.
+//! Checks which commands redis-cli sends to which nodes, and in what order.
 
 use redis_cluster_sim::resp::Reply;
 
@@ -6,8 +6,8 @@ use super::replay;
 use crate::support::toy_cluster::{ToyCluster, ToyNode, Typed};
 use crate::support::transcript::{Transcript, ranges};
 
-/// Nodes in the order in which the first of them lists them: port, id (any, if it is empty), slots or
-/// the port of the master.
+/// The port, ID and role of each node, in the order that the first node lists them. An empty ID is
+/// replaced with a generated one.
 type Layout<'a> = &'a [(u16, &'a str, Holds<'a>)];
 
 #[derive(Clone, Copy)]
@@ -40,7 +40,8 @@ fn toy(layout: Layout<'_>) -> ToyCluster {
     toy
 }
 
-/// Replays a recording and compares the commands. `shown` leaves out what the recording leaves out.
+/// Replays a recording and compares the commands sent. `shown` selects the commands that the
+/// recording includes.
 fn same_wire_if(
     name: &str,
     mut toy: ToyCluster,
@@ -66,7 +67,7 @@ fn same_wire(name: &str, toy: ToyCluster, prepare: impl FnOnce(&mut ToyCluster))
     same_wire_if(name, toy, prepare, |_| true);
 }
 
-/// As the recordings shorten what is too long.
+/// Truncates a long command in the same way as the recordings.
 fn shorten(line: &str) -> String {
     let Some((address, command)) = line.split_once(" <- ") else { return line.to_owned() };
     let words = command.split(' ').count();
@@ -81,7 +82,7 @@ fn shorten(line: &str) -> String {
 const A: &str = "110c0352be94d74f10fe4ba4c95f25090564849b";
 const B: &str = "d8012c25d37199bd64128028892c4c2a70f79ac2";
 
-/// Three masters; the first slots of the first belong to the last.
+/// Builds three masters, with the slots below `first` moved from the first master to the last.
 fn three(first: u16) -> ToyCluster {
     toy(&[
         (21701, A, Slots(&format!("{first}-5460"))),
@@ -140,7 +141,7 @@ const X: &str = "5408ae65d40613e2a200a480a03ebe54667ba10d";
 const Y: &str = "a6c9ac6a6701ec143261b6755d2dfe7b4b44e109";
 const Z: &str = "99a14a54fed972d294e958b2b260e4c6dd5f7941";
 
-/// Three masters on ports 21711, 21713, 21712. The last of them has slot 100.
+/// Builds three masters on ports 21711, 21713 and 21712. The last one owns slot 100.
 fn broken() -> ToyCluster {
     toy(&[
         (21711, X, Slots("0-99,101-5460")),
@@ -172,7 +173,7 @@ fn fix_open_slots_12_2() {
     });
 }
 
-/// Six nodes, one of them a master without slots.
+/// Builds six nodes, including a master without slots.
 fn six(first: &str) -> ToyCluster {
     toy(&[
         (21711, "feb8a2863a7c9e2bd003d820a2589d86f149d971", Slots(first)),
@@ -235,14 +236,14 @@ fn fix_uncovered_and_disputed_slots_12_3_12_4() {
         let error = Reply::Error("MOVED 800 127.0.0.1:21711".into());
         toy.at(21712).scripted.push(("MIGRATE".into(), 0, error));
     };
-    // The recording shows the search in the slots around the disputed one only.
+    // The recording omits COUNTKEYSINSLOT except for the disputed slot and its neighbours.
     same_wire_if(name, broken(), dispute, |line| {
         let asked = line.rsplit_once(" COUNTKEYSINSLOT ").map(|(_, slot)| slot.parse::<u16>());
         asked.is_none_or(|slot| (799..=801).contains(&slot.unwrap()))
     });
 }
 
-/// Fresh nodes, the first of which will list the others in this order.
+/// Builds empty nodes. Once joined, they are listed in the order given by `listed`.
 fn strangers(ports: std::ops::RangeInclusive<u16>, listed: &[u16]) -> ToyCluster {
     let nodes =
         ports.map(|port| ToyNode::new(&format!("{port:0<40}"), &format!("127.0.0.1:{port}")));
@@ -260,7 +261,7 @@ fn create_5_6() {
         toy.at(21731).id = "9128918ea3a97635fe01f29c938de46fe362f2bf".to_owned();
         toy.at(21732).id = "8e85cbc6a00a2f0d242b2b6168b91b503c1a39bb".to_owned();
         toy.at(21733).id = "0e47d308f282fa7b2933ea53b352b8a182f4c386".to_owned();
-        // A second whose shuffle gives the recorded replicas.
+        // This timestamp seeds the shuffle that produced the recorded replica assignment.
         toy.second = 5;
     });
 }
@@ -285,7 +286,7 @@ fn add_node_6() {
     });
 }
 
-/// The nodes on ports 21761 and up.
+/// Builds the cluster on ports 21761 and up.
 fn many(removed: &str) -> ToyCluster {
     toy(&[
         (21761, "", Slots("0-5460")),
@@ -321,7 +322,7 @@ fn call_and_set_timeout_13_14() {
     same_wire("wire-settimeout", seven(), |_| {});
 }
 
-/// The nodes on ports 21771 and up, and a source outside the cluster.
+/// Builds the cluster on ports 21771 and up, plus a standalone server to import from.
 fn with_source() -> ToyCluster {
     let mut toy = toy(&[
         (21771, "", Slots("0-5460")),

@@ -1,4 +1,4 @@
-//! Clients and the nodes that they reach, or no longer do.
+//! Tests for workloads whose nodes move or become unreachable.
 
 use std::net::{Ipv4Addr, SocketAddr};
 
@@ -13,7 +13,7 @@ use redis_cluster_sim::world::Setup;
 use super::{cluster, summaries};
 use crate::common;
 
-/// What became of the writes of one client that writes from the beginning.
+/// Runs the steps under a workload and returns its summary.
 #[track_caller]
 fn after(workload: &str, steps: &str, seed: u64) -> Summary {
     summaries(&cluster(workload, "", steps), seed).remove(0)
@@ -21,7 +21,7 @@ fn after(workload: &str, steps: &str, seed: u64) -> Summary {
 
 #[test]
 fn a_write_is_over_when_its_wait_is_answered_with_an_error() {
-    // A master answers a write, becomes a replica, and refuses the WAIT behind it.
+    // With this seed, a master replies to a write, is demoted, and then rejects the following WAIT.
     let text = "[config]\ncluster-node-timeout = 500\n[cluster]\nmasters = 5\nreplicas-per-master = 1\n\
         formed = true\n[[workload]]\nname = 'w'\nclients = 3\nwait = 1\n[script]\nsteps = [\n\
         'start workload w', 'pause 7001 for 2s', 'wait 5s']\n";
@@ -29,7 +29,7 @@ fn a_write_is_over_when_its_wait_is_answered_with_an_error() {
     let refused: u64 = its.refused.values().sum();
     let over = its.acknowledged + refused + its.too_few_replicas + its.given_up;
     assert!(its.acknowledged > 500 && its.too_few_replicas > 0, "{its:?}");
-    assert_eq!(over, its.writes, "each write is over");
+    assert_eq!(over, its.writes, "every write should have completed");
 }
 
 #[test]
@@ -112,7 +112,8 @@ fn all_slots_are_out_while_clients_reach_no_node() {
 
 #[test]
 fn no_loss_is_put_down_to_something_older_than_its_acknowledgement() {
-    // 7004 takes its master's place as planned. Much later, that takes it back, and 7004 goes on for a while.
+    // 7004 is promoted by a manual failover. It is later partitioned and replaced by its old
+    // master, but keeps accepting writes for a while.
     let text = common::three_masters(1_000, "")
         + "[network]\nlatency = '1ms'\n[[workload]]\nname = 'w'\nclients = 2\nrate = 10\nkeys = 100\n\
         started = true\n[script]\nsteps = ['after 1s redis-cli -p 7004 cluster failover',\n\

@@ -1,4 +1,4 @@
-//! What toy servers answer.
+//! Command handlers of the mock servers.
 
 use redis_cluster_sim::resp::{Args, Reply};
 use redis_cluster_sim::slot::Slot;
@@ -147,7 +147,8 @@ impl ToyCluster {
             return Reply::ok();
         }
         match self.owner(slot) {
-            // What this node believes of others is forgotten here at once.
+            // The mock does not track each node's view of other owners, so there is nothing to
+            // update.
             Some(_) => Reply::ok(),
             None => Reply::err(format!("Slot {slot} is already unassigned")),
         }
@@ -198,7 +199,7 @@ impl ToyCluster {
         Reply::ok()
     }
 
-    /// The news is everywhere at once.
+    /// Completes a CLUSTER MEET. All nodes learn about the new node immediately.
     pub(super) fn join(&mut self, number: usize, met: usize) {
         let newcomer = self.nodes[number].address.clone();
         let mut known = self.nodes[met].knows.clone();
@@ -206,7 +207,7 @@ impl ToyCluster {
         for address in &known {
             let other = self.by_address(address).expect("a known node");
             self.nodes[other].knows.push(newcomer.clone());
-            // Its epoch is greater than that of all nodes that came before.
+            // The new node has the highest config epoch, so it wins any slot conflict.
             let claimed = self.nodes[number].slots.clone();
             claimed.iter().for_each(|slot| self.nodes[other].slots.remove(slot));
         }
@@ -304,7 +305,7 @@ fn nodes_line(node: &ToyNode, flags: &str, own: bool) -> String {
     line + "\n"
 }
 
-/// A command in one line.
+/// Formats a command as a single line.
 pub(super) fn text_of(words: &Args) -> String {
     let words: Vec<String> = words
         .iter()

@@ -1,4 +1,4 @@
-//! The terminal in front of toy servers.
+//! Implements the `Host` trait for the mock cluster.
 
 use redis_cluster_sim::admin::{Address, Channel, Connection, Echo, Host, Lost};
 use redis_cluster_sim::resp::{Args, Reply};

@@ -1,9 +1,9 @@
-//! A cluster of one mind: servers that answer what `redis-cli` asks, with the order of nodes, ids and
-//! keys that a test wants.
+//! A mock cluster that implements just the commands that `redis-cli` sends.
 //!
-//! There is no gossip and no time here. What a server says of itself is what all others say of it,
-//! except where a test tells them otherwise. That is enough to replay recordings of the real tool to
-//! the byte, which virtual clusters cannot do as long as the order of their tables is their own.
+//! It has no gossip and no clock: all nodes share one view unless a test overrides it. Tests
+//! control the node IDs and the order of nodes and keys, so recordings of the real redis-cli can be
+//! replayed byte for byte. Simulated nodes cannot always do that, because their node order depends
+//! on the seed.
 
 mod answers;
 mod host;
@@ -15,64 +15,67 @@ use redis_cluster_sim::slot::{Slot, SlotSet};
 
 use super::glibc_rand::GlibcRand;
 
-/// A server.
+/// A mock server.
 #[derive(Debug, Clone)]
 pub struct ToyNode {
     pub id: String,
     pub address: String,
     pub master: Option<String>,
     pub slots: SlotSet,
-    /// Slot, `->-` or `-<-`, and the id of the other node.
+    /// Maps each open slot to its direction (`->-` or `-<-`) and the ID of the peer.
     pub open: BTreeMap<u16, (&'static str, String)>,
     pub keys: ToyKeys,
     pub alive: bool,
-    /// What others say of it: `master`, `slave`, `master,fail`; derived if empty.
+    /// The flags that peers report for this node, such as `master,fail`. If empty, they are derived
+    /// from its role.
     pub seen_as: String,
-    /// The addresses of those it knows, in the order of its table.
+    /// The addresses of the known peers, in CLUSTER NODES order.
     pub knows: Vec<String>,
-    /// Slots that others believe it to own, without its doing.
+    /// Slots that peers attribute to this node although it does not claim them.
     pub rumoured: SlotSet,
     pub in_cluster_mode: bool,
     pub password: Option<String>,
     pub config_epoch: u64,
-    /// Replies that are given instead of the right ones: the beginning of the command, how often it
-    /// is answered rightly before, and the reply.
+    /// Canned replies that override the normal ones. Each entry has a command prefix, the number of
+    /// matches to skip first, and the reply.
     pub scripted: Vec<(String, u32, Reply)>,
     queued: Option<Vec<Args>>,
 }
 
-/// What is written to standard input at once.
+/// The input for redis-cli.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Typed {
-    /// Lines at a terminal, which shows them.
+    /// Lines entered at a terminal, which echoes them.
     Lines(VecDeque<Vec<u8>>),
-    /// Bytes in a pipe.
+    /// Bytes piped to stdin.
     Pipe(Vec<u8>),
 }
 
-/// Toy servers, and a terminal in front of them.
+/// A set of mock servers that also acts as the `Host` of redis-cli.
 #[derive(Debug)]
 pub struct ToyCluster {
     pub nodes: Vec<ToyNode>,
     pub typed: Typed,
     rest: Vec<u8>,
-    /// Everything printed, in order.
+    /// The interleaved stdout and stderr of redis-cli.
     pub printed: Vec<u8>,
-    /// Everything sent, in order: `ADDRESS <- COMMAND`.
+    /// Every command sent, in order, formatted as `ADDRESS <- COMMAND`.
     pub wire: Vec<String>,
     pub files: BTreeMap<String, Vec<u8>>,
     pub directory_exists: bool,
-    /// What the clock shows.
+    /// The Unix time in seconds, which also seeds the RNG.
     pub second: i64,
-    /// The recording depends on what the tool drew.
+    /// Whether the recorded output depends on the RNG of redis-cli.
     pub draws_matter: bool,
-    /// `cluster-require-full-coverage`, which matters to virtual nodes only.
+    /// The value of `cluster-require-full-coverage`. Only used when converting to simulated nodes.
     pub full_coverage: bool,
-    /// What the toys are told to answer is what real nodes answer.
+    /// Whether real nodes would send the canned replies anyway, so that the recording can also be
+    /// replayed on simulated nodes.
     pub scripts_are_natural: bool,
-    /// In which order nodes are listed, if not in the order in which they became known.
+    /// Overrides the order of CLUSTER NODES. By default, nodes are listed in the order they were
+    /// added.
     pub order: Vec<String>,
-    /// How many sleeps it takes until nodes that have met know each other.
+    /// The number of times redis-cli has to sleep before a CLUSTER MEET takes effect.
     pub join_after: u32,
     sleeps: u32,
     met: Vec<(usize, usize)>,
@@ -105,7 +108,7 @@ impl ToyKeys {
         self.0.values().flatten()
     }
 
-    /// The slots of which there are keys.
+    /// Returns the slots that contain keys.
     pub fn slots(&self) -> impl Iterator<Item = u16> {
         self.0.iter().filter(|(_, keys)| !keys.is_empty()).map(|(slot, _)| *slot)
     }
@@ -114,7 +117,7 @@ impl ToyKeys {
         self.0.values().flat_map(BTreeMap::keys)
     }
 
-    /// The keys of a slot, ascending.
+    /// Returns the keys of a slot in ascending order.
     pub(super) fn of_slot(&self, slot: u16) -> impl Iterator<Item = &Vec<u8>> {
         self.0.get(&slot).into_iter().flat_map(BTreeMap::keys)
     }
@@ -149,7 +152,7 @@ impl ToyNode {
         }
     }
 
-    /// The slots that it owns by its own account, or by that of others.
+    /// Returns this node's slots, either in its own view or in the view of its peers.
     pub fn believed_slots(&self, by_itself: bool) -> SlotSet {
         let mut slots = self.slots.clone();
         if !by_itself {
@@ -186,7 +189,7 @@ impl ToyCluster {
         }
     }
 
-    /// All nodes know each other, in the order of the list.
+    /// Makes every node a peer of every other node, in list order.
     pub fn introduce_all(&mut self) {
         let all: Vec<String> = self.nodes.iter().map(|node| node.address.clone()).collect();
         for node in &mut self.nodes {
@@ -194,7 +197,7 @@ impl ToyCluster {
         }
     }
 
-    /// The server on this port.
+    /// Returns the server with this port.
     pub fn at(&mut self, port: u16) -> &mut ToyNode {
         let end = format!(":{port}");
         self.nodes.iter_mut().find(|node| node.address.ends_with(&end)).expect("a node on the port")
@@ -214,7 +217,7 @@ impl ToyCluster {
         self.at(to).open.insert(slot, ("-<-", id));
     }
 
-    /// Gives a server keys of a slot that no test looks at.
+    /// Replaces a server's keys with `count` filler keys in its last slot.
     pub fn fill_up(&mut self, port: u16, count: usize) {
         let node = self.at(port);
         let tag = node.slots.iter().last().map_or(String::new(), |slot| tag_of(slot.number()));
@@ -222,7 +225,7 @@ impl ToyCluster {
         node.keys = (0..count).map(|number| (name(number), Vec::new())).collect();
     }
 
-    /// Gives a server keys of a slot, in exchange for others that it has.
+    /// Adds `count` keys to a slot and removes as many filler keys, so the total stays the same.
     pub fn fill(&mut self, port: u16, slot: u16, count: usize) {
         let tag = tag_of(slot);
         let node = self.at(port);
@@ -236,7 +239,7 @@ impl ToyCluster {
         }
     }
 
-    /// Takes a server away, as if it had never been.
+    /// Removes a server from the cluster and from every peer list.
     pub fn remove(&mut self, port: u16) {
         let address = self.at(port).address.clone();
         self.nodes.retain(|node| node.address != address);
@@ -245,13 +248,13 @@ impl ToyCluster {
         }
     }
 
-    /// A server that no other one knows.
+    /// Adds a server that is not part of the cluster.
     pub fn add_stranger(&mut self, port: u16) {
         let address = format!("127.0.0.1:{port}");
         self.nodes.push(ToyNode::new(&format!("{port:0<40}"), &address));
     }
 
-    /// What would be drawn first in a second.
+    /// Returns the first random number that redis-cli generates when seeded with `second`.
     pub fn would_draw(&self, second: i64, bound: u32) -> u32 {
         GlibcRand::new(second as u32).next() % bound
     }
@@ -265,7 +268,7 @@ impl ToyCluster {
     }
 }
 
-/// A hash tag of a slot.
+/// Returns a hash tag that maps to the slot.
 pub fn tag_of(slot: u16) -> String {
     (0..)
         .map(|number| format!("k{number}"))
