@@ -52,7 +52,7 @@ async function learn(page) {
   await page.locator("#printed").getByText(/myself,master/).waitFor();
   await page.getByRole("button", { name: "Show the answer" }).click();
   await page.getByText("You were right").waitFor();
-  await page.getByText(/After the crash, 7003 was the new master within \d/).waitFor();
+  await page.getByText(/7003 became the new master \d.* after the crash/).waitFor();
   const [download] = await Promise.all([page.waitForEvent("download"), page.locator("#save").click()]);
   const file = join(directory, "saved.toml");
   await download.saveAs(file);
